@@ -21,7 +21,6 @@ import (
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/cellapi"
-	"parley/internal/wire/chat"
 )
 
 // Directory is the subset of the directory store that the API uses.
@@ -42,47 +41,11 @@ type Workspaces interface {
 	PutWorkspace(ctx context.Context, w directory.Workspace) error
 }
 
-// People provides access to users and their account status.
-type People interface {
-	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
-	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
-	PutPeople(ctx context.Context, p topology.Place, users []directory.Person, dryRun bool) ([]directory.Placed, error)
-	PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s directory.StatusChange, now time.Time) (directory.User, error)
-	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
-}
-
 // LookBook is the audit log of admins' access to private channels that they are not members of.
 type LookBook interface {
 	PutLook(ctx context.Context, p topology.Place, l directory.AdminAccess) error
 	Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]directory.AdminAccess, error)
 	MayLook(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID, now time.Time) (bool, error)
-}
-
-// Channels provides access to channels and their members.
-type Channels interface {
-	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
-	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
-	FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f directory.ChannelFilter, after string, limit int) ([]directory.Channel, error)
-	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error)
-	Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error)
-	MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error)
-	Imports(ctx context.Context, p topology.Place, after string, limit int) ([]directory.Channel, error)
-	FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error
-}
-
-// Roster changes memberships; see package roster.
-type Roster interface {
-	Create(ctx context.Context, p topology.Place, ch directory.Channel, members []topology.UserID) (directory.Channel, error)
-	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
-	Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error)
-	Delete(ctx context.Context, ch topology.ChannelRef, atRev topology.Rev, by topology.UserID) error
-}
-
-// Unread derives read states; see package unread.
-type Unread interface {
-	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
-	MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error
-	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
 }
 
 // Moves executes the control plane's commands for a workspace move.
@@ -150,6 +113,7 @@ func Handler(d Deps) http.Handler {
 	doc := humago.New(public, cfg)
 	doc.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
 	a.registerMessages(doc)
+	a.registerReadState(doc)
 	a.registerChannels(doc)
 	a.registerMembers(doc)
 	a.registerUsers(doc)

@@ -13,6 +13,26 @@ import (
 	"parley/internal/wire/chat"
 )
 
+// Channels provides access to channels and their members.
+type Channels interface {
+	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
+	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
+	FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f directory.ChannelFilter, after string, limit int) ([]directory.Channel, error)
+	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error)
+	Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error)
+	MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error)
+	Imports(ctx context.Context, p topology.Place, after string, limit int) ([]directory.Channel, error)
+	FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error
+}
+
+// Roster changes memberships; see package roster.
+type Roster interface {
+	Create(ctx context.Context, p topology.Place, ch directory.Channel, members []topology.UserID) (directory.Channel, error)
+	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
+	Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error)
+	Delete(ctx context.Context, ch topology.ChannelRef, atRev topology.Rev, by topology.UserID) error
+}
+
 type pageIn struct {
 	After string `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit int    `query:"limit" minimum:"1" maximum:"200" default:"50"`

@@ -35,19 +35,12 @@ type repliesIn struct {
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
-type markReadIn struct {
-	Channel topology.ChannelID `path:"channel_id"`
-	Body    chat.MarkReadRequest
-}
-
 func (a *API) registerMessages(doc huma.API) {
 	const base = "/api/v1/channels/{channel_id}"
 	route(a, doc, http.MethodPost, base+"/messages", "post-message", "Post a message or a reply", http.StatusCreated, chat.BodyBytesMax, a.post)
 	route(a, doc, http.MethodGet, base+"/messages", "list-messages", "List a channel's top-level messages", http.StatusOK, 0, a.history)
 	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a top-level message", http.StatusOK, 0, a.message)
 	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
-	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
-	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
 }
 
 func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) {
@@ -199,27 +192,6 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 		}
 	}
 	return 0, bad
-}
-
-func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadState], error) {
-	c := callerOf(ctx)
-	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
-		return nil, err
-	}
-	s, err := a.unread.MarkRead(ctx, c.Place, c.User, in.Channel, in.Body.LastReadMessageID)
-	if err != nil {
-		return nil, err
-	}
-	return respond(s), nil
-}
-
-func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadResponse], error) {
-	c := callerOf(ctx)
-	states, err := a.unread.All(ctx, c.Place, c.User)
-	if err != nil {
-		return nil, err
-	}
-	return respond(chat.UnreadResponse{Channels: states}), nil
 }
 
 // messagePage builds a page from up to limit+1 messages. The extra message only sets HasMore.

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,32 +13,24 @@ import (
 	"parley/internal/wire/chat"
 )
 
+// rights maps an operation to a request body and the expected status for each of the five callers.
+type rights map[string]struct {
+	body any
+	want [5]int
+}
+
 // TestRights_OfEachCall calls every documented operation on a private channel as a member, a
 // non-member, an admin, a service token and a deactivated member. Every new operation needs a row
-// here with its permissions.
+// with its permissions.
 func TestRights_OfEachCall(t *testing.T) {
 	const edges = -1 // handled by the edge
-	rows := map[string]struct {
-		body any
-		want [5]int
-	}{
-		"DELETE /api/v1/admin/channels/{channel_id}":                      {nil, [5]int{403, 403, 204, 204, 401}},
-		"DELETE /api/v1/channels/{channel_id}/members/{user_id}":          {nil, [5]int{200, 404, 200, 200, 401}},
-		"GET /api/v1/admin/channels":                                      {nil, [5]int{403, 403, 200, 200, 401}},
-		"GET /api/v1/admin/imports":                                       {nil, [5]int{403, 403, 200, 200, 401}},
-		"GET /api/v1/channels":                                            {nil, [5]int{200, 200, 200, 200, 401}},
-		"GET /api/v1/channels/{channel_id}":                               {nil, [5]int{200, 404, 403, 403, 401}},
-		"GET /api/v1/channels/{channel_id}/looks":                         {nil, [5]int{200, 404, 403, 403, 401}},
-		"GET /api/v1/channels/{channel_id}/members":                       {nil, [5]int{200, 404, 200, 200, 401}},
-		"GET /api/v1/channels/{channel_id}/messages":                      {nil, [5]int{200, 404, 403, 403, 401}},
-		"GET /api/v1/channels/{channel_id}/messages/{message_id}":         {nil, [5]int{200, 404, 403, 403, 401}},
-		"GET /api/v1/channels/{channel_id}/messages/{message_id}/replies": {nil, [5]int{200, 404, 403, 403, 401}},
+	rows := rights{
+		"DELETE /api/v1/admin/channels/{channel_id}":             {nil, [5]int{403, 403, 204, 204, 401}},
+		"GET /api/v1/admin/channels":                             {nil, [5]int{403, 403, 200, 200, 401}},
+		"GET /api/v1/admin/imports":                              {nil, [5]int{403, 403, 200, 200, 401}},
 		"GET /connect":                                           {nil, [5]int{edges, edges, edges, edges, edges}},
 		"GET /api/v1/edges":                                      {nil, [5]int{edges, edges, edges, edges, edges}},
 		"GET /api/v1/search":                                     {nil, [5]int{200, 200, 200, 403, 401}},
-		"GET /api/v1/unread":                                     {nil, [5]int{200, 200, 200, 200, 401}},
-		"GET /api/v1/users":                                      {nil, [5]int{200, 200, 200, 200, 401}},
-		"GET /api/v1/users/me":                                   {nil, [5]int{200, 200, 200, 404, 401}},
 		"POST /api/v1/admin/channels":                            {`{"name":"made-{n}"}`, [5]int{403, 403, 201, 201, 401}},
 		"POST /api/v1/admin/channels/{channel_id}/look":          {`{"why":"somebody asked for help"}`, [5]int{403, 403, 200, 200, 401}},
 		"POST /api/v1/admin/channels/{channel_id}/import":        {`{"from":0,"messages":[{"user_id":"Uann","ts":"2020-01-01T00:00:00Z","text":"x"}]}`, [5]int{403, 403, 409, 409, 401}},
@@ -46,12 +39,6 @@ func TestRights_OfEachCall(t *testing.T) {
 		"POST /api/v1/admin/tools/sign_out":                      {"{}", [5]int{403, 403, 204, 204, 401}},
 		"POST /api/v1/admin/users":                               {`{"users":[{"name":"new-{n}"}]}`, [5]int{403, 403, 200, 200, 401}},
 		"POST /api/v1/admin/users/{user_id}/standing":            {`{"standing":"sign_out"}`, [5]int{403, 403, 200, 200, 401}},
-		"POST /api/v1/channels":                                  {`{"name":"own-{n}"}`, [5]int{201, 201, 201, 403, 401}},
-		"POST /api/v1/channels/{channel_id}/join":                {"{}", [5]int{403, 404, 200, 403, 401}},
-		"POST /api/v1/channels/{channel_id}/leave":               {"{}", [5]int{200, 404, 200, 403, 401}},
-		"POST /api/v1/channels/{channel_id}/mark_read":           {`{"last_read_message_id":"{message_id}"}`, [5]int{200, 404, 403, 403, 401}},
-		"POST /api/v1/channels/{channel_id}/members":             {`{"user_ids":["Udan"]}`, [5]int{200, 404, 200, 200, 401}},
-		"POST /api/v1/channels/{channel_id}/messages":            {`{"text":"me too"}`, [5]int{201, 404, 404, 403, 401}},
 		"GET /api/v1/sessions":                                   {nil, [5]int{200, 200, 200, 403, 401}},
 		"DELETE /api/v1/sessions/{session_id}":                   {nil, [5]int{404, 404, 404, 403, 401}},
 		"POST /api/v1/sessions/{session_id}/keys":                {"{}", [5]int{403, 403, 403, 403, 401}},
@@ -59,6 +46,9 @@ func TestRights_OfEachCall(t *testing.T) {
 		"POST /api/v1/links/look":                                {nil, [5]int{edges, edges, edges, edges, edges}},
 		"POST /api/v1/sessions":                                  {nil, [5]int{edges, edges, edges, edges, edges}},
 		"POST /api/v1/tickets":                                   {nil, [5]int{edges, edges, edges, edges, edges}},
+	}
+	for _, area := range []rights{messageRights(), readStateRights(), channelRights(), userRights()} {
+		maps.Copy(rows, area)
 	}
 	c := newCell(t)
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Udan", Name: "dan"}})
@@ -84,7 +74,7 @@ func TestRights_OfEachCall(t *testing.T) {
 				ch := c.channel(fmt.Sprintf("secret-%d", n), true)
 				c.as("Uann", "POST", "/api/v1/channels/"+string(ch.ID)+"/members", chat.MembersRequest{UserIDs: []topology.UserID{"Ucid"}}).into(200, &chat.MembershipResponse{})
 				m := c.post(ch.ID, "hush")
-				fill := strings.NewReplacer("{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{n}", strconv.Itoa(n))
+				fill := strings.NewReplacer("{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{n}", strconv.Itoa(n))
 				body := row.body
 				if s, ok := body.(string); ok {
 					body = fill.Replace(s)

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -11,6 +12,15 @@ import (
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
+
+// People provides access to users and their account status.
+type People interface {
+	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
+	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
+	PutPeople(ctx context.Context, p topology.Place, users []directory.Person, dryRun bool) ([]directory.Placed, error)
+	PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s directory.StatusChange, now time.Time) (directory.User, error)
+	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
+}
 
 type usersIn struct {
 	After topology.UserID   `query:"after" doc:"pagination cursor: the next field of the previous page"`

@@ -7,7 +7,7 @@ import "parley/internal/topology"
 // Kind is the type of a change. The values are stored in logs and must never be renumbered.
 type Kind uint8
 
-// Change kinds. Message edits and deletions, reactions and pins will use the next values.
+// Change kinds.
 const (
 	Message Kind = 1 // a top-level message; Seq is its number in the channel
 	Reply   Kind = 2 // a message in a thread; Seq is its number in the thread
@@ -18,12 +18,60 @@ const (
 	// Forgotten is a placeholder for a non-message change that the source cell's log had already
 	// dropped when the workspace moved. Only its rev is known.
 	Forgotten Kind = 7
+
+	Edited         Kind = 8  // Author replaced the Text and Mentions of Target
+	MessageDeleted Kind = 9  // Author deleted Target
+	Reacted        Kind = 10 // Author added the reaction Emoji to Target
+	Unreacted      Kind = 11 // Author removed their reaction Emoji from Target
+	Pinned         Kind = 12 // Author pinned Target
+	Unpinned       Kind = 13 // Author unpinned Target
+	Updated        Kind = 14 // Author changed the channel's settings; Text holds them as JSON
+
+	lastKind = Updated
 )
+
+// IsPost reports whether a change of this kind creates a message or a reply.
+func (k Kind) IsPost() bool { return k == Message || k == Reply }
+
+// Amends reports whether a change of this kind modifies an existing message, its Target.
+func (k Kind) Amends() bool { return k >= Edited && k <= Unpinned }
+
+// Flags holds the boolean properties of a change. The values are stored in logs.
+type Flags uint8
+
+// Change flags.
+const (
+	// Redacted marks a Message, Reply or Edited change whose Text and Mentions were erased because
+	// the message was deleted.
+	Redacted Flags = 1 << iota
+	// Broadcast marks a Reply that was also sent to the channel, and the top-level Message at the
+	// next rev that shows it there. That message's Target is the reply.
+	Broadcast
+)
+
+// Target identifies the message that a change refers to. It repeats the message's immutable fields,
+// so that consumers of the log do not have to read the message.
+type Target struct {
+	ID      topology.MessageID
+	Root    topology.MessageID // empty for a top-level message
+	Seq     topology.Seq       // number in the channel, or in the thread
+	Rev     topology.Rev       // rev of the change that created the message
+	HeadSeq topology.Seq       // HeadSeq of that change
+	TS      int64
+	Author  topology.UserID
+	Flags   Flags // Broadcast, if the message has it
+}
+
+// AsTarget returns a reference to the message or reply that c created.
+func (c Change) AsTarget() *Target {
+	return &Target{ID: c.ID, Root: c.Root, Seq: c.Seq, Rev: c.Rev, HeadSeq: c.HeadSeq, TS: c.TS, Author: c.Author, Flags: c.Flags & Broadcast}
+}
 
 // Change is one row of a channel's log.
 type Change struct {
 	Rev         topology.Rev
 	Kind        Kind
+	Flags       Flags
 	Seq         topology.Seq       // Message, Reply
 	TS          int64              // Unix µs; increases among messages, and separately among membership changes
 	ID          topology.MessageID // Message, Reply
@@ -32,7 +80,12 @@ type Change struct {
 	Root        topology.MessageID // Reply: the top-level message
 	Text        string
 	Mentions    []topology.UserID // mentioned users; MentionAll means everyone in the channel
-	Subjects    []topology.UserID // Created, Joined, Left
+	// Subjects lists the members for Created, Joined and Left. For Edited and MessageDeleted, it
+	// lists the users that the previous text mentioned.
+	Subjects []topology.UserID
+	Target   *Target // see Kind.Amends and Broadcast; shared between copies, so never modified
+	Emoji    string  // Reacted, Unreacted: the canonical name, without colons
+	Count    uint64  // Reacted, Unreacted: the number of users with this reaction after the change
 
 	// Confirmed is the channel's confirmed head when this change was written. A reader that
 	// bypasses the shard owner may expose changes up to the highest Confirmed it sees.

@@ -34,8 +34,10 @@ func drawChange(t *rapid.T) change.Change {
 		return us
 	}
 	id := func(name string) string { return rapid.StringN(0, 60, 255).Draw(t, name) }
+	target := rapid.SampledFrom([]*change.Target{nil, {}, sample().AsTarget()}).Draw(t, "target")
 	return change.Change{
-		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.Byte().Draw(t, "kind")),
+		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.Updated)).Draw(t, "kind")),
+		Flags: change.Flags(rapid.Byte().Draw(t, "flags")), Target: target, Emoji: id("emoji"), Count: rapid.Uint64().Draw(t, "count"),
 		Seq: topology.Seq(rapid.Uint64().Draw(t, "seq")), TS: rapid.Int64().Draw(t, "ts"),
 		ID: topology.MessageID(id("id")), Author: topology.UserID(id("author")), ClientMsgID: id("key"), Root: topology.MessageID(id("root")),
 		Text: rapid.String().Draw(t, "text"), Mentions: users("mentions"), Subjects: users("subjects"),
@@ -88,9 +90,26 @@ func TestCodec_DamageIsRefused(t *testing.T) {
 		t.Errorf("trailing byte: %v", err)
 	}
 	newer := slices.Clone(whole)
-	newer[0]++
+	newer[0] = 3
 	if _, err := change.Decode(newer); !problem.Is(err, problem.Unsupported) {
 		t.Errorf("another version: %v", err)
+	}
+}
+
+// An older process must read plain messages, and must fail on a change that it would misapply.
+func TestCodec_VersionAndUnknownFields(t *testing.T) {
+	if v := sample().Append(nil)[0]; v != 1 {
+		t.Errorf("a plain message has version %d, want 1", v)
+	}
+	deletion := change.Change{Kind: change.MessageDeleted, Target: sample().AsTarget()}.Append(nil)
+	if deletion[0] != 2 {
+		t.Errorf("a deletion has version %d, want 2", deletion[0])
+	}
+	if _, err := change.Decode(append(deletion, 99, 1)); !problem.Is(err, problem.Unsupported) {
+		t.Errorf("unknown field: %v", err)
+	}
+	if _, err := change.Decode(change.Change{Kind: 99}.Append(nil)); !problem.Is(err, problem.Unsupported) {
+		t.Errorf("unknown kind: %v", err)
 	}
 }
 

@@ -8,11 +8,16 @@ import (
 	"parley/internal/topology"
 )
 
-// version is the encoding version. Version 1 consists of the version byte, the kind byte and the
-// fields in the order that Append writes them. Numbers are uvarints (TS is a zigzag varint), and
-// strings and lists are length-prefixed. New fields must be appended under a new version. Older
-// versions must stay readable, because logs and snapshots contain them.
-const version = 1
+// Encoding versions. Version 1 consists of the version byte, the kind byte and the fields in the
+// order that Append writes them. Numbers are uvarints (TS is a zigzag varint), and strings and lists
+// are length-prefixed. Version 2 adds the tagged fields in optional.go.
+//
+// Append uses version 1 whenever it can. A release that reads only version 1 therefore still reads
+// plain messages, and fails on an edit or a deletion instead of skipping it.
+const (
+	versionFixed  = 1
+	versionTagged = 2
+)
 
 // Size limits for Decode. They are far above the API's limits for a post, so that every logged
 // change can be decoded, but low enough that a corrupt length cannot cause a large allocation.
@@ -25,7 +30,7 @@ const (
 
 // Append appends the encoding of c to b and returns the extended slice.
 func (c Change) Append(b []byte) []byte {
-	b = append(b, version, byte(c.Kind))
+	b = append(b, c.version(), byte(c.Kind))
 	b = binary.AppendUvarint(b, uint64(c.Rev))
 	b = binary.AppendUvarint(b, uint64(c.Seq))
 	b = binary.AppendVarint(b, c.TS)
@@ -37,12 +42,16 @@ func (c Change) Append(b []byte) []byte {
 	b = appendNames(b, c.Mentions)
 	b = appendNames(b, c.Subjects)
 	b = binary.AppendUvarint(b, uint64(c.Confirmed))
-	return binary.AppendUvarint(b, uint64(c.HeadSeq))
+	return c.appendOptional(binary.AppendUvarint(b, uint64(c.HeadSeq)))
 }
 
 // Check returns a TooLarge error if c exceeds the limits of Decode.
 func (c Change) Check() error {
-	for _, s := range []string{string(c.ID), string(c.Author), c.ClientMsgID, string(c.Root)} {
+	var t Target
+	if c.Target != nil {
+		t = *c.Target
+	}
+	for _, s := range []string{string(c.ID), string(c.Author), c.ClientMsgID, string(c.Root), c.Emoji, string(t.ID), string(t.Root), string(t.Author)} {
 		if len(s) > idMax {
 			return problem.New(problem.TooLarge, "an ID in the change is %d bytes long; the limit is %d", len(s), idMax)
 		}
@@ -65,13 +74,16 @@ func (c Change) Check() error {
 }
 
 // Decode decodes a change encoded by Append. It returns Internal for corrupt input and Unsupported
-// for an unknown version. The result shares no memory with b.
+// for an unknown version, kind or field. The result shares no memory with b.
 func Decode(b []byte) (Change, error) {
 	if len(b) < 2 || len(b) > sizeMax {
 		return Change{}, problem.New(problem.Internal, "corrupt change in the message log: invalid size of %d bytes", len(b))
 	}
-	if b[0] != version {
-		return Change{}, problem.New(problem.Unsupported, "a change in the log has version %d; this release reads version %d", b[0], version)
+	if b[0] != versionFixed && b[0] != versionTagged {
+		return Change{}, problem.New(problem.Unsupported, "a change in the log has version %d; this release reads up to version %d", b[0], versionTagged)
+	}
+	if Kind(b[1]) > lastKind {
+		return Change{}, problem.New(problem.Unsupported, "a change in the log has unknown kind %d; upgrade this process", b[1])
 	}
 	r := reader{b: b[2:]}
 	c := Change{
@@ -82,7 +94,12 @@ func Decode(b []byte) (Change, error) {
 		Mentions: r.names(), Subjects: r.names(),
 		Confirmed: topology.Rev(r.uvarint()), HeadSeq: topology.Seq(r.uvarint()),
 	}
-	if r.bad || len(r.b) != 0 {
+	if b[0] == versionTagged {
+		if err := r.optional(&c); err != nil {
+			return Change{}, err
+		}
+	}
+	if r.bad || len(r.b) != 0 || c.version() != b[0] {
 		return Change{}, problem.New(problem.Internal, "corrupt change in the message log: its fields do not match its size of %d bytes", len(b))
 	}
 	return c, nil

@@ -193,3 +193,21 @@ func putBounded[K comparable, V any](m map[K]V, k K, v V) {
 	}
 	m[k] = v
 }
+
+// admit checks that the author may post to the channel and returns the channel's row.
+func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
+	if err := s.admission.checkOpen(ctx, p.Channel.Place); err != nil {
+		return Info{}, err
+	}
+	info, err := s.admission.writableInfo(ctx, p.Channel)
+	if err != nil {
+		return Info{}, err
+	}
+	if err := sh.checkMember(ctx, p.Channel, info, p.Author); err != nil {
+		return Info{}, err
+	}
+	if info.Importing {
+		return Info{}, problem.New(problem.Conflict, "the channel is being imported; post when the import is finished")
+	}
+	return info, nil
+}

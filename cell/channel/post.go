@@ -117,24 +117,6 @@ func checkKey(key string) error {
 	return nil
 }
 
-// admit checks that the author may post to the channel and returns the channel's row.
-func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
-	if err := s.admission.checkOpen(ctx, p.Channel.Place); err != nil {
-		return Info{}, err
-	}
-	info, err := s.admission.writableInfo(ctx, p.Channel)
-	if err != nil {
-		return Info{}, err
-	}
-	if err := sh.checkMember(ctx, p.Channel, info, p.Author); err != nil {
-		return Info{}, err
-	}
-	if info.Importing {
-		return Info{}, problem.New(problem.Conflict, "the channel is being imported; post when the import is finished")
-	}
-	return info, nil
-}
-
 // lagMemoryFactor limits the memory of changes not yet in the history store, as a multiple of
 // Config.CacheBytes (256 MiB by default).
 const lagMemoryFactor = 4

@@ -20,11 +20,29 @@ type Checkpoint struct {
 	TS      int64        // timestamp of the change at Applied, in µs
 }
 
-// Message is a message with its thread summary. Change.Kind is Message or Reply.
+// Message is the current state of a message. Change is the Message or Reply that created it, with
+// the Text and Mentions of the latest edit. Both are empty if the message was deleted.
 type Message struct {
 	change.Change
 	ReplyCount  uint64 // top-level only
 	LastReplyTS int64  // µs; 0 = no reply
+
+	EditedRev  topology.Rev // rev of the latest edit; 0 if there is none
+	EditedTS   int64
+	DeletedRev topology.Rev    // rev of the deletion; 0 if the message is not deleted
+	AmendedRev topology.Rev    // rev of the latest edit, deletion, reaction or pin change; 0 if there is none
+	PinnedBy   topology.UserID // empty if the message is not pinned
+	PinnedTS   int64
+	Reactions  []Reaction // oldest first
+}
+
+// IsDeleted reports whether the message was deleted.
+func (m *Message) IsDeleted() bool { return m.DeletedRev != 0 || m.Flags&change.Redacted != 0 }
+
+// Reaction lists the users who reacted to a message with one emoji, oldest first.
+type Reaction struct {
+	Emoji string
+	Users []topology.UserID
 }
 
 // Batch holds consecutive confirmed changes of one channel. It must start at or below Checkpoint.Applied

@@ -23,6 +23,13 @@ const (
 	TypeError     = "error"
 	TypeGoaway    = "goaway"
 	TypePong      = "pong"
+
+	TypeMessageEdited   = "message_edited"
+	TypeMessageDeleted  = "message_deleted"
+	TypeReactionAdded   = "reaction_added"
+	TypeReactionRemoved = "reaction_removed"
+	TypePinAdded        = "pin_added"
+	TypePinRemoved      = "pin_removed"
 )
 
 // Client frame types.
@@ -34,13 +41,14 @@ const (
 	TypePing        = "ping"
 )
 
-// Values of ChannelEvent.Event. The first four are changes to a channel and carry its rev.
+// Values of ChannelEvent.Event. The first five are changes to a channel and carry its rev.
 // ChannelGained and ChannelLost are changes to the user's channel list and carry urev instead.
 const (
 	ChannelCreated = "created"
 	MemberJoined   = "member_joined"
 	MemberLeft     = "member_left"
 	ChannelDeleted = "deleted"
+	ChannelUpdated = "updated"
 	ChannelGained  = "gained"
 	ChannelLost    = "lost"
 )
@@ -65,48 +73,11 @@ type HelloChannel struct {
 	Rev topology.Rev       `json:"rev" doc:"the channel's latest revision when the session started"`
 }
 
-// MessageEvent delivers a new message. Clients use Rev to detect gaps.
-type MessageEvent struct {
-	Type      string             `json:"type"`
-	ChannelID topology.ChannelID `json:"channel_id"`
-	Rev       topology.Rev       `json:"rev"`
-	Message   Message            `json:"message"`
-}
-
-// ChannelEvent reports either a channel change other than a message (Rev is set) or a change to the
-// user's channel list (URev is set, and for "gained" also Channel).
-type ChannelEvent struct {
-	Type      string             `json:"type"`
-	Event     string             `json:"event" enum:"created,member_joined,member_left,deleted,gained,lost"`
-	ChannelID topology.ChannelID `json:"channel_id"`
-	Rev       topology.Rev       `json:"rev,omitempty"`
-	URev      topology.URev      `json:"urev,omitempty"`
-	UserIDs   []topology.UserID  `json:"user_ids,omitempty" doc:"the users who joined or left"`
-	By        topology.UserID    `json:"by,omitempty" doc:"the user who made the change"`
-	Channel   *Channel           `json:"channel,omitempty"`
-	TS        *Timestamp         `json:"ts,omitempty" format:"date-time"`
-}
-
-// ReadStateEvent sends a user's new read position to all of the user's sessions.
-type ReadStateEvent struct {
-	Type string `json:"type"`
-	ReadState
-}
-
 // TypingEvent reports that a user is typing. It expires after TypingTTL.
 type TypingEvent struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	UserID    topology.UserID    `json:"user_id"`
-}
-
-// PresenceEvent reports a user's status: online, away, offline or unknown. Without a UserID it
-// applies to all users: "unknown" means that presence is unavailable, and "offline" is sent on
-// recovery, followed by events for the users who are connected.
-type PresenceEvent struct {
-	Type   string          `json:"type"`
-	UserID topology.UserID `json:"user_id,omitempty"`
-	Status string          `json:"status" enum:"online,away,offline,unknown"`
 }
 
 // ResumedEvent marks the end of catch-up for one channel or for UserCursor. Live events follow,
@@ -179,6 +150,8 @@ func Events() map[string]any {
 		TypeHello: Hello{}, TypeMessage: MessageEvent{}, TypeChannel: ChannelEvent{}, TypeReadState: ReadStateEvent{}, TypeTyping: TypingEvent{},
 		TypePresence: PresenceEvent{}, TypeResumed: ResumedEvent{}, TypeReset: ResetEvent{}, TypeAck: AckEvent{}, TypeError: ErrorEvent{},
 		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{},
+		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
+		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 	}
 }
 

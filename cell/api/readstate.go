@@ -1,0 +1,50 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// Unread derives read states; see package unread.
+type Unread interface {
+	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
+	MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error
+	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
+}
+
+type markReadIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Body    chat.MarkReadRequest
+}
+
+func (a *API) registerReadState(doc huma.API) {
+	const base = "/api/v1/channels/{channel_id}"
+	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
+	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
+}
+
+func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadState], error) {
+	c := callerOf(ctx)
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+		return nil, err
+	}
+	s, err := a.unread.MarkRead(ctx, c.Place, c.User, in.Channel, in.Body.LastReadMessageID)
+	if err != nil {
+		return nil, err
+	}
+	return respond(s), nil
+}
+
+func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadResponse], error) {
+	c := callerOf(ctx)
+	states, err := a.unread.All(ctx, c.Place, c.User)
+	if err != nil {
+		return nil, err
+	}
+	return respond(chat.UnreadResponse{Channels: states}), nil
+}

@@ -1,0 +1,87 @@
+package change
+
+import (
+	"encoding/binary"
+	"math"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// Tags of the optional fields, which follow the fixed fields in ascending order of tag. A field with
+// a zero value is omitted. The tags are stored in logs and must never be renumbered.
+const (
+	tagFlags  = 1
+	tagTarget = 2
+	tagEmoji  = 3
+	tagCount  = 4
+)
+
+// version returns the lowest encoding version that can represent c.
+func (c Change) version() byte {
+	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 {
+		return versionTagged
+	}
+	return versionFixed
+}
+
+func (c Change) appendOptional(b []byte) []byte {
+	if c.Flags != 0 {
+		b = binary.AppendUvarint(append(b, tagFlags), uint64(c.Flags))
+	}
+	if t := c.Target; t != nil {
+		b = appendText(appendText(append(b, tagTarget), t.ID), t.Root)
+		b = binary.AppendUvarint(b, uint64(t.Seq))
+		b = binary.AppendUvarint(b, uint64(t.Rev))
+		b = binary.AppendUvarint(b, uint64(t.HeadSeq))
+		b = appendText(binary.AppendVarint(b, t.TS), t.Author)
+		b = binary.AppendUvarint(b, uint64(t.Flags))
+	}
+	if c.Emoji != "" {
+		b = appendText(append(b, tagEmoji), c.Emoji)
+	}
+	if c.Count != 0 {
+		b = binary.AppendUvarint(append(b, tagCount), c.Count)
+	}
+	return b
+}
+
+// optional reads the remaining input into c. It rejects an unknown tag, because a process that
+// dropped the field would store an incomplete change in history.
+func (r *reader) optional(c *Change) error {
+	for last := uint64(0); len(r.b) > 0; {
+		tag := r.uvarint()
+		if tag > tagCount {
+			return problem.New(problem.Unsupported, "a change in the log has unknown field %d; upgrade this process", tag)
+		}
+		// Only a target can start with a zero byte. Any other zero value would have been omitted.
+		if tag <= last || len(r.b) == 0 || (r.b[0] == 0 && tag != tagTarget) {
+			r.fail()
+			break
+		}
+		switch last = tag; tag {
+		case tagFlags:
+			c.Flags = r.flags()
+		case tagTarget:
+			c.Target = &Target{
+				ID: topology.MessageID(r.text(idMax)), Root: topology.MessageID(r.text(idMax)),
+				Seq: topology.Seq(r.uvarint()), Rev: topology.Rev(r.uvarint()), HeadSeq: topology.Seq(r.uvarint()),
+				TS: r.varint(), Author: topology.UserID(r.text(idMax)), Flags: r.flags(),
+			}
+		case tagEmoji:
+			c.Emoji = r.text(idMax)
+		case tagCount:
+			c.Count = r.uvarint()
+		}
+	}
+	return nil
+}
+
+func (r *reader) flags() Flags {
+	v := r.uvarint()
+	if v > math.MaxUint8 {
+		r.fail()
+		return 0
+	}
+	return Flags(v)
+}

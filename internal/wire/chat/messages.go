@@ -1,0 +1,96 @@
+package chat
+
+import "parley/internal/topology"
+
+// Message is a chat message. History, threads and live events all use this form.
+type Message struct {
+	MessageID   topology.MessageID  `json:"message_id"`
+	ChannelID   topology.ChannelID  `json:"channel_id"`
+	Seq         topology.Seq        `json:"seq" doc:"sequence number in the channel or, for a reply, in its thread"`
+	TS          Timestamp           `json:"ts" format:"date-time"`
+	UserID      topology.UserID     `json:"user_id"`
+	Text        string              `json:"text"`
+	ThreadRoot  *topology.MessageID `json:"thread_root" doc:"ID of the thread's root message; null for a top-level message"`
+	ReplyCount  uint64              `json:"reply_count"`
+	LastReplyTS *Timestamp          `json:"last_reply_ts" format:"date-time"`
+	ClientMsgID string              `json:"client_msg_id"`
+	Imported    bool                `json:"imported,omitempty" doc:"true if the message was imported rather than posted in Parley"`
+
+	Rev         topology.Rev    `json:"rev,omitempty" doc:"revision of the latest change to the message's text, reactions or pin; ignore amendment events up to it"`
+	Version     topology.Rev    `json:"version,omitempty" doc:"revision at which the text was posted or last edited"`
+	EditedTS    *Timestamp      `json:"edited_ts,omitempty" format:"date-time"`
+	Deleted     bool            `json:"deleted,omitempty" doc:"true for a tombstone, which keeps its seq and thread but has no text"`
+	Reactions   []Reaction      `json:"reactions,omitempty"`
+	PinnedBy    topology.UserID `json:"pinned_by,omitempty"`
+	Broadcast   bool            `json:"broadcast,omitempty" doc:"true for a reply that was also sent to the channel"`
+	BroadcastOf *MessageRef     `json:"broadcast_of,omitempty" doc:"the reply that this top-level message shows in the channel"`
+}
+
+// PostRequest is the body of POST /api/v1/channels/{id}/messages.
+type PostRequest struct {
+	Text        string              `json:"text" minLength:"1" maxLength:"40000" doc:"UTF-8 text with at least one visible character"`
+	ThreadRoot  *topology.MessageID `json:"thread_root,omitempty" nullable:"true" doc:"the top-level message to reply to"`
+	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key that makes the post safe to retry for 24 h; equivalent to the Idempotency-Key header"`
+	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply to the channel"`
+}
+
+// Posted is the response to a post.
+type Posted struct {
+	MessageID topology.MessageID `json:"message_id"`
+	TS        Timestamp          `json:"ts" format:"date-time"`
+	Seq       topology.Seq       `json:"seq"`
+	Rev       topology.Rev       `json:"rev"`
+}
+
+// MessagePage is a page of history or of a thread.
+type MessagePage struct {
+	Messages []Message `json:"messages"`
+	HasMore  bool      `json:"has_more"`
+}
+
+// MessageRef identifies a message, or a reply and its thread, within a channel.
+type MessageRef struct {
+	MessageID  topology.MessageID `json:"message_id"`
+	ThreadRoot topology.MessageID `json:"thread_root,omitempty" doc:"ID of the thread's root message, if this is a reply"`
+}
+
+// Reaction summarizes the reactions to a message with one emoji.
+type Reaction struct {
+	Name    string            `json:"name" doc:"canonical emoji name, without colons"`
+	Count   uint64            `json:"count"`
+	UserIDs []topology.UserID `json:"user_ids" doc:"the first 50 users who reacted, and the caller if the caller reacted"`
+}
+
+// EditRequest is the body of PATCH …/messages/{message_id}.
+type EditRequest struct {
+	Text    string       `json:"text" minLength:"1" maxLength:"40000" doc:"UTF-8 text with at least one visible character"`
+	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
+}
+
+// Amended is the response to an edit, deletion, reaction or pin.
+type Amended struct {
+	Rev     topology.Rev `json:"rev" doc:"revision of the change, which is the new version after an edit; if nothing changed, a revision at which the message was already in this state"`
+	Changed bool         `json:"changed" doc:"false if the message was already in the requested state"`
+}
+
+// AmendmentEvent reports that a message was edited, deleted, reacted to, pinned or unpinned.
+type AmendmentEvent struct {
+	Type      string             `json:"type" enum:"message_edited,message_deleted,reaction_added,reaction_removed,pin_added,pin_removed"`
+	ChannelID topology.ChannelID `json:"channel_id"`
+	Rev       topology.Rev       `json:"rev"`
+	MessageRef
+	Seq   topology.Seq    `json:"seq" doc:"the message's sequence number in its channel or thread"`
+	By    topology.UserID `json:"by" doc:"the user who made the change"`
+	TS    Timestamp       `json:"ts" format:"date-time"`
+	Text  string          `json:"text,omitempty" doc:"the new text after an edit; omitted if the message has since been deleted"`
+	Name  string          `json:"name,omitempty" doc:"the reaction's emoji name"`
+	Count uint64          `json:"count,omitempty" doc:"number of users with this reaction after the change; omitted if zero"`
+}
+
+// MessageEvent delivers a new message. Clients use Rev to detect gaps.
+type MessageEvent struct {
+	Type      string             `json:"type"`
+	ChannelID topology.ChannelID `json:"channel_id"`
+	Rev       topology.Rev       `json:"rev"`
+	Message   Message            `json:"message"`
+}
