@@ -61,15 +61,30 @@ export interface Workspace {
   readonly name: string
   readonly me: User
   readonly status: Status
-  /** The user's channels, sorted by name. */
+  /** The user's channels, sorted by name, without direct conversations and archived channels. */
   readonly channels: readonly Channel[]
-  /** Totals across unmuted channels. The badge shows `mentions`. */
+  /** The open direct conversations, most recently active first. */
+  readonly directs: readonly Channel[]
+  /** Totals across unmuted channels and direct conversations. The badge shows `mentions`. */
   readonly unread: number
   readonly mentions: number
+  /** The number of followed threads with unread replies. */
+  readonly unreadThreads: number
+  /** The number of unread messages and replies that mention the user, for the Mentions view. */
+  readonly unreadMentions: number
   /** Unsent and rejected messages in all channels. */
   readonly unsent: readonly Message[]
   /** Up to 30 other users who are known to be online, sorted by name. */
   readonly online: readonly User[]
+  readonly account: Account
+
+  /** The followed threads, with the latest reply first. */
+  readonly threadList: Feed<ThreadEntry>
+  /** The messages and replies that mention the user, newest first. */
+  readonly mentionList: Feed<MentionEntry>
+  readonly savedList: Feed<Entry>
+  /** Returns a channel's pinned messages. */
+  pins(channelId: string): Feed<Entry>
 
   channel(id: string): Channel | undefined
   /** Returns a user, as a placeholder with `known: false` until the name loads. */
@@ -81,6 +96,7 @@ export interface Workspace {
   /** Opens a channel at the given target and returns the message to scroll to. */
   jump(channelId: string, place: JumpTarget): Promise<JumpResult>
 
+  /** Searches messages. Dates in the query use the browser's time zone. */
   search(query: string, options?: SearchOptions): Promise<SearchPage>
   /** Finds channels and users for autocomplete, from the cache and from the server if it responds in time. */
   find(text: string, options?: FindOptions): Promise<Found>
@@ -95,14 +111,27 @@ export interface Workspace {
   leave(channelId: string, last?: boolean): Promise<void>
   invite(channelId: string, userIds: readonly string[]): Promise<void>
   remove(channelId: string, userId: string): Promise<void>
-  /** Mutes or unmutes a channel in this browser only. A muted channel has no badge or notifications. */
-  mute(channelId: string, muted: boolean): void
+  /** Mutes or unmutes a channel on all devices. A muted channel has no badge or notifications. */
+  mute(channelId: string, muted: boolean): Promise<void>
+  updateChannel(channelId: string, change: Partial<ChannelSettings>): Promise<void>
+  /** Marks all channels, threads and mentions as read. */
+  markAllRead(): Promise<void>
+
+  /** Opens the direct conversation with up to 8 other users. An empty list opens the user's notes to self. */
+  openDirect(userIds: readonly string[]): Promise<Channel>
+  /** Removes a conversation from `directs` until its next message. Its history is kept. */
+  closeDirect(channelId: string): Promise<void>
+  /** Lists all of the user's direct conversations, including closed ones. */
+  browseDirects(cursor?: string): Promise<Page<Channel>>
 
   /** Lists the user's active sessions. */
   devices(): Promise<readonly Device[]>
   revokeSession(id: string): Promise<void>
 
-  /** Subscribes to mentions of the user and replies to their threads. Returns a function that unsubscribes. */
+  /**
+   * Subscribes to mentions, direct messages and replies in followed threads, except during do not disturb. Returns a
+   * function that unsubscribes.
+   */
   onNotice(listener: (notice: Notice) => void): () => void
 }
 
@@ -112,23 +141,127 @@ export interface Page<T> {
   readonly next?: string
 }
 
-export type Presence = 'online' | 'away' | 'offline' | 'unknown'
+/** A list from the server. It loads when a component first reads it, and stays current while it is displayed. */
+export interface Feed<T> {
+  readonly items: readonly T[]
+  /** True until the first page has loaded or failed. */
+  readonly loading: boolean
+  /** The error message if the list failed to load. `reload()` retries. */
+  readonly problem?: string
+  readonly hasMore: boolean
+  more(): Promise<void>
+  reload(): Promise<void>
+}
 
-export interface User {
+/** A message outside its timeline. `message.id` is unique within a feed. */
+export interface Entry {
+  readonly message: Message
+  readonly channel: ChannelInfo
+}
+
+/** A followed thread. `message` is its root, and `message.newReplies` is its unread count. */
+export type ThreadEntry = Entry
+
+export interface MentionEntry extends Entry {
+  /** True until the user reads the message in its channel, or the reply in its thread. */
+  readonly unread: boolean
+}
+
+/** The user's own settings. The server stores them, so they apply on all devices. */
+export interface Account {
+  readonly preferences: Preferences
+  /** Applies the change immediately, and reverts it if the request fails. */
+  setPreferences(change: Partial<Preferences>): Promise<void>
+  updateProfile(change: Partial<Profile>): Promise<void>
+  /** Sets the status, or clears it if the argument is undefined. */
+  setStatus(status: UserStatus | undefined): Promise<void>
+  /** True if the user has chosen to appear away. */
+  readonly away: boolean
+  setAway(away: boolean): Promise<void>
+  readonly dnd: DoNotDisturb
+  /** Pauses notifications until a time in Unix ms. Zero ends the snooze. */
+  snooze(until: number): Promise<void>
+  /** Sets or removes the schedule. If the profile has no time zone, it is set to the browser's. */
+  setSchedule(schedule: Schedule | undefined): Promise<void>
+}
+
+export interface Preferences {
+  /** If false, Ctrl+Enter sends and Enter inserts a newline. */
+  readonly enterSends: boolean
+  /** This and the following preferences are undefined until the user makes a choice. */
+  readonly notices?: 'mentions' | 'none'
+  readonly theme?: string
+  readonly language?: string
+}
+
+export interface DoNotDisturb {
+  /** True while the snooze or the schedule pauses notifications. */
+  readonly active: boolean
+  /** The end of the snooze in Unix ms, or 0 if there is none. */
+  readonly snoozeUntil: number
+  readonly schedule?: Schedule
+}
+
+/** A recurring do-not-disturb period in the user's time zone. It can extend past midnight. */
+export interface Schedule {
+  /** The days on which the period starts, where 0 is Sunday. */
+  readonly days: readonly number[]
+  /** A time of day such as `22:00`. */
+  readonly start: string
+  readonly end: string
+}
+
+export interface Profile {
+  readonly displayName: string
+  readonly title: string
+  /** An IANA name such as `Europe/Berlin`, or '' if it is not set. */
+  readonly timeZone: string
+}
+
+export interface UserStatus {
+  readonly text: string
+  /** An emoji name without colons, or ''. */
+  readonly emoji: string
+  /** The expiry in Unix ms, or 0 if there is none. */
+  readonly expires: number
+}
+
+export type Presence = 'online' | 'away' | 'dnd' | 'offline' | 'unknown'
+
+/** The model subscribes to a user's presence and profile while a component displays `presence`, `status` or `label`. */
+export interface User extends Profile {
   readonly id: string
   readonly name: string
   /** The display name, followed by the username if it is ambiguous. */
   readonly label: string
   readonly presence: Presence
+  /** Undefined if the user has no status or it has expired. */
+  readonly status: UserStatus | undefined
+  readonly admin: boolean
   readonly inactive: boolean
   /** False while the name is being loaded. */
   readonly known: boolean
 }
 
-export interface ChannelInfo {
-  readonly id: string
+export interface ChannelSettings {
+  /** For a direct conversation, the labels of `users`, separated by commas. */
   readonly name: string
   readonly topic: string
+  readonly archived: boolean
+  /** Whether new users join the channel automatically. */
+  readonly default: boolean
+  /** Whether only admins and `posters` can post. */
+  readonly announcement: boolean
+  /** User IDs. */
+  readonly posters: readonly string[]
+}
+
+export interface ChannelInfo extends ChannelSettings {
+  readonly id: string
+  /** True for a direct conversation. */
+  readonly direct: boolean
+  /** The other users in a direct conversation, or only the user in notes to self. Empty for a channel. */
+  readonly users: readonly User[]
   readonly private: boolean
   readonly isMember: boolean
   readonly memberCount: number
@@ -137,8 +270,17 @@ export interface ChannelInfo {
 
 export interface Channel extends ChannelInfo {
   readonly unread: number
+  /** Unread mentions, including those in threads. In a direct conversation, every unread message counts. */
   readonly mentions: number
   readonly muted: boolean
+  /** True if the channel was deleted, or is private and the user is not a member. Its timelines are then empty. */
+  readonly noAccess: boolean
+  /** Whether the user can post top-level messages. */
+  readonly canPost: boolean
+  /** Whether the user can reply, react and pin. */
+  readonly canReply: boolean
+  /** The settings that the user can change. */
+  readonly editable: readonly (keyof ChannelSettings)[]
   /** Whether the channel has an unsent draft. */
   readonly hasDraft: boolean
   /** The time of the last message in Unix ms, or 0 if unknown. */
@@ -164,8 +306,9 @@ export interface Message {
   readonly problem?: string
   /** The ID of the thread's root message. Empty for a top-level message. */
   readonly threadRoot: string
+  /** The number of replies, excluding deleted ones. */
   readonly replyCount: number
-  /** The number of replies from other users since the thread was last read in this browser. */
+  /** The number of unread replies, if the user follows the thread. */
   readonly newReplies: number
   readonly lastReply: number
   readonly mentionsMe: boolean
@@ -173,6 +316,44 @@ export interface Message {
   /** `retry` and `discard` apply only to `failed` messages. */
   retry(): void
   discard(): void
+
+  /** The time of the last edit in Unix ms, or 0. */
+  readonly edited: number
+  /** Changes with every edit. */
+  readonly version: number
+  /** A deleted message has no text. Timelines omit it unless it has replies, and feeds unless it is a thread's root. */
+  readonly deleted: boolean
+  readonly reactions: readonly Reaction[]
+  readonly pinnedBy: User | undefined
+  readonly saved: boolean
+  /** Whether the user follows the thread that this message starts or belongs to. */
+  readonly following: boolean
+  /** True for a reply that was also sent to the channel. */
+  readonly broadcast: boolean
+  /** Set on the channel's copy of such a reply. */
+  readonly broadcastOf: { readonly rootId: string; readonly replyId: string } | undefined
+  readonly canEdit: boolean
+  readonly canDelete: boolean
+
+  /** Pass the `version` from when editing began. Rejects with kind `conflict` if the text has changed since then. */
+  edit(text: string, version?: number): Promise<void>
+  delete(): Promise<void>
+  /** Adds or removes the user's reaction immediately, and reverts that if the request fails. */
+  react(name: string, on: boolean): Promise<void>
+  pin(on: boolean): Promise<void>
+  save(on: boolean): Promise<void>
+  follow(on: boolean): Promise<void>
+  /** Marks this message and later ones as unread. Its timeline ignores `markRead` until the user reopens it or posts. */
+  markUnread(): Promise<void>
+}
+
+export interface Reaction {
+  /** The emoji name, without colons. */
+  readonly name: string
+  readonly count: number
+  readonly mine: boolean
+  /** About the first 50 users who reacted. */
+  readonly userIds: readonly string[]
 }
 
 /** A sliding window of at most a few hundred messages, oldest first. */
@@ -194,8 +375,10 @@ export interface Timeline {
   /** Set to false while the user is scrolled up, so that new messages do not evict the ones being read. */
   atBottom: boolean
 
-  /** Queues a message and shows it immediately as `sending`. */
-  post(text: string): void
+  /** Queues a message and shows it immediately as `sending`. `broadcast` also sends a reply to the channel. */
+  post(text: string, options?: { broadcast?: boolean }): void
+  /** The users whom the last post mentioned but who are not in the channel. Assign `[]` to dismiss the hint. */
+  nonMembers: readonly User[]
   /** Sends a rate-limited typing indicator. Call it on every keystroke. */
   typing(): void
   readonly typists: readonly User[]
@@ -257,13 +440,14 @@ export interface FindOptions {
   readonly limit?: number
   /** The kinds of results to return. Defaults to both. */
   readonly kinds?: readonly ('channel' | 'person')[]
-  /** A hint to rank matches in this channel first. */
+  /** Ranks the members of this channel first. */
   readonly channelId?: string
   /** Searches only the cache, so that results arrive before the next keystroke. */
   readonly known?: boolean
 }
 
 export interface Found {
+  /** Never includes direct conversations. */
   readonly channels: readonly ChannelInfo[]
   readonly users: readonly User[]
 }
@@ -277,7 +461,7 @@ export interface Device {
 }
 
 export interface Notice {
-  readonly kind: 'mention' | 'reply'
+  readonly kind: 'mention' | 'reply' | 'direct'
   readonly message: Message
   readonly channel: Channel
 }
@@ -326,4 +510,6 @@ export interface Problem extends Error {
   readonly kind: string
   /** The invalid request field, if any. */
   readonly field?: string
+  /** False if repeating the same request cannot succeed, as with an invalid search query. */
+  readonly retryable: boolean
 }
