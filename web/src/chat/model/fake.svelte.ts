@@ -1,5 +1,7 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { parseBody } from './body'
+import { FakeAccount, FakeChannel, fakeFeed, FakeMessage, FakeUser } from './fake-entities.svelte'
+import { ApiError } from './problem'
 import type * as T from './types'
 
 /**
@@ -37,71 +39,13 @@ const sentences = [
     'We would never have caught it without the new dashboards, so thanks to everyone who helped build them.',
 ]
 
-class FakeUser implements T.User {
-  presence = $state<T.Presence>('offline')
-  inactive = false
-  known = true
-  constructor(
-    readonly id: string,
-    readonly name: string,
-    readonly label: string,
-  ) {}
-}
-
-class FakeChannel implements T.Channel {
-  topic = $state('')
-  isMember = $state(true)
-  memberCount = $state(0)
-  unread = $state(0)
-  mentions = $state(0)
-  muted = $state(false)
-  hasDraft = $state(false)
-  lastActivity = $state(0)
-  created = Date.now() - 90 * 24 * 60 * minute
-  all: FakeMessage[] = []
-  lastRead = ''
-  constructor(
-    readonly id: string,
-    readonly name: string,
-    readonly isPrivate: boolean,
-  ) {}
-  get private() {
-    return this.isPrivate
-  }
-}
-
-class FakeMessage implements T.Message {
-  id = $state('')
-  state = $state<T.MessageState>('sent')
-  problem = $state<string>()
-  replyCount = $state(0)
-  newReplies = $state(0)
-  lastReply = $state(0)
-  time = $state(0)
-  imported = false
-  mentionsMe = false
-  replies: FakeMessage[] = []
-  retry = () => {}
-  discard = () => {}
-  constructor(
-    readonly key: string,
-    readonly channelId: string,
-    readonly author: T.User,
-    readonly mine: boolean,
-    readonly text: string,
-    readonly threadRoot: string,
-  ) {}
-  get body(): T.Block[] {
-    return parseBody(this.text)
-  }
-}
-
 class FakeTimeline implements T.ChannelTimeline, T.Thread {
   loading = false
   atBottom = true
   from = $state(0)
   to = $state(0)
   typists = $state<T.User[]>([])
+  nonMembers = $state.raw<readonly T.User[]>([])
   #draft = $state('')
   version = $state(0)
   firstUnread = ''
@@ -118,7 +62,8 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
   }
   get items(): T.Message[] {
     void this.version
-    return this.all.slice(this.from, this.to)
+    if (this.channel.noAccess) return []
+return this.all.slice(this.from, this.to).filter((m) => !m.deleted || m.replyCount > 0)
   }
   get atStart() {
     return this.from === 0
@@ -163,9 +108,12 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
     if (this.root) this.root.replyCount++
   }
   /** Posts a message. Text that starts with "fail" is rejected, to demonstrate the error state. */
-  post(text: string) {
+  post(text: string, { broadcast = false } = {}) {
     const ws = this.workspace
     const m = ws.message(this.channel, ws.me, text, this.root?.id ?? '', Date.now())
+    if (broadcast) ws.open(this.channel.id).add(ws.broadcast(m))
+// Priya is treated as a non-member of every channel.
+this.nonMembers = text.includes('@priya') ? [ws.user('U0015')] : []
     const id = m.id
     m.id = ''
     const send = () => {
@@ -211,6 +159,7 @@ class FakeWorkspace implements T.Workspace {
   listeners = new Set<(notice: T.Notice) => void>()
   count = 0
   me: FakeUser
+  account: FakeAccount
   constructor(
     readonly id: string,
     readonly slug: string,
@@ -222,12 +171,18 @@ class FakeWorkspace implements T.Workspace {
       const id = `U${String(i).padStart(4, '0')}`
       const p = new FakeUser(id, name, name[0]!.toUpperCase() + name.slice(1))
       p.presence = (['online', 'away', 'offline'] as const)[i % 3]!
+if (i === 3) p.presence = 'dnd'
+if (i === 1) p.status = { text: 'Reviewing the release', emoji: 'eyes', expires: 0 }
+p.title = ['Engineering manager', 'Site reliability engineer', ''][i % 3]!
+p.timeZone = ['Europe/Berlin', 'America/Los_Angeles', ''][i % 3]!
       this.userCache.set(id, p)
     }
     const users = [...this.userCache.values()]
     this.me = users[0]!
+this.me.admin = true
+this.account = new FakeAccount(this.me)
     for (let i = 0; i < size.channels; i++) {
-      const c = new FakeChannel(
+      const c = new FakeChannel(this.me, 
         `C${String(i).padStart(4, '0')}`,
         channelNames[i % channelNames.length]! +
           (i < channelNames.length ? '' : `-${Math.floor(i / channelNames.length) + 1}`),
@@ -253,22 +208,106 @@ class FakeWorkspace implements T.Workspace {
       c.lastActivity = c.all.at(-1)?.time ?? 0
       this.all.push(c)
     }
+    if (size.messages > 0 && size.channels > 1) this.addSamples(this.all[1]!)
+  }
+  /** Adds direct conversations, and a message in each state to the given channel. */
+  addSamples(c: FakeChannel) {
+    const [bob, carla] = [this.user('U0001'), this.user('U0002')]
+    let time = Date.now() - 20 * minute
+    const add = (to: FakeChannel, author: T.User, text: string, state: Partial<FakeMessage> = {}) => {
+      const m = Object.assign(this.message(to, author, text, '', (time += minute)), state)
+      to.all.push(m)
+      return m
+    }
+    const reply = (root: FakeMessage, author: T.User, text: string) => {
+      const m = this.message(c, author, text, root.id, (time += minute))
+      Object.assign(root, { replyCount: root.replies.push(m), lastReply: time })
+      return m
+    }
+    const reactions = [
+      { name: 'tada', count: 3, mine: true, userIds: [bob.id, carla.id, this.me.id] },
+      { name: 'eyes', count: 1, mine: false, userIds: [carla.id] },
+    ]
+    add(c, bob, 'The release checklist is in the wiki.', { reactions, pinnedBy: carla, saved: true })
+    reply(add(c, carla, '', { deleted: true }), bob, 'I have rotated that password.')
+    const root = add(c, this.me, 'Who can review the plan?', { edited: time, following: true, newReplies: 2 })
+    reply(root, bob, '<@U0000|ann> I can, after lunch.').mentionsMe = true
+    c.all.push(this.broadcast(reply(root, carla, 'Approved. We ship on Monday.')))
+    add(c, bob, 'Thanks <@U0000|ann>!', { mentionsMe: true })
+    c.lastRead = c.all.at(-1 - c.unread)?.id ?? ''
+    add(Object.assign(this.direct([bob.id]), { unread: 1, mentions: 1 }), bob, 'Do you have a minute?')
+    add(this.direct([carla.id, 'U0003']), carla, 'Lunch at noon?')
+    add(this.direct([]), this.me, 'Renew the certificate.')
+  }
+  /** Returns the channel's copy of a reply. */
+  broadcast(reply: FakeMessage) {
+    reply.broadcast = true
+    const copy = this.message(reply.channel, reply.author, reply.text, '', reply.time)
+    copy.broadcastOf = { rootId: reply.threadRoot, replyId: reply.id }
+    return copy
+  }
+  direct(userIds: readonly string[]) {
+    const others = userIds.filter((id) => id !== this.me.id).sort()
+    const users = others.length > 0 ? others.map((id) => this.user(id)) : [this.me]
+    const id = `D${users.map((u) => u.id).join('')}`
+    if (!this.channel(id)) this.all.push(Object.assign(new FakeChannel(this.me, id, users.map((u) => u.label).join(', '), true), { users }))
+    return Object.assign(this.channel(id)!, { memberCount: others.length + 1, closed: false })
+  }
+  entries(matches: (m: FakeMessage) => boolean) {
+    return this.all
+      .flatMap((c) => c.all.slice(-page).flatMap((m) => [m, ...m.replies]))
+      .filter(matches)
+      .map((message) => ({ message, channel: message.channel, unread: message.channel.unread > 0 }))
+      .reverse()
+  }
+  threadList = fakeFeed(() => this.entries((m) => m.following))
+  mentionList = fakeFeed(() => this.entries((m) => m.mentionsMe))
+  savedList = fakeFeed(() => this.entries((m) => m.saved))
+  pins(channelId: string) {
+    return fakeFeed(() => this.entries((m) => m.channelId === channelId && !!m.pinnedBy))
+  }
+  get unreadThreads() {
+    return this.threadList.items.filter((e) => e.message.newReplies > 0).length
+  }
+  get unreadMentions() {
+    return this.mentionList.items.filter((e) => e.unread).length
+  }
+  get directs() {
+    return this.all.filter((c) => c.direct && !c.closed)
+  }
+  async openDirect(userIds: readonly string[]) {
+    await simulateLatency()
+    return this.direct(userIds)
+  }
+  async closeDirect(channelId: string) {
+    this.channel(channelId)!.closed = true
+  }
+  async browseDirects() {
+    return { items: this.all.filter((c) => c.direct) }
+  }
+  async updateChannel(channelId: string, change: Partial<T.ChannelSettings>) {
+    await simulateLatency()
+    Object.assign(this.channel(channelId)!, change)
+  }
+  async markAllRead() {
+    for (const c of this.all) Object.assign(c, { unread: 0, mentions: 0 })
+    for (const e of this.threadList.items) e.message.newReplies = 0
   }
   message(c: FakeChannel, author: T.User, text: string, root: string, time: number): FakeMessage {
     const id = `M${String(++this.count).padStart(9, '0')}`
-    const m = new FakeMessage(id, c.id, author, author === this.me, text, root)
+    const m = new FakeMessage(id, c, author, text, root)
     m.id = id
     m.time = time
     return m
   }
   get channels() {
-    return this.all.filter((c) => c.isMember).sort((a, b) => a.name.localeCompare(b.name))
+    return this.all.filter((c) => c.isMember && !c.direct && !c.archived).sort((a, b) => a.name.localeCompare(b.name))
   }
   get unread() {
-    return this.channels.reduce((n, c) => n + (c.muted ? 0 : c.unread), 0)
+    return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.unread), 0)
   }
   get mentions() {
-    return this.channels.reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
+    return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
   }
   unsent: T.Message[] = []
   get online() {
@@ -291,7 +330,7 @@ class FakeWorkspace implements T.Workspace {
     let room = this.rooms.get(key)
     if (!room) {
       const c = this.channel(channelId)
-      if (!c) throw new FakeProblem('not_found', 'channel not found')
+      if (!c) throw new ApiError('not_found', 'channel not found')
       const root = c.all.find((m) => rootId && m.id === rootId)
       room = new FakeTimeline(this, c, root ? root.replies : c.all, root)
       this.rooms.set(key, room)
@@ -310,6 +349,7 @@ class FakeWorkspace implements T.Workspace {
   }
   async search(query: string): Promise<T.SearchPage> {
     await simulateLatency()
+if (query.includes('from:nobody')) throw new ApiError('invalid', 'no user is named nobody', 'q')
     const items: T.SearchHit[] = []
     for (const channel of this.channels) {
       for (const message of channel.all) {
@@ -332,7 +372,7 @@ class FakeWorkspace implements T.Workspace {
   }
   async browse({ query = '' } = {}) {
     await simulateLatency()
-    return { items: this.all.filter((c) => c.name.includes(query)) }
+    return { items: this.all.filter((c) => !c.direct && c.name.includes(query)) }
   }
   async users({ query = '' } = {}) {
     await simulateLatency()
@@ -353,8 +393,8 @@ class FakeWorkspace implements T.Workspace {
   }) {
     await simulateLatency()
     if (this.all.some((c) => c.name === name))
-      throw new FakeProblem('conflict', `a channel named ${name} already exists`, 'name')
-    const c = new FakeChannel(`C${String(this.all.length).padStart(4, '0')}`, name, isPrivate)
+      throw new ApiError('conflict', `a channel named ${name} already exists`, 'name')
+    const c = new FakeChannel(this.me, `C${String(this.all.length).padStart(4, '0')}`, name, isPrivate)
     c.topic = topic
     c.memberCount = 1
     this.all.push(c)
@@ -372,7 +412,7 @@ class FakeWorkspace implements T.Workspace {
   }
   async invite() {}
   async remove() {}
-  mute(channelId: string, muted: boolean) {
+  async mute(channelId: string, muted: boolean) {
     this.channel(channelId)!.muted = muted
   }
   async devices() {
@@ -383,16 +423,6 @@ class FakeWorkspace implements T.Workspace {
   onNotice(listener: (notice: T.Notice) => void) {
     this.listeners.add(listener)
     return () => void this.listeners.delete(listener)
-  }
-}
-
-class FakeProblem extends Error implements T.Problem {
-  constructor(
-    readonly kind: string,
-    message: string,
-    readonly field?: string,
-  ) {
-    super(message)
   }
 }
 
@@ -428,7 +458,7 @@ class FakeApp implements T.App {
   }
   async previewLink(link: string): Promise<T.Invitation> {
     await simulateLatency()
-    if (!link.includes('.')) throw new FakeProblem('unauthentic', 'this link has expired or was already used')
+    if (!link.includes('.')) throw new ApiError('unauthentic', 'this link has expired or was already used')
     return {
       workspace: { id: 'W3', name: 'Initech' },
       user: { name: 'ann', displayName: 'Ann' },

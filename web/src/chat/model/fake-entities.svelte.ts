@@ -1,0 +1,183 @@
+/** The users, channels, messages and account of the fake model. */
+import { parseBody } from './body'
+import type * as T from './types'
+
+export class FakeUser implements T.User {
+  presence = $state<T.Presence>('offline')
+  status = $state<T.UserStatus>()
+  displayName = $state('')
+  title = $state('')
+  timeZone = $state('')
+  admin = false
+  inactive = false
+  known = true
+  constructor(
+    readonly id: string,
+    readonly name: string,
+    displayName: string,
+  ) {
+    this.displayName = displayName
+  }
+  get label() {
+    return this.displayName || this.name
+  }
+}
+
+export class FakeChannel implements T.Channel {
+  name = $state('')
+  topic = $state('')
+  archived = $state(false)
+  default = $state(false)
+  announcement = $state(false)
+  posters = $state<readonly string[]>([])
+  isMember = $state(true)
+  closed = $state(false)
+  noAccess = $state(false)
+  memberCount = $state(0)
+  unread = $state(0)
+  mentions = $state(0)
+  muted = $state(false)
+  hasDraft = $state(false)
+  lastActivity = $state(0)
+  created = Date.now() - 90 * 24 * 3_600_000
+  users: readonly T.User[] = []
+  all: FakeMessage[] = []
+  lastRead = ''
+  constructor(
+    readonly me: T.User,
+    readonly id: string,
+    name: string,
+    readonly isPrivate: boolean,
+  ) {
+    this.name = name
+  }
+  get private() {
+    return this.isPrivate
+  }
+  get direct() {
+    return this.users.length > 0
+  }
+  get canReply() {
+    return this.isMember && !this.archived
+  }
+  get canPost() {
+    return this.canReply && (!this.announcement || this.me.admin || this.posters.includes(this.me.id))
+  }
+  get editable(): (keyof T.ChannelSettings)[] {
+    if (this.direct) return []
+    return this.me.admin ? ['name', 'topic', 'archived', 'default', 'announcement', 'posters'] : ['topic']
+  }
+}
+
+export class FakeMessage implements T.Message {
+  id = $state('')
+  text = $state('')
+  state = $state<T.MessageState>('sent')
+  problem = $state<string>()
+  replyCount = $state(0)
+  newReplies = $state(0)
+  lastReply = $state(0)
+  time = $state(0)
+  edited = $state(0)
+  version = $state(1)
+  deleted = $state(false)
+  reactions = $state.raw<readonly T.Reaction[]>([])
+  pinnedBy = $state.raw<T.User>()
+  saved = $state(false)
+  following = $state(false)
+  broadcast = false
+  broadcastOf: T.Message['broadcastOf']
+  imported = false
+  mentionsMe = false
+  replies: FakeMessage[] = []
+  retry = () => {}
+  discard = () => {}
+  constructor(
+    readonly key: string,
+    readonly channel: FakeChannel,
+    readonly author: T.User,
+    text: string,
+    readonly threadRoot: string,
+  ) {
+    this.text = text
+  }
+  get channelId() {
+    return this.channel.id
+  }
+  get mine() {
+    return this.author === this.channel.me
+  }
+  get body(): T.Block[] {
+    return parseBody(this.text)
+  }
+  get canEdit() {
+    return this.mine && this.canDelete
+  }
+  get canDelete() {
+    return this.state === 'sent' && !this.deleted && (this.mine || this.channel.me.admin)
+  }
+  async edit(text: string) {
+    Object.assign(this, { text, edited: Date.now(), version: this.version + 1 })
+  }
+  async delete() {
+    Object.assign(this, { text: '', deleted: true, reactions: [], pinnedBy: undefined, saved: false })
+  }
+  async react(name: string, on: boolean) {
+    const me = this.channel.me.id
+    const all = new Map(this.reactions.map((r) => [r.name, r]))
+    const userIds = [...(all.get(name)?.userIds ?? []).filter((id) => id !== me), ...(on ? [me] : [])]
+    all.set(name, { name, count: userIds.length, mine: on, userIds })
+    this.reactions = [...all.values()].filter((r) => r.count > 0)
+  }
+  async pin(on: boolean) {
+    this.pinnedBy = on ? this.channel.me : undefined
+  }
+  async save(on: boolean) {
+    this.saved = on
+  }
+  async follow(on: boolean) {
+    this.following = on
+  }
+  async markUnread() {
+    this.channel.unread = this.channel.all.filter((m) => m.id >= this.id).length
+  }
+}
+
+export class FakeAccount implements T.Account {
+  preferences = $state.raw<T.Preferences>({ enterSends: true })
+  dnd = $state.raw<T.DoNotDisturb>({ active: false, snoozeUntil: 0 })
+  away = $state(false)
+  constructor(readonly me: FakeUser) {}
+  async setPreferences(change: Partial<T.Preferences>) {
+    this.preferences = { ...this.preferences, ...change }
+  }
+  async updateProfile(change: Partial<T.Profile>) {
+    Object.assign(this.me, change)
+  }
+  async setStatus(status: T.UserStatus | undefined) {
+    this.me.status = status
+  }
+  async setAway(away: boolean) {
+    this.away = away
+    this.me.presence = away ? 'away' : 'online'
+  }
+  async snooze(until: number) {
+    this.dnd = { ...this.dnd, active: until > 0, snoozeUntil: until }
+    this.me.presence = until > 0 ? 'dnd' : 'online'
+  }
+  async setSchedule(schedule: T.Schedule | undefined) {
+    this.dnd = { ...this.dnd, schedule }
+  }
+}
+
+export function fakeFeed<E>(items: () => E[]): T.Feed<E> {
+  return {
+    get items() {
+      return items()
+    },
+    loading: false,
+    hasMore: false,
+    more: async () => {},
+    reload: async () => {},
+  }
+}
