@@ -11,7 +11,7 @@
   import type { JumpTarget, Workspace } from './model/types'
   import Status from './Status.svelte'
   import { t } from './t'
-  import { dayOf } from './time'
+  import { dayOf, nowByDay } from './time'
 
   let { workspace, channelId }: { workspace: Workspace; channelId: string } = $props()
   const nav = getNavigation()
@@ -44,7 +44,7 @@
     if (room && messageId) toastOnError(jump({ messageId }))
   })
 
-  const today = dayOf(Date.now())
+  const today = $derived(dayOf(nowByDay()))
 
   function toDate(date: string) {
     choosing = false

@@ -62,6 +62,7 @@ export class Navigation {
     const state = history.state as { workspaceId?: string } | null
     this.#workspaceId = state?.workspaceId ?? localStorage.getItem(lastWorkspace) ?? ''
     this.route = currentRoute()
+    this.dialog = undefined
     this.visit++
   }
 

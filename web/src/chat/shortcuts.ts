@@ -1,19 +1,21 @@
+import { isComposing, shortcutKey } from './keyboard'
 import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
 
 /** Handles global keyboard shortcuts. The message list and the composer handle their own. */
 export function shortcut(event: KeyboardEvent, nav: Navigation): void {
-  if (event.defaultPrevented || event.isComposing) return
+  if (event.defaultPrevented || isComposing(event)) return
   const command = event.ctrlKey || event.metaKey
   if (run(event, command, nav)) event.preventDefault()
 }
 
 function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
-  const key = event.key.toLowerCase()
+  const key = shortcutKey(event)
+  // Many layouts need Shift for punctuation.
+  if (command && !event.altKey && key === '/') return open(nav, 'keys')
+  if (command && !event.altKey && key === ',') return open(nav, 'preferences')
   if (command && !event.altKey && !event.shiftKey) {
     if (key === 'k') return open(nav, 'switcher')
-    if (key === '/') return open(nav, 'keys')
-    if (key === ',') return open(nav, 'preferences')
     const workspace = /^[1-9]$/.test(key) ? nav.app.workspaces[Number(key) - 1] : undefined
     if (workspace && nav.app.workspaces.length > 1) {
       nav.openWorkspace(workspace)

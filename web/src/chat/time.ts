@@ -1,6 +1,36 @@
+import { createSubscriber } from 'svelte/reactivity'
 import { language } from '../ui/language.svelte'
 
-const dayMs = 24 * 60 * 60 * 1000
+const pollMs = 10_000
+
+/**
+ * Returns a reactive `Date.now` that updates its readers whenever `period` changes. It polls, because a single long
+ * timer would fire late after the device sleeps or changes its time zone.
+ */
+function reactiveClock(period: (time: number) => unknown): () => number {
+  const subscribe = createSubscriber((update) => {
+    let last = period(Date.now())
+    const timer = setInterval(() => {
+      const current = period(Date.now())
+      if (current !== last) update()
+      last = current
+    }, pollMs)
+    return () => clearInterval(timer)
+  })
+  return () => {
+    subscribe()
+    return Date.now()
+  }
+}
+
+export const nowByDay = reactiveClock(dayOf)
+export const nowByMinute = reactiveClock((time) => Math.floor(time / 60_000))
+
+/** Returns a full hour on the local date `days` after `time`. Days around a clock change are not 24 hours long. */
+export function addDays(time: number, days: number, hour = 0): number {
+  const date = new Date(time)
+  return new Date(date.getFullYear(), date.getMonth(), date.getDate() + days, hour).getTime()
+}
 
 /** Returns a format function that caches one Intl formatter per locale, because creating them is expensive. */
 function format(options: Intl.DateTimeFormatOptions): (time: number) => string {
@@ -33,9 +63,9 @@ export function clock(time: number): string {
 }
 
 /** Returns "Today", "Yesterday" or the date, omitting the current year. */
-export function dayName(time: number, now = Date.now()): string {
+export function dayName(time: number, now = nowByDay()): string {
   for (const ago of [0, 1]) {
-    if (dayOf(time) !== dayOf(now - ago * dayMs)) continue
+    if (dayOf(time) !== dayOf(addDays(now, -ago))) continue
     const word = new Intl.RelativeTimeFormat(language.tag, { numeric: 'auto' }).format(-ago, 'day')
     return word.charAt(0).toLocaleUpperCase(language.tag) + word.slice(1)
   }
@@ -48,7 +78,7 @@ export function formatFull(time: number): string {
 }
 
 /** Returns the time for a timestamp from today, and the date otherwise. */
-export function formatShort(time: number, now = Date.now()): string {
+export function formatShort(time: number, now = nowByDay()): string {
   if (dayOf(time) === dayOf(now)) return clock(time)
   return sameYear(time, now) ? day(time) : dayWithYear(time)
 }

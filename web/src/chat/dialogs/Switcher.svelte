@@ -3,6 +3,7 @@
   import Icon from '../../ui/Icon.svelte'
   import { uiStrings } from '../../ui/i18n'
   import Avatar from '../Avatar.svelte'
+  import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Found, User, SearchHit, Workspace } from '../model/types'
   import { plain } from '../plain'
@@ -93,7 +94,7 @@
   }
 
   function onKeydown(event: KeyboardEvent) {
-    if (event.isComposing) return
+    if (isComposing(event)) return
     const to = { ArrowDown: at + 1, ArrowUp: at - 1 }[event.key]
     if (to !== undefined) {
       const next = (to + entries.length) % entries.length

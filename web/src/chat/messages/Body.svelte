@@ -65,6 +65,8 @@
 
 <style>
   p {
+    /* Each line takes its direction from its own text. */
+    unicode-bidi: plaintext;
     white-space: pre-wrap;
     overflow-wrap: anywhere;
   }

@@ -1,14 +1,16 @@
 <script lang="ts">
   import { AtSign, Bold, Code, Italic, List, SendHorizontal, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
-  import { onMount, tick } from 'svelte'
+  import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Popover from '../../ui/Popover.svelte'
   import Avatar from '../Avatar.svelte'
+  import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Timeline, Workspace } from '../model/types'
   import { preferences } from '../preferences.svelte'
   import { t } from '../t'
   import { findTrigger, findSuggestions, linkChannels, type Trigger, type Suggestion } from './complete'
+  import { startMention, toggleFence, toggleInline } from './format'
   import { formatPaste } from './paste'
 
   interface Props {
@@ -98,16 +100,12 @@
   }
 
   /** Adds or removes formatting markers around the selection. */
-  async function toggleFormat(before: string, after = before) {
+  function toggleFormat(marker: string) {
     if (!field) return
-    const { selectionStart: from, selectionEnd: to, value } = field
-    const inside = value.slice(from, to)
-    const has = value.slice(from - before.length, from) === before && value.slice(to, to + after.length) === after
-    if (has) insert(inside, from - before.length, to + after.length)
-    else insert(before + inside + after, from, to)
-    await tick()
-    const start = has ? from - before.length : from + before.length
-    field.setSelectionRange(start, start + inside.length)
+    const selection = [field.value, field.selectionStart, field.selectionEnd] as const
+    const change = marker === '```' ? toggleFence(...selection) : toggleInline(...selection, marker)
+    insert(change.text, change.from, change.to)
+    field.setSelectionRange(change.start, change.end)
   }
 
   /** Adds a prefix to each selected line. */
@@ -119,10 +117,8 @@
     insert(text.replace(/^/gm, prefix), from, selectionEnd)
   }
 
-  function inCode() {
-    const before = field?.value.slice(0, field.selectionStart) ?? ''
-    return before.split('```').length % 2 === 0
-  }
+  const beforeCaret = () => field?.value.slice(0, field.selectionStart) ?? ''
+  const inCode = () => beforeCaret().split('```').length % 2 === 0
 
   function choiceKeys(event: KeyboardEvent): boolean {
     if (suggestions.length === 0) return false
@@ -139,11 +135,11 @@
 
   function markKeys(event: KeyboardEvent): boolean {
     if (!(event.ctrlKey || event.metaKey) || event.altKey) return false
-    const key = event.key.toLowerCase()
-    if (key === 'b') void toggleFormat('*')
-    else if (key === 'i') void toggleFormat('_')
-    else if (event.shiftKey && key === 'x') void toggleFormat('~')
-    else if (event.shiftKey && key === 'c') void toggleFormat('`')
+    const key = shortcutKey(event)
+    if (key === 'b') toggleFormat('*')
+    else if (key === 'i') toggleFormat('_')
+    else if (event.shiftKey && key === 'x') toggleFormat('~')
+    else if (event.shiftKey && key === 'c') toggleFormat('`')
     else return false
     return true
   }
@@ -158,8 +154,7 @@
 
   function onKeydown(event: KeyboardEvent) {
     plainPaste = event.shiftKey
-    // Leave keys to the IME during composition, for example of Chinese or Japanese text.
-    if (event.isComposing) return
+    if (isComposing(event)) return
     if (choiceKeys(event) || markKeys(event)) event.preventDefault()
     else if (sends(event)) {
       event.preventDefault()
@@ -180,7 +175,8 @@
     })
     if (text === undefined || !field) return
     event.preventDefault()
-    const before = field.value.slice(0, field.selectionStart)
+    if (!text.startsWith('```')) return insert(text)
+    const before = beforeCaret()
     insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
   }
 
@@ -240,17 +236,11 @@
         <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
         <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
         <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
-        <Button
-          kind="plain"
-          small
-          icon={SquareCode}
-          label={t.codeBlock}
-          onclick={() => toggleFormat('```\n', '\n```')}
-        />
+        <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => toggleFormat('```')} />
         <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
         <Button kind="plain" small icon={List} label={t.list} onclick={() => prefixLines('- ')} />
       </div>
-      <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert('@')} />
+      <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert(startMention(beforeCaret()))} />
       <Button
         kind="plain"
         small

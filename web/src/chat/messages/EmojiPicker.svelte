@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { isComposing } from '../keyboard'
   import type { Emoji, EmojiTable } from '../model/types'
   import { t } from '../t'
 
@@ -11,6 +12,7 @@
 
   /** Handles arrow key navigation by visual row and column. The whole grid is a single tab stop. */
   function onKeydown(event: KeyboardEvent & { currentTarget: HTMLElement }) {
+    if (isComposing(event)) return
     const all = [...event.currentTarget.querySelectorAll<HTMLElement>('.grid button')]
     const at = all.indexOf(event.target as HTMLElement)
     const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key]

@@ -4,8 +4,11 @@
   import Line from './Line.svelte'
 
   /** Renders inline message content. All strings are inserted as text, never as HTML. */
-  let { content }: { content: readonly Inline[] } = $props()
+  let { content, inLink = false }: { content: readonly Inline[]; inLink?: boolean } = $props()
   const nav = getNavigation()
+
+  /** Removes direction overrides from a link's text, where they could disguise the address. */
+  const shown = (text: string) => (inLink ? text.replace(/\p{Bidi_Control}/gu, '') : text)
 
   const user = (id: string, label: string, typed?: string) => {
     if (typed) return typed
@@ -15,12 +18,12 @@
 </script>
 
 <!-- prettier-ignore -->
-{#each content as part, i (i)}{#if part.type === 'text'}{#if part.hit}<mark>{part.text}</mark>{:else}{part.text}{/if}
-{:else if part.type === 'code'}<code class={{ hit: part.hit }}>{part.text}</code>
-{:else if part.type === 'bold'}<strong><Line content={part.content} /></strong>
-{:else if part.type === 'italic'}<em><Line content={part.content} /></em>
-{:else if part.type === 'struck'}<s><Line content={part.content} /></s>
-{:else if part.type === 'link'}<a href={part.href} target="_blank" rel="noopener noreferrer"><Line content={part.content} /></a>{#if part.address}<span class="address">&nbsp;({part.address})</span>{/if}
+{#each content as part, i (i)}{#if part.type === 'text'}{#if part.hit}<mark>{shown(part.text)}</mark>{:else}{shown(part.text)}{/if}
+{:else if part.type === 'code'}<code dir="ltr" class={{ hit: part.hit }}>{part.text}</code>
+{:else if part.type === 'bold'}<strong><Line content={part.content} {inLink} /></strong>
+{:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
+{:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>
+{:else if part.type === 'link'}<a dir="auto" href={part.href} target="_blank" rel="noopener noreferrer"><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
 {:else if part.type === 'person'}<span class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]}>@{user(part.id, part.label, part.typed)}</span>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
 {:else if part.type === 'channel'}{#if part.id && nav.workspace?.channel(part.id)}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{nav.workspace.channel(part.id)?.name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label}</span>{/if}
@@ -37,6 +40,7 @@
   }
 
   .called {
+    unicode-bidi: plaintext;
     padding: 0 0.15em;
     border: 0;
     border-radius: 4px;

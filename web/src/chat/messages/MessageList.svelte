@@ -5,6 +5,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Message, Timeline } from '../model/types'
   import { plain } from '../plain'
@@ -228,7 +229,7 @@
     else {
       const all = [...list.querySelectorAll<HTMLElement>('article')]
       const at = all.indexOf(row)
-      const next = { ArrowUp: at - 1, ArrowDown: at + 1, j: at + 1, k: at - 1 }[event.key]
+      const next = { arrowup: at - 1, arrowdown: at + 1, j: at + 1, k: at - 1 }[shortcutKey(event)]
       if (next === undefined) return
       if (next >= all.length && complete) onleave?.()
       all[next]?.focus()

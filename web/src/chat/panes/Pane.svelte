@@ -2,6 +2,7 @@
   import { ArrowLeft, X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
+  import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
@@ -17,7 +18,7 @@
   class="pane"
   aria-label={title}
   onkeydown={(event: KeyboardEvent) => {
-    if (event.key === 'Escape' && !event.defaultPrevented) nav.closePane()
+    if (event.key === 'Escape' && !event.defaultPrevented && !isComposing(event)) nav.closePane()
   }}
 >
   <header>
