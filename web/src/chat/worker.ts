@@ -45,7 +45,7 @@ scope.addEventListener('activate', (e: Extended) => e.waitUntil(scope.clients.cl
 scope.addEventListener('fetch', (e: Fetched) => {
   const url = new URL(e.request.url)
   if (e.request.method !== 'GET' || url.origin !== location.origin) return
-  if (e.request.mode === 'navigate') e.respondWith(open(e.request))
+  if (e.request.mode === 'navigate' && !url.pathname.startsWith('/api/')) e.respondWith(open(e.request))
   else if (url.pathname.startsWith('/assets/')) e.respondWith(file(e.request))
 })
 scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(openNotification(e.notification)))
@@ -62,19 +62,31 @@ async function openNotification(notification: Notification): Promise<void> {
 async function install(): Promise<void> {
   const cache = await caches.open(cacheName)
   const response = await fetch(page, { cache: 'no-cache' })
+  if (!(await isApp(response))) throw new Error('the server did not return the app')
   const files = [...(await response.clone().text()).matchAll(/(?:src|href)="(\/[^"]+)"/g)].map((m) => m[1] ?? page)
   await cache.addAll(files)
   await cache.put(page, response)
   await scope.skipWaiting()
 }
 
-/** Fetches the HTML page, falling back to the cache. All routes share one cached page. */
+const isHtml = (response: Response) => !!response.headers.get('Content-Type')?.startsWith('text/html')
+
+/** Distinguishes the app's page from other files and from a proxy's login page. */
+async function isApp(response: Response): Promise<boolean> {
+  if (!response.ok || response.redirected || !isHtml(response)) return false
+  return (await response.clone().text()).includes('<script src="/theme.js">')
+}
+
+/**
+ * Fetches the HTML page, falling back to the cache if the server is unavailable. Redirects and authentication
+ * challenges reach the browser. All routes share one cached page.
+ */
 async function open(request: Request): Promise<Response> {
   const cache = await caches.open(cacheName)
   try {
     const response = await fetch(request, { signal: AbortSignal.timeout(networkTimeoutMs) })
-    if (!response.ok) throw new Error(response.statusText)
-    await cache.put(page, response.clone())
+    if (response.status >= 500) throw new Error(response.statusText)
+    if (await isApp(response)) await cache.put(page, response.clone())
     return response
   } catch {
     return (await cache.match(page)) ?? fetch(request)
@@ -86,7 +98,7 @@ async function file(request: Request): Promise<Response> {
   const cached = await cache.match(request)
   if (cached) return cached
   const response = await fetch(request)
-  if (response.ok) {
+  if (response.ok && !response.redirected && !isHtml(response)) {
     await cache.put(request, response.clone())
     const all = await cache.keys()
     for (const old of all.slice(0, Math.max(0, all.length - filesMax)))

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Channel } from '../model/types'
-import { findTrigger, linkChannels } from './complete'
+import { channelNames, findTrigger, linkChannels } from './complete'
 
 test.each([
   ['hello @an', '@', 'an'],
@@ -12,9 +12,12 @@ test.each([
   expect(findTrigger(text, text.length)).toEqual({ kind, word, start: text.length - word.length - 1, end: text.length })
 })
 
-test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello '])('%j does not trigger autocomplete', (text) => {
-  expect(findTrigger(text, text.length)).toBeUndefined()
-})
+test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello ', 'port :8080', 'well :-D', 'ha :DD', 'so :-1'])(
+  '%j does not trigger autocomplete',
+  (text) => {
+    expect(findTrigger(text, text.length)).toBeUndefined()
+  },
+)
 
 test('channel mentions become links that omit the names of private channels', () => {
   const channel = (id: string, name: string, isPrivate = false) => ({ id, name, private: isPrivate }) as Channel
@@ -25,4 +28,10 @@ test('channel mentions become links that omit the names of private channels', ()
   expect(linkChannels('`#deploys` https://x.org/#deploys <#C1|deploys>', ws)).toBe(
     '`#deploys` https://x.org/#deploys <#C1|deploys>',
   )
+})
+
+test.each(['தமிழ்', 'ข่าว', 'g++', 'f#', 'crème'])('#%s becomes a link', (name) => {
+  const typed = `see _#${name.normalize('NFD')}_.`
+  expect(channelNames(typed)).toContain(name)
+  expect(linkChannels(typed, { channels: [{ id: 'C1', name, private: false }] })).toBe(`see _<#C1|${name}>_.`)
 })

@@ -1,4 +1,5 @@
-import type { App, Workspace } from '../model/types'
+import { fold, spans } from '../model/spans'
+import type { App, Channel, Workspace } from '../model/types'
 
 /** The word before the caret that triggers autocomplete, such as `@an`, `#dep` or `:ta`. */
 export interface Trigger {
@@ -20,11 +21,16 @@ export interface Suggestion {
 
 export function findTrigger(text: string, caret: number): Trigger | undefined {
   const line = text.slice(text.lastIndexOf('\n', caret - 1) + 1, caret)
-  const found = /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{N}._+-]*)$/u.exec(line)
+  const found = /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line)
   if (!found || (text.slice(0, caret).split('```').length + 1) % 2) return undefined
   const [, kind, word = ''] = found
-  if (kind === ':' && word.length < 2) return undefined
+  if (kind === ':' && !startsShortcode(word)) return undefined
   return { kind: kind as Trigger['kind'], word, start: caret - word.length - 1, end: caret }
+}
+
+/** Excludes ports such as :80 and smileys such as :-P or :DD, which Enter must send as typed. */
+function startsShortcode(word: string): boolean {
+  return /^(\p{L}[\p{L}\p{N}_-]|\+1$)/u.test(word) && !/^(\p{L})\1+$/iu.test(word)
 }
 
 const maxSuggestions = 8
@@ -61,20 +67,34 @@ export async function findSuggestions(
   )
 }
 
+const typedChannel = /(?<![\p{L}\p{N}#/&<|-]|[\p{L}\p{N}]_)#([\p{L}\p{M}\p{N}\p{So}._+#-]{1,80})/gu
+
+/** Returns the names that a typed word may stand for: all of it, or the part before trailing punctuation. */
+function candidates(word: string): string[] {
+  return [...new Set([word, word.replace(/[.-]+$/, ''), word.replace(/[._-]+$/, '')])].filter(Boolean)
+}
+
+/** Returns the names that linkChannels will look for in the text. */
+export function channelNames(text: string): string[] {
+  const typed = spans(text).flatMap((s) => (s.kind === 'plain' ? [...s.raw.matchAll(typedChannel)] : []))
+  return [...new Set(typed.flatMap((match) => candidates(match[1] ?? '')).map(fold))]
+}
+
 /** Converts #channel names outside code to links. Links to private channels omit the name so that it does not leak. */
-export function linkChannels(text: string, ws: Pick<Workspace, 'channels'>): string {
-  return text
-    .split(/(```[^]*?```|`[^`\n]+`)/)
-    .map((part, i) =>
-      i % 2
-        ? part
-        : part.replace(/(?<![\p{L}\p{N}_#/&<|-])#([\p{L}\p{N}][\p{L}\p{N}._-]*)/gu, (typed, name: string) => {
-            const end = /[.-]+$/.exec(name)?.[0] ?? ''
-            const bare = end ? name.slice(0, -end.length) : name
-            const channel = ws.channels.find((c) => c.name === bare)
-            if (!channel) return typed
-            return `<#${channel.id}${channel.private ? '' : `|${channel.name}`}>${end}`
-          }),
-    )
+export function linkChannels(
+  text: string,
+  ws: { channels: readonly Pick<Channel, 'id' | 'name' | 'private'>[] },
+): string {
+  if (!text.includes('#')) return text
+  const byName = new Map(ws.channels.map((c) => [fold(c.name), c]))
+  const link = (typed: string, word: string) => {
+    for (const name of candidates(word)) {
+      const channel = byName.get(fold(name))
+      if (channel) return `<#${channel.id}${channel.private ? '' : `|${channel.name}`}>${word.slice(name.length)}`
+    }
+    return typed
+  }
+  return spans(text)
+    .map((s) => (s.kind === 'plain' ? s.raw.replace(typedChannel, link) : s.raw))
     .join('')
 }

@@ -1,4 +1,4 @@
-import { fold, isEveryone, spans, type Span } from './spans'
+import { fold, isEveryone, spans, unspaced, type Span } from './spans'
 import type { Block, Inline, Mark } from './types'
 import type { Highlight } from './wire'
 
@@ -129,7 +129,7 @@ function everyone(word: string, hit: true | undefined): Token {
 /** Builds a link. If the label looks like a different URL, the real target is shown too, to prevent spoofing. */
 function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Token {
   const words = s.label.trim() ? s.label : s.id
-  const from = at + (s.label.trim() ? s.raw.length - 1 - s.label.length : s.raw.startsWith('<') ? 1 : 0)
+  const from = at + s.raw.lastIndexOf(words)
   const content = marked(words, hits.within(from, from + words.length))
   const hidden = words.includes('.') && bare(words) !== bare(s.id)
   return fixed({ type: 'link', href: s.id, content, ...(hidden ? { address: s.id } : {}) }, words)
@@ -165,18 +165,37 @@ function plainTokens(text: string, hits: readonly Mark[]): Token[] {
   const out: Token[] = []
   for (const part of marked(text, hits)) {
     if (part.type !== 'text') continue
-    for (const t of part.text.split(parts)) {
-      if (!t) continue
-      const name = emoji.exec(t)?.[1]
-      if (name) out.push(fixed({ type: 'emoji', name, ...(part.hit ? { hit: true } : {}) }, '\u{1f389}'))
-      else out.push({ text: t, node: { ...part, text: t }, fixed: false, style: 0 })
+    const addText = (from: number, to?: number) => {
+      for (const t of part.text.slice(from, to).split(/([*_~])/))
+        if (t) out.push({ text: t, node: { ...part, text: t }, fixed: false, style: 0 })
     }
+    let at = 0
+    for (const { 0: run, index } of part.text.matchAll(shortcodes)) {
+      if (continuesToken(part.text[index - 1]) || continuesToken(part.text[index + run.length])) continue
+      addText(at, index)
+      for (const name of run.slice(1, -1).split('::'))
+        out.push(fixed({ type: 'emoji', name, ...(part.hit ? { hit: true } : {}) }, '\u{1f389}'))
+      at = index + run.length
+    }
+    addText(at)
   }
   return out
 }
 
-const parts = /(:[a-z0-9_+-]*[a-z_+-][a-z0-9_+-]*:|[*_~])/
-const emoji = /^:([a-z0-9_+-]+):$/
+/** One or more adjacent emoji shortcodes. */
+const shortcodes = /(?::[a-z0-9_+-]{1,80}:)+/g
+
+/** Reports whether a character next to a shortcode makes it part of a longer token, such as a MAC address. */
+function continuesToken(r = ''): boolean {
+  return /[\p{L}\p{N}:/\\=]/u.test(r) && !unspaced(r)
+}
+
+/** Languages that may follow an opening fence. Any other word there is the first line of the code. */
+const languages = String.raw`bash sh shell zsh fish console powershell ps1 bat c cpp c\+\+ cs csharp c# go golang rust rs zig
+  java kotlin kt scala groovy swift objc dart js javascript jsx ts typescript tsx svelte vue py python rb ruby php perl lua r
+  julia haskell elixir erlang clojure ocaml sql cql graphql promql html xml css scss json jsonc yaml yml toml ini csv hcl tf
+  terraform proto protobuf dockerfile makefile cmake nginx nix diff patch md markdown mermaid latex tex http text txt plaintext log`
+const fenceHeader = new RegExp(String.raw`^(?:\r?\n|(?:${languages.replace(/\s+/g, '|')}) *\r?\n(?=\s*\S))`, 'i')
 
 /** Groups lines into blocks. */
 class BlockBuilder {
@@ -209,7 +228,7 @@ class BlockBuilder {
   block(raw: string, hits: readonly Mark[]): void {
     if (this.#line.length > 0) this.#close()
     const inner = raw.slice(3, -3)
-    const lead = inner.startsWith('\r\n') ? 2 : inner.startsWith('\n') ? 1 : 0
+    const lead = fenceHeader.exec(inner)?.[0].length ?? 0
     const text = inner.slice(lead).replace(/\r?\n$/, '')
     const marks = hits
       .map((h) => ({ start: Math.max(0, h.start - 3 - lead), end: Math.min(text.length, h.end - 3 - lead) }))
@@ -345,5 +364,10 @@ function atWordBoundary(line: readonly Token[], i: number, step: 1 | -1, mark: (
   const p = line[at]
   if (!p) return true
   const r = step > 0 ? String.fromCodePoint(p.text.codePointAt(0) ?? 32) : ([...p.text.slice(-2)].at(-1) ?? ' ')
-  return space.test(r) || mark(r) || /[\p{So}\ufe0f]/u.test(r)
+  return space.test(r) || mark(r) || /[\p{So}\ufe0f]/u.test(r) || bordersUnspacedText(r, line[i - step])
+}
+
+/** Reports whether a marker borders a script that has no spaces. Between such text and a digit, `*` is arithmetic. */
+function bordersUnspacedText(outside: string, inside: Token | undefined): boolean {
+  return (unspaced(outside) || /[ー。、，！？：]/.test(outside)) && !/^[\d.]+$/.test(inside?.text ?? '')
 }

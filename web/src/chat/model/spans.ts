@@ -1,3 +1,5 @@
+import { emailAt, urlAt, type Link } from './links'
+
 /**
  * A span of message text, parsed by the same rules as the server's `markup` package (see the message text format in
  * docs/api/protocol.md). The format has no escaping, and only the forms below have special meaning.
@@ -16,17 +18,19 @@ export function spans(text: string): Span[] {
   let plain = 0
   starts.lastIndex = 0
   for (let m = starts.exec(text); m; m = starts.exec(text)) {
-    const s = special(text, m.index)
+    const email = m[0] === '@' ? emailAt(text, plain, m.index) : undefined
+    const s = email ? linkSpan(email) : special(text, m.index)
     if (!s) continue
-    if (plain < m.index) out.push({ kind: 'plain', raw: text.slice(plain, m.index) })
+    const start = email?.start ?? m.index
+    if (plain < start) out.push({ kind: 'plain', raw: text.slice(plain, start) })
     out.push(s)
-    plain = starts.lastIndex = m.index + s.raw.length
+    plain = starts.lastIndex = start + s.raw.length
   }
   if (plain < text.length) out.push({ kind: 'plain', raw: text.slice(plain) })
   return out
 }
 
-const starts = /[`<@h]/g
+const starts = /[`<@]|http|www\./gi
 
 function special(text: string, i: number): Span | undefined {
   switch (text[i]) {
@@ -38,7 +42,8 @@ function special(text: string, i: number): Span | undefined {
       return canStartMention(before(text, i)) ? parseMention(text, i) : undefined
     default: {
       const r = before(text, i)
-      return r && inWord(r) && !unspaced(r) ? undefined : address(text, i)
+      const url = r !== '_' && inWord(r) && !unspaced(r) ? undefined : urlAt(text, i)
+      return url && linkSpan(url)
     }
   }
 }
@@ -93,17 +98,9 @@ export function isAddress(s: string): boolean {
   return /^(https?:\/\/|mailto:)[^ \t\n<>`]+$/i.test(s)
 }
 
-/** Parses a bare URL, excluding trailing punctuation and formatting markers. */
-function address(text: string, i: number): Span | undefined {
-  typed.lastIndex = i
-  let raw = typed.exec(text)?.[0].replace(trailing, '')
-  if (raw?.endsWith(')') && !raw.includes('(')) raw = raw.replace(trailingToo, '')
-  return raw && isAddress(raw) ? { kind: 'link', raw, id: raw, label: '' } : undefined
+function linkSpan({ raw, href }: Link): Span {
+  return { kind: 'link', raw, id: href, label: raw === href ? '' : raw }
 }
-
-const typed = /https?:\/\/[^ \t\r\n<>`"\u3000]*/y
-const trailing = /[.,;:!?'*_~]+$/
-const trailingToo = /[).,;:!?'*_~]+$/
 
 /** The maximum username length and candidates per mention. In scripts without spaces, a name can end anywhere. */
 const nameMax = 80
@@ -161,6 +158,6 @@ function inWord(r: string): boolean {
 }
 
 /** Reports whether r belongs to a script that has no spaces between words or attaches suffixes to names. */
-function unspaced(r: string): boolean {
+export function unspaced(r: string): boolean {
   return r > '\u0e00' && joined.test(r)
 }
