@@ -225,7 +225,10 @@ func (c *Conn) Peer() pki.Identity { return c.peer }
 func (c *Conn) Traces() bool { return c.protocol == alpnTraces || c.Moving() }
 
 // Moving reports whether the peer can read frame.Moving.
-func (c *Conn) Moving() bool { return c.protocol == alpnMoving }
+func (c *Conn) Moving() bool { return c.protocol == alpnMoving || c.Presence() }
+
+// Presence reports whether the peer supports frame.PresenceSubscribe.
+func (c *Conn) Presence() bool { return c.protocol == alpnPresence }
 
 // Remote returns the peer's address.
 func (c *Conn) Remote() string { return c.quic.RemoteAddr().String() }

@@ -37,6 +37,9 @@ const alpnTraces = "parley-link/1+traces"
 // alpnMoving is alpnTraces with added support for frame.Moving.
 const alpnMoving = "parley-link/1+traces+moving"
 
+// alpnPresence is alpnMoving with added support for frame.PresenceSubscribe.
+const alpnPresence = "parley-link/1+traces+moving+presence"
+
 // Limits of a link.
 const (
 	// LaneBytesMax limits the bytes buffered for writing on one lane. It covers an 80 ms stall
@@ -123,7 +126,7 @@ func quicConfig() *quic.Config {
 // withALPN returns a copy of c configured for the link protocol.
 func withALPN(c *tls.Config) *tls.Config {
 	c = c.Clone()
-	c.NextProtos = []string{alpnMoving, alpnTraces, ALPN}
+	c.NextProtos = []string{alpnPresence, alpnMoving, alpnTraces, ALPN}
 	c.MinVersion = tls.VersionTLS13
 	return c
 }

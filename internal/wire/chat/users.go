@@ -10,6 +10,30 @@ type User struct {
 	DisplayName string               `json:"display_name"`
 	Admin       bool                 `json:"admin" doc:"whether the user is an admin; for users/me, whether the token has the admin role"`
 	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
+
+	Title           string     `json:"title,omitempty"`
+	TimeZone        string     `json:"time_zone,omitempty" doc:"IANA time zone name, such as Europe/Berlin"`
+	StatusText      string     `json:"status_text,omitempty"`
+	StatusEmoji     string     `json:"status_emoji,omitempty" doc:"emoji name without colons"`
+	StatusExpiresTS *Timestamp `json:"status_expires_ts,omitempty" format:"date-time"`
+	ProfileVersion  int64      `json:"profile_version,omitempty" doc:"increases whenever the user changes their profile or presence settings"`
+}
+
+// ProfileRequest is the body of PATCH /api/v1/users/me. An omitted field keeps its value, and an
+// empty string clears it.
+type ProfileRequest struct {
+	DisplayName     *string    `json:"display_name,omitempty" maxLength:"80"`
+	Title           *string    `json:"title,omitempty" maxLength:"100"`
+	TimeZone        *string    `json:"time_zone,omitempty" maxLength:"64" doc:"IANA time zone name, such as Europe/Berlin"`
+	StatusText      *string    `json:"status_text,omitempty" maxLength:"100"`
+	StatusEmoji     *string    `json:"status_emoji,omitempty" maxLength:"100" doc:"emoji name without colons"`
+	StatusExpiresTS *Timestamp `json:"status_expires_ts,omitempty" format:"date-time" doc:"when to clear the status; a status that is set without it never expires"`
+}
+
+// UserUpdatedEvent carries the new profile of a user whose presence the client subscribes to.
+type UserUpdatedEvent struct {
+	Type string `json:"type"`
+	User User   `json:"user"`
 }
 
 // UserPage is a page of users.

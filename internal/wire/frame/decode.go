@@ -103,6 +103,8 @@ func (d *decoder) frame(t byte) (Frame, string) {
 		}, "MarkRead"
 	case typeTyping:
 		return Typing{Session: d.session(), Channel: d.channel()}, "Typing"
+	case typePresenceSubscribe:
+		return PresenceSubscribe{Session: d.session(), Users: d.users()}, "PresenceSubscribe"
 	case typePing:
 		return Ping{N: d.num()}, "Ping"
 	case typePong:
@@ -247,6 +249,18 @@ func (d *decoder) sessions() []topology.SessionID {
 	ids := make([]topology.SessionID, n)
 	for i := range ids {
 		ids[i] = d.session()
+	}
+	return ids
+}
+
+func (d *decoder) users() []topology.UserID {
+	n := d.count(UsersMax, 1)
+	if n == 0 {
+		return nil
+	}
+	ids := make([]topology.UserID, n)
+	for i := range ids {
+		ids[i] = topology.UserID(d.str())
 	}
 	return ids
 }

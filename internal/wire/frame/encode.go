@@ -36,6 +36,8 @@ const (
 	typePong         byte = 23
 	typeTracedPost   byte = 24 // sent only to peers that support traces
 	typeMoving       byte = 25 // sent only to peers that support Moving
+
+	typePresenceSubscribe byte = 26 // sent only to peers that support presence subscriptions
 )
 
 // StringBytesMax is the maximum length of any string in a frame except a post's text. IDs, keys and
@@ -110,6 +112,8 @@ func (e *encoder) frame(f Frame) {
 		e.kind(typeMarkRead).num(uint64(f.Session)).num(f.Req).str(string(f.Channel)).str(string(f.Message))
 	case Typing:
 		e.kind(typeTyping).num(uint64(f.Session)).str(string(f.Channel))
+	case PresenceSubscribe:
+		e.kind(typePresenceSubscribe).num(uint64(f.Session)).users(f.Users)
 	case Ping:
 		e.kind(typePing).num(f.N)
 	case Pong:
@@ -199,6 +203,16 @@ func (e *encoder) sessions(ids []topology.SessionID) {
 	e.num(uint64(len(ids)))
 	for _, id := range ids {
 		e.num(uint64(id))
+	}
+}
+
+func (e *encoder) users(ids []topology.UserID) {
+	if len(ids) > UsersMax && e.err == nil {
+		e.err = fmt.Errorf("frame: %d users exceed the limit of %d", len(ids), UsersMax)
+	}
+	e.num(uint64(len(ids)))
+	for _, id := range ids {
+		e.str(string(id))
 	}
 }
 

@@ -50,8 +50,10 @@
 //	   retried in the same way. Any other kind closes the socket.
 //	C10 After Draining, the edge moves all its sessions off the gateway within three
 //	   quarters of the announced time. The gateway may then close the link.
-//	C11 Post.Trace and Moving are sent only if the link negotiated them, because older
-//	   builds cannot decode those frames.
+//	C11 Post.Trace, Moving and PresenceSubscribe are sent only if the link negotiated
+//	   them, because older builds cannot decode those frames.
+//	C12 The edge sends PresenceSubscribe only after Opened, on PresenceLane. It keeps the
+//	   socket's latest subscription and sends it again for each new session.
 package frame
 
 import (
@@ -69,6 +71,10 @@ const Lanes = 16
 // Control is the lane for frames that are not specific to one channel or user.
 const Control = 0
 
+// PresenceLane carries PresenceSubscribe frames. LaneOf never returns it, so posts do not queue
+// behind subscriptions.
+const PresenceLane = Lanes
+
 // Codec limits. Receiving a frame that exceeds them closes the link.
 const (
 	// BytesMax is the maximum frame size. It is twice the largest payload, a JSON-escaped message
@@ -78,6 +84,8 @@ const (
 	SessionsMax = 4096
 	// CursorsMax is the maximum number of cursors per frame. Senders split longer lists.
 	CursorsMax = 4096
+	// UsersMax is the maximum number of users per frame.
+	UsersMax = 4096
 )
 
 // GroupID identifies a fan-out group on one link: the sessions on this edge that subscribe to a
@@ -175,6 +183,12 @@ type (
 		Channel topology.ChannelID
 	}
 )
+
+// PresenceSubscribe replaces the set of users whose presence a session receives (C12).
+type PresenceSubscribe struct {
+	Session topology.SessionID
+	Users   []topology.UserID
+}
 
 // Frames that the gateway sends on the control lane.
 type (
@@ -322,3 +336,5 @@ func (SessionFrame) isFrame() {}
 func (Answer) isFrame()       {}
 func (Ping) isFrame()         {}
 func (Pong) isFrame()         {}
+
+func (PresenceSubscribe) isFrame() {}
