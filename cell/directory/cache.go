@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"parley/cell/change"
-	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
@@ -66,6 +65,7 @@ type Cache struct {
 	warmChannels chan channelKey
 
 	prefetched      prefetchCache
+	subscribers     subscribers
 	statusListeners statusListeners
 	workspaceReads  coalescer[Workspace]
 	writeCountReads coalescer[uint64]
@@ -120,7 +120,6 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 		counts:     newTTLCache[channelKey](cfg, d, always[int]),
 	}
 	c.workspaces.tracked = func(Workspace) bool { return d.watcher.syncedWithin(cfg.TTL) }
-	// Once a channel is visible, the only change to its row is deletion.
 	c.users.tracked = func(User) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	c.channels.tracked = func(ch Channel) bool { return !ch.Importing && !ch.Deleting && d.watcher.syncedWithin(cfg.TTL) }
 	c.members.tracked = func(m member) bool { // no invalidation is sent when a pending JoinedSeq is filled in
@@ -128,7 +127,12 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	}
 	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
 	c.warmLists, c.warmChannels = make(chan userKey, warmQueueSize), make(chan channelKey, warmQueueSize)
-	d.watcher.listen(c)
+	d.watcher.listen(c.Invalidate)
+	d.watcher.listen(func(inv Invalidation) {
+		for _, k := range inv.Users {
+			c.notifyStatusChange(userKey{k.Place, k.User})
+		}
+	})
 	d.watcher.spawn(c.warmLoop)
 	return c
 }
@@ -203,9 +207,7 @@ func (c *Cache) beginWorkspaceWrite(ws topology.WorkspaceID) (done func()) {
 func (c *Cache) PutWorkspace(ctx context.Context, w Workspace) error {
 	defer c.beginWorkspaceWrite(w.ID)()
 	err := c.Directory.PutWorkspace(ctx, w)
-	if mayHaveApplied(err) {
-		c.workspaces.invalidate(w.ID)
-	}
+	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{w.ID}})
 	return err
 }
 
@@ -213,17 +215,9 @@ func (c *Cache) PutWorkspace(ctx context.Context, w Workspace) error {
 func (c *Cache) Move(ctx context.Context, o Order) (Workspace, error) {
 	defer c.beginWorkspaceWrite(o.Workspace)()
 	w, err := c.Directory.Move(ctx, o)
-	if mayHaveApplied(err) {
-		c.workspaces.invalidate(o.Workspace)
-		c.moveWaiters.changed(o.Workspace)
-	}
+	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{o.Workspace}})
 	return w, err
 }
-
-// mayHaveApplied reports whether a write that returned err may have changed data. That includes
-// failed writes, except those rejected because the database is unavailable: a failed join during an
-// outage must not evict the user's cached memberships.
-func mayHaveApplied(err error) bool { return !isUnreachable(err) || problem.Is(err, problem.Unknown) }
 
 // User returns one user.
 func (c *Cache) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
@@ -238,9 +232,7 @@ func (c *Cache) Channel(ctx context.Context, p topology.Place, ch topology.Chann
 // FinishImport makes an imported channel visible.
 func (c *Cache) FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error {
 	err := c.Directory.FinishImport(ctx, p, ch)
-	if mayHaveApplied(err) {
-		c.channels.invalidate(channelKey{p, ch})
-	}
+	c.invalidateAfter(err, channelChanged(p, ch))
 	return err
 }
 
@@ -290,8 +282,8 @@ func (c *Cache) MemberCount(ctx context.Context, p topology.Place, ch topology.C
 	return c.counts.refresh(channelKey{p, ch}, 0, func() (int, error) { return c.Directory.MemberCount(ctx, p, ch) })
 }
 
-// ChannelsOf returns all of a user's memberships, sorted by channel. The caller must not modify the
-// result.
+// ChannelsOf returns a user's memberships, except closed conversations, sorted by channel. The
+// caller must not modify the result.
 func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
 	ms, err := c.lists.refresh(k, 0, func() ([]Membership, error) {
@@ -446,92 +438,39 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 // CreateChannel creates a channel.
 func (c *Cache) CreateChannel(ctx context.Context, p topology.Place, ch Channel, members []topology.UserID) (Channel, Entry, error) {
 	row, e, err := c.Directory.CreateChannel(ctx, p, ch, members)
-	c.invalidateMembers(p, ch.ID, members, err)
+	c.invalidateAfter(err, membersChanged(p, ch.ID, members))
 	return row, e, err
 }
 
 // AddMembers adds users to a channel.
 func (c *Cache) AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.AddMembers(ctx, p, ch, us, by, now)
-	c.invalidateMembers(p, ch, us, err)
+	c.invalidateAfter(err, membersChanged(p, ch, us))
 	return e, err
 }
 
 // RemoveMember removes a user from a channel.
 func (c *Cache) RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.RemoveMember(ctx, p, ch, u, by, now)
-	c.invalidateMembers(p, ch, []topology.UserID{u}, err)
+	c.invalidateAfter(err, membersChanged(p, ch, []topology.UserID{u}))
 	return e, err
 }
 
 // OutboxDone removes a completed entry from the outbox.
 func (c *Cache) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
 	err := c.Directory.OutboxDone(ctx, e, rev, seq)
-	if e.Kind == change.Deleted && mayHaveApplied(err) {
-		c.invalidateChannel(channelKey{e.Place, e.Channel})
+	if e.Kind == change.Deleted {
+		c.invalidateAfter(err, channelChanged(e.Place, e.Channel))
 	}
-	c.invalidateMembers(e.Place, e.Channel, e.Subjects, err) // their join positions are now set
+	c.invalidateAfter(err, membersChanged(e.Place, e.Channel, e.Subjects)) // their join positions are now set
 	return err
 }
 
 // DropMembers removes members from a deleted channel.
 func (c *Cache) DropMembers(ctx context.Context, ch topology.ChannelRef, limit int) ([]topology.UserID, error) {
 	us, err := c.Directory.DropMembers(ctx, ch, limit)
-	c.invalidateMembers(ch.Place, ch.Channel, us, err)
+	c.invalidateAfter(err, membersChanged(ch.Place, ch.Channel, us))
 	return us, err
-}
-
-func (c *Cache) invalidateChannel(k channelKey) {
-	c.channels.invalidate(k)
-	c.counts.invalidate(k)
-}
-
-// invalidateMembers evicts the given memberships. It must be called after every membership write.
-func (c *Cache) invalidateMembers(p topology.Place, ch topology.ChannelID, us []topology.UserID, err error) {
-	if !mayHaveApplied(err) {
-		return
-	}
-	for _, u := range us {
-		c.invalidateMember(memberKey{p, ch, u})
-	}
-}
-
-func (c *Cache) invalidateMember(k memberKey) {
-	c.members.invalidate(k)
-	c.prefetched.invalidate(userKey{k.Place, k.user})
-	if u := (userKey{k.Place, k.user}); c.lists.invalidate(u) {
-		tryEnqueue(c.warmLists, u)
-	}
-	c.urevs.invalidate(userKey{k.Place, k.user})
-	c.counts.invalidate(channelKey{k.Place, k.channel})
-}
-
-// changed invalidates the entries that this or another process changed (S4).
-func (c *Cache) changed(what changes) {
-	for _, ws := range what.workspaces {
-		c.workspaces.invalidate(ws)
-	}
-	for _, k := range what.members {
-		c.invalidateMember(k)
-	}
-	for _, k := range what.deleted {
-		c.invalidateChannel(k)
-	}
-	for _, k := range what.users {
-		c.notifyStatusChange(k)
-	}
-}
-
-// changedAny invalidates all mutable entries.
-func (c *Cache) changedAny() {
-	c.workspaces.invalidateAll()
-	c.users.invalidateAll()
-	c.notifyStatusChange(userKey{})
-	c.channels.invalidateAll()
-	c.members.invalidateAll()
-	c.lists.invalidateAll()
-	c.urevs.invalidateAll()
-	c.counts.invalidateAll()
 }
 
 // Fresh is a view of a Cache that queries the database on every call, and serves stale entries only

@@ -12,15 +12,17 @@ import (
 
 // prefetchCache holds the data needed to open sessions for the users of an incoming workspace,
 // hundreds of whom resume concurrently. It is loaded while the workspace is still a copy and its
-// directory no longer changes. After the workspace opens, each local write evicts the users it
-// affects. Writes by other processes are detected through the write counter, which concurrent
-// callers read with one shared query.
+// directory no longer changes. After the workspace opens, Cache.Invalidate evicts the users that
+// a write affects. Sessions cannot tolerate the change feed's delay, so with a shared database each
+// hit also checks the write counter, which concurrent callers read with one query.
 type prefetchCache struct {
 	mu         sync.Mutex
 	workspaces map[topology.Place]prefetchedWorkspace
+	loads      uint64 // number of prefetches so far
 }
 
 type prefetchedWorkspace struct {
+	load     uint64 // identifies the prefetch for its expiry timer
 	writes   uint64 // the workspace's write counter at load time
 	users    map[topology.UserID]prefetchedUser
 	channels map[topology.ChannelID]Channel // the channels that those users are in
@@ -65,7 +67,6 @@ func (c *Cache) Foresee(ctx context.Context, p topology.Place, us []topology.Use
 		return nil, nil
 	}
 	c.prefetched.put(p, data)
-	time.AfterFunc(prefetchTTL, func() { c.prefetched.drop(p) })
 	if row, err := c.Directory.Workspace(ctx, p.Workspace); err != nil || row.State != StateCopy || row.Place() != p {
 		c.prefetched.drop(p) // a write may have happened before the data was cached
 		return nil, err
@@ -140,7 +141,20 @@ func (f *prefetchCache) put(p topology.Place, data prefetchedWorkspace) {
 	if f.workspaces == nil {
 		f.workspaces = map[topology.Place]prefetchedWorkspace{}
 	}
+	f.loads++
+	load := f.loads
+	data.load = load
 	f.workspaces[p] = data
+	time.AfterFunc(prefetchTTL, func() { f.expire(p, load) })
+}
+
+// expire drops a workspace's data unless a newer prefetch has replaced it.
+func (f *prefetchCache) expire(p topology.Place, load uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.workspaces[p].load == load {
+		delete(f.workspaces, p)
+	}
 }
 
 func (f *prefetchCache) drop(p topology.Place) {

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"parley/internal/topology"
 )
 
 const (
@@ -43,21 +41,7 @@ type watcher struct {
 	reachable   context.Context //nolint:containedctx // canceled when the database becomes unreachable
 	cancelCalls context.CancelCauseFunc
 	asOf        time.Time // start time of the last successful poll
-	listeners   []listener
-}
-
-// listener is notified of changes made by this or another process.
-type listener interface {
-	changed(c changes)
-	changedAny()
-}
-
-// changes lists the cache keys to invalidate.
-type changes struct {
-	workspaces []topology.WorkspaceID
-	members    []memberKey
-	deleted    []channelKey
-	users      []userKey // users whose account status changed
+	listeners   []func(Invalidation)
 }
 
 // start polls once, which establishes the database's state and prepares the statement, and then
@@ -206,7 +190,7 @@ func (w *watcher) syncedWithin(d time.Duration) bool {
 	return w.outage == nil && w.now().Sub(w.asOf) < d
 }
 
-func (w *watcher) listen(l listener) {
+func (w *watcher) listen(l func(Invalidation)) {
 	if w == nil {
 		return
 	}
@@ -215,12 +199,12 @@ func (w *watcher) listen(l listener) {
 	w.listeners = append(w.listeners, l)
 }
 
-func (w *watcher) notify(do func(l listener)) {
+func (w *watcher) notify(inv Invalidation) {
 	w.mu.Lock()
 	ls := w.listeners
 	w.mu.Unlock()
 	for _, l := range ls {
-		do(l)
+		l(inv)
 	}
 }
 
@@ -238,61 +222,14 @@ func (w *watcher) fetchChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var head uint64
-	var c changes
-	for _, n := range rows {
-		switch n.kind {
-		case feedHead:
-			head = n.number
-		case feedWorkspace:
-			c.workspaces = append(c.workspaces, n.member.Workspace)
-		case feedMember:
-			c.members = append(c.members, n.member)
-		case feedDeleted:
-			c.deleted = append(c.deleted, channelKey{n.member.Place, n.member.channel})
-		case feedUser:
-			c.users = append(c.users, userKey{n.member.Place, n.member.user})
-		}
-	}
-	largest, itemized := max(len(c.members), len(c.workspaces), len(c.deleted), len(c.users)), len(c.members)+len(c.workspaces)+len(c.deleted)+len(c.users) > 0
+	head, inv := parseFeed(rows)
 	switch {
 	case head == w.cursor:
 		return nil
-	case head > w.cursor && head-w.cursor <= maxChangesPerPoll && largest <= maxChangesPerPoll && itemized:
-		w.notify(func(l listener) { l.changed(c) })
-	default: // too many changes, or the database was restored from a backup
-		w.notify(listener.changedAny)
+	case head < w.cursor || head-w.cursor > maxChangesPerPoll || len(rows) > maxChangesPerPoll+1 || len(rows) == 1:
+		inv.All = true // too many changes, unknown ones, or the database was restored from a backup
 	}
+	w.notify(inv)
 	w.cursor = head
 	return nil
-}
-
-// The row kinds that feedQuery returns.
-const (
-	feedHead = iota
-	feedWorkspace
-	feedMember
-	feedDeleted
-	feedUser
-)
-
-// feedQuery reads the change feed in one statement, so that all rows come from one snapshot.
-const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'outbox'
-	UNION ALL SELECT 1, id, 0, '', '', changed FROM (SELECT id, changed FROM workspaces WHERE changed > $1 LIMIT $2) AS w
-	UNION ALL SELECT 2, workspace, generation, channel, member, entry FROM
-		(SELECT workspace, generation, channel, member, entry FROM user_changes WHERE entry > $1 LIMIT $2) AS m
-	UNION ALL SELECT 3, workspace, generation, channel, '', entry FROM
-		(SELECT workspace, generation, channel, entry FROM purges WHERE entry > $1 LIMIT $2) AS p
-	UNION ALL SELECT 4, workspace, generation, '', id, entry FROM
-		(SELECT workspace, generation, id, entry FROM users WHERE entry > 0 AND entry > $1 LIMIT $2) AS u`
-
-type feedRow struct {
-	kind   int
-	member memberKey
-	number uint64
-}
-
-func scanFeedRow(s scanner) (n feedRow, err error) {
-	err = s.Scan(&n.kind, &n.member.Workspace, &n.member.Generation, &n.member.channel, &n.member.user, &n.number)
-	return n, err
 }

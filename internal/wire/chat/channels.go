@@ -19,6 +19,35 @@ type Channel struct {
 	Default      bool              `json:"default,omitempty" doc:"new users join this channel automatically"`
 	Announcement bool              `json:"announcement,omitempty" doc:"only admins and the users in posters may post top-level messages"`
 	Posters      []topology.UserID `json:"posters,omitempty"`
+	Closed       bool              `json:"closed,omitempty" doc:"the direct conversation is closed for the caller"`
+}
+
+// Limits of direct conversations and channel settings.
+const (
+	DMUsersMax         = 9   // members of a direct conversation
+	OpenDMsMax         = 32  // open conversations per user; the server closes the least recently active ones
+	PostersMax         = 100 // users who may post in an announcement channel, besides admins
+	DefaultChannelsMax = 20  // default channels per workspace
+)
+
+// ChannelSettings holds the mutable properties of a channel.
+type ChannelSettings struct {
+	Name         string            `json:"name"`
+	Topic        string            `json:"topic"`
+	Archived     bool              `json:"archived"`
+	Default      bool              `json:"default"`
+	Announcement bool              `json:"announcement"`
+	Posters      []topology.UserID `json:"posters"`
+}
+
+// UpdateChannelRequest is the body of PATCH /api/v1/channels/{id}. Omitted fields keep their values.
+type UpdateChannelRequest struct {
+	Name         *string            `json:"name,omitempty" minLength:"1" maxLength:"80" doc:"lower-case letters, digits, - _ . + #"`
+	Topic        *string            `json:"topic,omitempty" maxLength:"250"`
+	Archived     *bool              `json:"archived,omitempty" doc:"an archived channel is read-only"`
+	Default      *bool              `json:"default,omitempty" doc:"new users join this channel automatically"`
+	Announcement *bool              `json:"announcement,omitempty" doc:"only admins and the users in posters may post top-level messages"`
+	Posters      *[]topology.UserID `json:"posters,omitempty" maxItems:"100" doc:"replaces the list of posters"`
 }
 
 // CreateChannelRequest is the body of POST /api/v1/channels.
@@ -66,7 +95,7 @@ type OpenDMRequest struct {
 // user's channel list (URev is set, and for "gained" also Channel).
 type ChannelEvent struct {
 	Type      string             `json:"type"`
-	Event     string             `json:"event" enum:"created,member_joined,member_left,deleted,gained,lost"`
+	Event     string             `json:"event" enum:"created,member_joined,member_left,deleted,updated,gained,lost"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	Rev       topology.Rev       `json:"rev,omitempty"`
 	URev      topology.URev      `json:"urev,omitempty"`
@@ -74,4 +103,6 @@ type ChannelEvent struct {
 	By        topology.UserID    `json:"by,omitempty" doc:"the user who made the change"`
 	Channel   *Channel           `json:"channel,omitempty"`
 	TS        *Timestamp         `json:"ts,omitempty" format:"date-time"`
+	Settings  *ChannelSettings   `json:"settings,omitempty" doc:"for updated: all settings after the change"`
+	Closed    bool               `json:"closed,omitempty" doc:"for lost: a direct conversation was closed, and the user still has access to it"`
 }

@@ -1,0 +1,73 @@
+package directory
+
+import (
+	"context"
+
+	"parley/internal/topology"
+)
+
+// The change feed carries invalidations between processes. A write stores the cell's change counter
+// in the rows that it changes, and each watcher polls for rows above its cursor.
+
+// The row kinds that feedQuery returns.
+const (
+	feedHead = iota
+	feedWorkspace
+	feedMember
+	feedChannel
+	feedUser
+	feedOpened
+)
+
+// feedQuery reads the change feed in one statement, so that all rows come from one snapshot.
+const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'outbox'
+	UNION ALL SELECT 1, id, 0, '', '', changed FROM (SELECT id, changed FROM workspaces WHERE changed > $1 LIMIT $2) AS w
+	UNION ALL SELECT CASE WHEN direct = 1 AND kind = 'gained' THEN 5 ELSE 2 END, workspace, generation, channel, member, entry FROM
+		(SELECT direct, kind, workspace, generation, channel, member, entry FROM user_changes WHERE entry > $1 LIMIT $2) AS m
+	UNION ALL SELECT 3, workspace, generation, channel, '', entry FROM
+		(SELECT workspace, generation, channel, entry FROM purges WHERE entry > $1 LIMIT $2) AS p
+	UNION ALL SELECT 3, workspace, generation, id, '', entry FROM
+		(SELECT workspace, generation, id, entry FROM channels WHERE entry > 0 AND entry > $1 LIMIT $2) AS c
+	UNION ALL SELECT 4, workspace, generation, '', id, entry FROM
+		(SELECT workspace, generation, id, entry FROM users WHERE entry > 0 AND entry > $1 LIMIT $2) AS u`
+
+type feedRow struct {
+	kind   int
+	ref    topology.ChannelRef
+	user   topology.UserID
+	number uint64
+}
+
+func scanFeedRow(s scanner) (n feedRow, err error) {
+	err = s.Scan(&n.kind, &n.ref.Workspace, &n.ref.Generation, &n.ref.Channel, &n.user, &n.number)
+	return n, err
+}
+
+// parseFeed returns the change counter and the changed rows in a result of feedQuery.
+func parseFeed(rows []feedRow) (head uint64, inv Invalidation) {
+	for _, n := range rows {
+		switch n.kind {
+		case feedHead:
+			head = n.number
+		case feedWorkspace:
+			inv.Workspaces = append(inv.Workspaces, n.ref.Workspace)
+		case feedMember, feedOpened:
+			inv.Members = append(inv.Members, MemberRef{ChannelRef: n.ref, User: n.user, Opened: n.kind == feedOpened})
+		case feedChannel:
+			inv.Channels = append(inv.Channels, n.ref)
+		case feedUser:
+			inv.Users = append(inv.Users, UserRef{n.ref.Place, n.user})
+		}
+	}
+	return head, inv
+}
+
+// touchChannel adds a channel's row to the change feed.
+func touchChannel(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
+	entry, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE channels SET entry = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch, clampInt64(entry))
+	return err
+}
