@@ -142,6 +142,8 @@ type ClientFrame struct {
 	LastReadMessageID topology.MessageID                  `json:"last_read_message_id,omitempty"`
 	Cursors           map[topology.ChannelID]topology.Rev `json:"cursors,omitempty"`
 	Active            *bool                               `json:"active,omitempty"` // ping only; false means that the user is idle
+
+	UserIDs []topology.UserID `json:"user_ids,omitempty"` // presence_subscribe only
 }
 
 // Events returns a zero value of each server event, keyed by event type.
@@ -149,6 +151,7 @@ func Events() map[string]any {
 	return map[string]any{
 		TypeHello: Hello{}, TypeMessage: MessageEvent{}, TypeChannel: ChannelEvent{}, TypeReadState: ReadStateEvent{}, TypeTyping: TypingEvent{},
 		TypePresence: PresenceEvent{}, TypeResumed: ResumedEvent{}, TypeReset: ResetEvent{}, TypeAck: AckEvent{}, TypeError: ErrorEvent{},
+		TypePresenceBatch: PresenceBatchEvent{}, TypePresenceSettings: PresenceSettingsEvent{}, TypeUserUpdated: UserUpdatedEvent{},
 		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
