@@ -44,10 +44,21 @@ func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAudi
 			}
 			out.Entries = append(out.Entries, &controlv1.AuditEntry{
 				Id: e.ID, AtUs: e.At, Actor: e.Actor, From: e.From, Action: e.Action, Object: e.Object, Index: e.Index,
+				WorkspaceSlug: slugIn(s, e.Object),
 			})
 		}
 	})
 	return connect.NewResponse(out), nil
+}
+
+// slugIn returns the slug of the first workspace whose ID is in an audit record's object.
+func slugIn(s *state.State, object string) string {
+	for word := range strings.FieldsFuncSeq(object, func(r rune) bool { return strings.ContainsRune(" /:,", r) }) {
+		if w, err := s.Workspace(word); err == nil && w.ID == word {
+			return w.Slug
+		}
+	}
+	return ""
 }
 
 // auditFilter returns a predicate for the requested records. It resolves a workspace slug to the ID

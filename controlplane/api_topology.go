@@ -165,7 +165,7 @@ func (a *api) cellProto(c state.Cell) *controlv1.Cell {
 	})
 	if l, ok := a.n.lead.loads()[topology.CellID(c.ID)]; ok {
 		out.Load = loadProto(l)
-		out.Usual, out.Peak = trendProto(a.n.lead.trends.cell(l.Cell)), trendProto(a.n.lead.trends.peak(l.Cell))
+		out.Usual, out.Peak = trendProto(a.n.lead.trends.cell(l.Cell)), trendProto(maxLoad(a.n.lead.trends.peak(l.Cell), loadOf(l)))
 	}
 	return out
 }

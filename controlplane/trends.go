@@ -68,13 +68,13 @@ type peak struct {
 // peakHours is the number of hourly peaks retained.
 const peakHours = 24
 
-func (c *cellTrend) recordPeak() {
+func (c *cellTrend) recordPeak(l placement.Load) {
 	hour := c.at.Unix() / int64(time.Hour/time.Second)
 	p := &c.peaks[hour%peakHours]
 	if p.hour != hour {
 		*p = peak{hour: hour}
 	}
-	p.Load = maxLoad(p.Load, c.load())
+	p.Load = maxLoad(p.Load, l)
 }
 
 func maxLoad(a, b placement.Load) placement.Load {
@@ -164,7 +164,7 @@ func (t *trends) record(loads []regions.Load) {
 			}
 		}
 		c.trend, c.workspaces = c.update(l.At, loadOf(l)), workspaces
-		c.recordPeak()
+		c.recordPeak(loadOf(l))
 		t.cells[l.Cell] = c
 	}
 }

@@ -33,3 +33,14 @@ func TestTrends_Peak(t *testing.T) {
 		t.Errorf("a day later: %+v", l)
 	}
 }
+
+func TestTrends_PeakIncludesASingleReport(t *testing.T) {
+	var ts trends
+	at := time.Now()
+	for i, connections := range []int{0, 30, 0} {
+		ts.record([]regions.Load{{Cell: "eu-1", At: at.Add(time.Duration(i) * time.Second), Connections: connections}})
+	}
+	if got := ts.peak("eu-1").Connections; got != 30 {
+		t.Errorf("the peak is %d connections, want 30", got)
+	}
+}

@@ -172,6 +172,23 @@ describe('changes', () => {
   })
 })
 
+describe('a move', () => {
+  it('is previewed with a warning if it changes the region', async () => {
+    const page = await enter(await link())
+    await page.goto(new URL('/workspaces/acme', page.url()).href)
+    await page.getByRole('button', { name: /^Move/ }).first().click()
+    await page.getByRole('dialog').getByRole('combobox').selectOption('us/us-1')
+    await page.getByText('The data leaves region eu, and the home region becomes us.').waitFor()
+  })
+
+  it('is audited with the name of the workspace and a time zone', async () => {
+    const page = await enter(await link())
+    await to(page, 'Audit log')
+    const row = page.getByRole('row').filter({ has: page.locator('strong', { hasText: 'acme' }) })
+    expect(await row.first().getByRole('cell').first().innerText()).toMatch(/\s([A-Z]{3,5}|GMT\S+)$/)
+  })
+})
+
 describe('every screen', () => {
   const screens = ['/', '/cells/eu-1', '/workspaces', '/workspaces/acme', '/moves', '/control', '/audit']
 

@@ -17,6 +17,8 @@ export type Values = Record<string, string | boolean>
 /** The result of a change or of its dry run. */
 export interface Preview {
   lines: string[]
+  /** A consequence that the operator may not expect. */
+  warning?: string
   moves?: Migration[]
   /** The total number of moves, if `moves` lists only some of them. */
   count?: number

@@ -1,10 +1,17 @@
 import { call } from '../api/client'
 import type { Convoy, Migration, PlacementPolicy, PlanRebalanceResponse } from '../api/types'
+import { fleet } from '../model/fleet.svelte'
 import { phaseOf } from '../model/moves'
 import { parseList } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
 import { isSet, text, type Action } from './action'
 import { moveLimits, limitFields, rate } from './limits'
+
+/** Returns a warning if a move takes the workspace to another region. */
+export function regionWarning(m: Migration): string | undefined {
+  const [from, to] = [m.from, m.to].map((id) => fleet.value?.cells.find((c) => c.id === id)?.region)
+  return from && to && from !== to ? i18n.t.results.changesRegion(from, to) : undefined
+}
 
 const pause = (m: Migration, paused: boolean): Action => ({
   title: paused ? i18n.t.actions.pause : i18n.t.actions.resume,
@@ -55,6 +62,7 @@ const reverse = (m: Migration): Action => ({
     const migration = r.migration ?? {}
     return {
       lines: [i18n.t.results.moves(migration.slug ?? '', migration.from ?? '', migration.to ?? '')],
+      warning: regionWarning(migration),
       verdicts: r.verdicts,
       currentCell: m.to,
     }

@@ -4,6 +4,7 @@ import { parseList } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
 import { isSet, timestampUs, text, type Action, type Field } from './action'
 import { moveLimits, limitFields } from './limits'
+import { regionWarning } from './moves'
 
 const placementFields = (prefix: string): Field[] => {
   const { fields: t } = i18n.t
@@ -149,6 +150,7 @@ export const moveWorkspace = (w: Workspace, cells: { region: string; cell: strin
       const m = r.migration ?? {}
       return {
         lines: [t.results.moves(m.slug ?? '', m.from ?? '', m.to ?? ''), ...forecastLines(r.forecast)],
+        warning: regionWarning(m),
         verdicts: r.verdicts,
         currentCell: w.cell,
       }

@@ -200,6 +200,7 @@ export interface AuditEntry {
   action?: string
   object?: string
   index?: Digits
+  workspaceSlug?: string
 }
 
 export interface Migration {

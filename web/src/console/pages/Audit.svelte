@@ -103,7 +103,10 @@
             <td>{f.exact(e.atUs)}</td>
             <td>{e.actor}</td>
             <td><code>{e.action}</code></td>
-            <td class="long">{e.object}</td>
+            <td class="long">
+              {#if e.workspaceSlug}<strong>{e.workspaceSlug}</strong>{/if}
+              {e.object}
+            </td>
             <td>{e.from}</td>
           </tr>
         {/each}

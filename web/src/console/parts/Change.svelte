@@ -79,6 +79,7 @@
       {:else if preview}
         <h3>{t.change.preview}</h3>
         {#each preview.lines as line (line)}<p>{line}</p>{/each}
+        {#if preview.warning}<Notice kind="warn">{preview.warning}</Notice>{/if}
         {#if preview.moves?.length}
           <ul>
             {#each preview.moves.slice(0, movesShown) as m (m.workspace)}<li>{m.slug}: {m.from} → {m.to}</li>{/each}

@@ -78,13 +78,13 @@
       {
         width,
         height: full ? 180 : 32,
-        padding: full ? [8, 24, 0, 0] : [2, 0, 2, 0],
+        padding: full ? [8, 36, 0, 0] : [2, 0, 2, 0],
         legend: { show: false },
         cursor: { show: false },
         scales: { x: { time: true }, y: { range: [0, top * 1.08] } },
         axes: full
           ? [
-              { ...axis, size: 28, values: (_, times) => times.map((s) => f.clock(s * 1000)) },
+              { ...axis, size: 28, space: 80, values: (_, times) => times.map((s) => f.clock(s * 1000)) },
               { ...axis, size: 56, values: (_, all) => all.map((n) => f.rate(n)) },
             ]
           : [{ show: false }, { show: false }],

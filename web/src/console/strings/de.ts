@@ -341,6 +341,7 @@ export const de: Strings = {
       `Zelle ${cell} nimmt keine neuen Workspaces mehr an. Bestehende Workspaces sind nicht betroffen.`,
     uncordoned: (cell) => `Zelle ${cell} nimmt wieder neue Workspaces an.`,
     placed: (slug, cell) => `Workspace ${slug} wird in Zelle ${cell} angelegt.`,
+    changesRegion: (from, to) => `Die Daten verlassen die Region ${from}, und ${to} wird die Heimatregion.`,
     moves: (slug, from, to) =>
       `Workspace ${slug} wird von Zelle ${from} nach ${to} migriert. Die Benutzer bleiben verbunden.`,
     leave: (n) => `Zu migrierende Workspaces: ${n}. Die Benutzer bleiben verbunden.`,

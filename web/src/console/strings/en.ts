@@ -340,6 +340,7 @@ export const en = {
       `Cell ${cell} will stop accepting new workspaces. Existing workspaces are not affected.`,
     uncordoned: (cell: string) => `Cell ${cell} will accept new workspaces again.`,
     placed: (slug: string, cell: string) => `Workspace ${slug} will be created in cell ${cell}.`,
+    changesRegion: (from: string, to: string) => `The data leaves region ${from}, and the home region becomes ${to}.`,
     moves: (slug: string, from: string, to: string) =>
       `Workspace ${slug} will move from cell ${from} to ${to}. Users stay connected.`,
     leave: (n: string) => `Workspaces to move: ${n}. Users stay connected.`,

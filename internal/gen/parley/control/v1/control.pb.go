@@ -1450,8 +1450,10 @@ type AuditEntry struct {
 	From   string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
 	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	// The object's ID, plus the outcome if the action does not imply it, such as "eu-1 cordoned".
-	Object        string `protobuf:"bytes,6,opt,name=object,proto3" json:"object,omitempty"`
-	Index         uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	Object string `protobuf:"bytes,6,opt,name=object,proto3" json:"object,omitempty"`
+	Index  uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	// The slug of the workspace whose ID is in object, if that workspace still exists.
+	WorkspaceSlug string `protobuf:"bytes,8,opt,name=workspace_slug,json=workspaceSlug,proto3" json:"workspace_slug,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1533,6 +1535,13 @@ func (x *AuditEntry) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *AuditEntry) GetWorkspaceSlug() string {
+	if x != nil {
+		return x.WorkspaceSlug
+	}
+	return ""
 }
 
 // Migration is a move of a workspace to another cell.
@@ -7421,7 +7430,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06health\x18\x06 \x01(\tR\x06health\x12\x19\n" +
 	"\bsince_us\x18\a \x01(\x03R\asinceUs\x12#\n" +
 	"\rapplied_index\x18\b \x01(\x04R\fappliedIndex\x12\x16\n" +
-	"\x06behind\x18\t \x01(\x04R\x06behind\"\xa1\x01\n" +
+	"\x06behind\x18\t \x01(\x04R\x06behind\"\xc8\x01\n" +
 	"\n" +
 	"AuditEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
@@ -7430,7 +7439,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
 	"\x06action\x18\x05 \x01(\tR\x06action\x12\x16\n" +
 	"\x06object\x18\x06 \x01(\tR\x06object\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"\x82\x05\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\x12%\n" +
+	"\x0eworkspace_slug\x18\b \x01(\tR\rworkspaceSlug\"\x82\x05\n" +
 	"\tMigration\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
