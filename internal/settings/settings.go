@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/goccy/go-yaml"
 	"github.com/spf13/pflag"
@@ -122,9 +123,27 @@ func loadFile(file string, into any) error {
 		return problem.Wrap(err, problem.Invalid, "config: cannot read %s", file)
 	}
 	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
-		return problem.Wrap(err, problem.Invalid, "%s: %s", file, formatYAMLError(err))
+		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, invisibleCharacterHint(string(b)), formatYAMLError(err))
 	}
 	return nil
+}
+
+// invisibleCharacterHint names the first character outside comments that looks like a space, or like
+// nothing, but that YAML treats as text. Such characters are often copied from web pages.
+func invisibleCharacterHint(text string) string {
+	for n, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		for column, r := range []rune(line) {
+			if r != ' ' && unicode.In(r, unicode.Z, unicode.Cf) {
+				name := "an invisible character"
+				if r == '\u00a0' || r == '\u202f' {
+					name = "a no-break space"
+				}
+				return fmt.Sprintf("line %d, column %d has %s (%U); delete it or type a plain space. ", n+1, column+1, name, r)
+			}
+		}
+	}
+	return ""
 }
 
 func (f field) set(from, v string) error {

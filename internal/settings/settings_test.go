@@ -92,6 +92,8 @@ func TestLoad_NamesWhatIsWrong(t *testing.T) {
 		args            []string
 		want            []string
 	}{
+		{"no-break space", "count: 1\nname:\u00a0x\n", "", nil, []string{"line 2, column 6", "no-break space"}},
+		{"zero-width space", "na\u200bme: x\n", "", nil, []string{"line 1, column 3", "U+200B"}},
 		{"unknown key", "name: x\nnam: y\n", "", nil, []string{"nam", "[2:1]"}},
 		{"no YAML", "name: [", "", nil, []string{"c.yaml"}},
 		{"wrong kind", "count: many\n", "", nil, []string{"[1:8] this must be a whole number", "count: many"}},
