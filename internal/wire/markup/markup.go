@@ -52,7 +52,7 @@ func Spans(text string) iter.Seq[Span] {
 	return func(yield func(Span) bool) {
 		plain := 0 // start of the current run of plain text
 		for i := 0; i < len(text); {
-			if c := text[i]; c != '`' && c != '<' && c != '@' && c != 'h' { // fast path: c cannot start a span
+			if c := text[i]; c != '`' && c != '<' && c != '@' && c != 'h' && c != 'H' { // fast path: c cannot start a span
 				i++
 				continue
 			}
@@ -94,7 +94,7 @@ func parseSpan(text string, i int) (Span, bool) {
 		if canStartMention(text[:i]) {
 			return parseMention(rest)
 		}
-	case 'h':
+	case 'h', 'H':
 		if endsInWord(text[:i]) {
 			return Span{}, false
 		}
@@ -163,14 +163,13 @@ func IsAddress(s string) bool {
 
 // parseURL parses a bare URL, excluding trailing punctuation and emphasis markers such as *.
 func parseURL(s string) (Span, bool) {
-	if !strings.HasPrefix(s, "https://") && !strings.HasPrefix(s, "http://") {
+	if !IsAddress(s[:min(len(s), len("http://x"))]) && !IsAddress(s[:min(len(s), len("https://x"))]) {
 		return Span{}, false
 	}
 	raw := s
-	if end := strings.IndexAny(raw, " \t\r\n<>`\""); end >= 0 {
+	if end := strings.IndexFunc(raw, endsURL); end >= 0 {
 		raw = raw[:end]
 	}
-	raw, _, _ = strings.Cut(raw, "\u3000")
 	raw = strings.TrimRight(raw, ".,;:!?'*_~")
 	if strings.HasSuffix(raw, ")") && !strings.Contains(raw, "(") {
 		raw = strings.TrimRight(raw, ").,;:!?'*_~")
@@ -179,6 +178,15 @@ func parseURL(s string) (Span, bool) {
 		return Span{}, false
 	}
 	return Span{Kind: Link, Raw: raw, ID: raw}, true
+}
+
+// endsURL reports whether r cannot be part of a bare URL. That includes non-ASCII punctuation, which
+// many scripts write without a space after it.
+func endsURL(r rune) bool {
+	if r < utf8.RuneSelf {
+		return strings.ContainsRune(" \t\r\n<>`\"", r)
+	}
+	return unicode.In(r, unicode.Z, unicode.P, unicode.Cf)
 }
 
 func endsInWord(before string) bool {

@@ -51,6 +51,7 @@ func TestParse(t *testing.T) {
 		"@here/@bob":                {name("@here", "here"), plain("/"), name("@bob", "bob")},
 		"@here看":                    {name("@here看", "here看", "here")},
 		"@here-and-now":             {name("@here-and-now", "here-and-now", "here-and")},
+		"Https://x.org/文，@bob":      {{Kind: markup.Link, Raw: "Https://x.org/文", ID: "Https://x.org/文"}, plain("，"), name("@bob", "bob")},
 		"npm i @everyone/maps":      {plain("npm i @everyone/maps")},
 	} {
 		got := markup.Parse(text)
