@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -387,7 +388,7 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 		workspace: c.Workspace, user: c.User, method: r.Method, uri: r.URL.RequestURI(), header: header, body: body,
 		idempotent: r.Method == http.MethodGet || r.Method == http.MethodHead,
 	}
-	if isMessagePost(r) {
+	if isRepeatableWrite(r) {
 		req.idempotent = true
 		if header.Get(headerIdempotencyKey) == "" && !hasClientMsgID(body) {
 			header.Set(headerIdempotencyKey, rand.Text())
@@ -470,6 +471,21 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, problem.Wrap(err, problem.Invalid, "the body could not be read")
 	}
 	return b, nil
+}
+
+// isRepeatableWrite reports whether r is safe to retry after an unknown outcome, because the cell
+// deduplicates it by idempotency key or because it sets an absolute state.
+func isRepeatableWrite(r *http.Request) bool {
+	switch r.Method {
+	case http.MethodPut, http.MethodPatch:
+		return true
+	case http.MethodDelete:
+		return strings.Contains(r.URL.Path, "/messages/") || strings.HasSuffix(r.URL.Path, "/mute")
+	case http.MethodPost:
+		return isMessagePost(r) || slices.Contains([]string{"dms", "mark_read", "mark_unread", "mark_all_read"}, path.Base(r.URL.Path))
+	default:
+		return false
+	}
 }
 
 // isMessagePost reports whether r posts a message. This is the only POST that cells deduplicate by
