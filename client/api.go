@@ -37,16 +37,16 @@ func (c *Client) After(ctx context.Context, ch topology.ChannelID, after topolog
 	return c.page(ctx, channelPath(ch, "/messages"), "after", string(after), limit)
 }
 
-// Message returns a top-level message.
+// Message returns a message or a reply.
 func (c *Client) Message(ctx context.Context, ch topology.ChannelID, m topology.MessageID) (chat.Message, error) {
 	var out chat.Message
-	err := c.get(ctx, channelPath(ch, "/messages/"+url.PathEscape(string(m))), nil, &out)
+	err := c.get(ctx, messagePath(ch, m), nil, &out)
 	return out, err
 }
 
 // Replies returns a page of a thread's replies, oldest first.
 func (c *Client) Replies(ctx context.Context, ch topology.ChannelID, root, after topology.MessageID, limit int) (chat.MessagePage, error) {
-	return c.page(ctx, channelPath(ch, "/messages/"+url.PathEscape(string(root))+"/replies"), "after", string(after), limit)
+	return c.page(ctx, messagePath(ch, root)+"/replies", "after", string(after), limit)
 }
 
 func (c *Client) page(ctx context.Context, path, cursor, at string, limit int) (chat.MessagePage, error) {

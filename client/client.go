@@ -86,7 +86,8 @@ type call struct {
 	method, path string
 	query        url.Values
 	body         any
-	idempotent   bool // safe to retry after an unknown outcome
+	idempotent   bool   // safe to retry after an unknown outcome
+	key          string // Idempotency-Key header, if any
 }
 
 // do sends a request and decodes the response into out, or discards it if out is nil. It retries
@@ -133,6 +134,9 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	if r.key != "" {
+		req.Header.Set("Idempotency-Key", r.key)
 	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")

@@ -3,6 +3,7 @@ package chatui
 import (
 	"slices"
 
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -32,3 +33,12 @@ func (k *viewCache) put(at target, messages []chat.Message) {
 }
 
 func (k *viewCache) get(at target) []chat.Message { return k.messages[at] }
+
+func (k *viewCache) amend(e chat.AmendmentEvent) {
+	for _, root := range []topology.MessageID{e.ThreadRoot, e.MessageID} { // a root is also in its thread's view
+		messages := k.messages[target{e.ChannelID, root}]
+		for i := range messages {
+			applyAmendment(&messages[i], e)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package chatui
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,7 +34,7 @@ func (p *channelEntry) badge() string {
 	}
 }
 
-// channelList holds the user's channels, sorted by name.
+// channelList holds the user's channels, sorted by name, followed by the direct conversations.
 type channelList struct{ entries []*channelEntry }
 
 // listChannels returns the user's channels, without unread counts, and the channels that the user
@@ -48,6 +49,13 @@ func (s *session) listChannels(ctx context.Context) (own *channelList, others []
 		}
 		return false
 	})
+	if err != nil {
+		return nil, nil, err
+	}
+	direct, err := s.openDMs(ctx)
+	for _, ch := range direct {
+		own.add(ch)
+	}
 	return own, others, err
 }
 
@@ -57,7 +65,9 @@ func (l *channelList) add(ch chat.Channel) {
 		return
 	}
 	l.entries = append(l.entries, &channelEntry{channel: ch})
-	slices.SortFunc(l.entries, func(a, b *channelEntry) int { return strings.Compare(a.channel.Name, b.channel.Name) })
+	slices.SortFunc(l.entries, func(a, b *channelEntry) int {
+		return cmp.Or(cmp.Compare(a.channel.Kind, b.channel.Kind), cmp.Compare(a.channel.Name, b.channel.Name))
+	})
 }
 
 func (l *channelList) remove(ch topology.ChannelID) {

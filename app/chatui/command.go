@@ -29,6 +29,8 @@ const (
 /help shows this help; type // to start a message with /`
 	helpKeys = `/join, /channel, Ctrl-N and Ctrl-P switch channels
 /leave leaves the current channel; /leave NAME leaves another
+/dm NAME… opens a direct conversation; /leave closes it
+/edit, /delete, /react EMOJI and /unreact EMOJI change the selected or latest message
 /thread opens the thread of the selected or latest message
 Alt-Enter inserts a new line; Tab completes @names, #channels and commands
 ↑ ↓ select a message; Enter opens its thread or jumps to a search result
@@ -65,6 +67,7 @@ func commands() map[string]bool {
 	return map[string]bool{
 		"/channel": true, "/channels": false, "/help": false, "/join": true,
 		"/leave": true, "/quit": false, "/search": true, "/thread": false,
+		"/dm": true, "/edit": true, "/delete": false, "/react": true, "/unreact": true,
 	}
 }
 
@@ -107,7 +110,7 @@ func (s *session) join(ctx context.Context, name string) ([]notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	return notices(fmt.Sprintf("joined #%s; to chat there, run: parley chat --channel %s", ch.Name, ch.Name)), nil
+	return notices(fmt.Sprintf("joined %s; to chat there, run: parley chat --channel %s", s.label(ch), strings.TrimPrefix(name, "#"))), nil
 }
 
 func (s *session) search(ctx context.Context, words string) ([]notice, error) {
@@ -131,13 +134,15 @@ func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 	slices.Reverse(page.Messages) // newest last, as in a channel
 	var all []notice
 	for _, m := range page.Messages {
-		ch := channels[m.ChannelID]
-		head := fmt.Sprintf("%s #%s %s: ", m.TS.Time().Local().Format("2006-01-02 15:04"), ch.Name, s.name(m.UserID))
-		n := notice{text: head, body: m.Text}
-		if ch.ID != "" {
-			n.result = &searchResult{m.Message, ch}
+		ch, listed := channels[m.ChannelID]
+		if !listed { // a direct conversation
+			if ch, err = s.channel(ctx, m.ChannelID); err != nil {
+				return nil, err
+			}
+			channels[ch.ID] = ch
 		}
-		all = append(all, n)
+		head := fmt.Sprintf("%s %s %s: ", m.TS.Time().Local().Format("2006-01-02 15:04"), s.label(ch), s.name(m.UserID))
+		all = append(all, notice{text: head, body: m.Text, result: &searchResult{m.Message, ch}})
 	}
 	end := fmt.Sprintf("%d found for %s", len(page.Messages), typeset.Printable(words))
 	if page.HasMore {
@@ -161,7 +166,7 @@ func (s *session) channelsCommand(ctx context.Context) ([]notice, error) {
 	list.setAll(state)
 	var lines []string
 	for _, p := range list.entries {
-		lines = append(lines, strings.TrimSpace("#"+p.channel.Name+" "+p.badge()))
+		lines = append(lines, strings.TrimSpace(s.label(p.channel)+" "+p.badge()))
 	}
 	slices.SortFunc(others, func(a, b chat.Channel) int { return strings.Compare(a.Name, b.Name) })
 	for _, ch := range others[:min(len(others), maxJoinableChannels)] {

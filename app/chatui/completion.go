@@ -58,6 +58,8 @@ func (m *screen) completions() completion {
 	case mark >= 0:
 		from += mark
 		words = matchPrefix(word[mark:], m.s.names.Channels())
+	case strings.HasPrefix(before, "/dm "):
+		words = m.s.names.People(word)
 	case slices.Contains([]string{"/join ", "/channel ", "/leave "}, before[:from]):
 		words = matchPrefix("#"+word, m.s.names.Channels())
 	}

@@ -28,6 +28,11 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		if json.Unmarshal(e.Raw, &v) == nil {
 			return tea.Batch(m.handleMessage(v.Message, open), m.resolveUsers(nil, m.s.names.Strangers(v.Message)...))
 		}
+	case chat.TypeMessageEdited, chat.TypeMessageDeleted, chat.TypeReactionAdded, chat.TypeReactionRemoved:
+		var v chat.AmendmentEvent
+		if json.Unmarshal(e.Raw, &v) == nil {
+			m.handleAmendment(v)
+		}
 	case chat.TypeReadState:
 		var v chat.ReadStateEvent
 		if json.Unmarshal(e.Raw, &v) == nil {
@@ -47,6 +52,7 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 			return m.handleChannelEvent(v, open)
 		}
 	case chat.TypeReset: // too many events were missed to replay
+		m.cache = viewCache{}
 		if open {
 			m.reopen()
 		}
@@ -70,14 +76,14 @@ func (m *screen) resolveUsers(then *client.Event, ids ...topology.UserID) tea.Cm
 	}
 }
 
-// handleMessage applies a new message. It rings the bell for a mention in another channel.
+// handleMessage applies a new message. It rings the bell for a mention or direct message elsewhere.
 func (m *screen) handleMessage(msg chat.Message, open bool) (cmd tea.Cmd) {
 	if msg.UserID == m.s.me.ID {
 		m.out.observe(msg)
 	} else {
 		mentioned := m.s.names.Calls(msg.Text)
 		m.list.countMessage(msg, mentioned)
-		if mentioned && !open && m.list.get(msg.ChannelID) != nil {
+		if in := m.list.get(msg.ChannelID); in != nil && !open && (mentioned || in.channel.Kind != "") {
 			cmd = m.ring()
 		}
 	}
@@ -96,12 +102,21 @@ func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 			ch.IsMember = true
 			m.list.add(ch)
 			m.s.names.AddChannels(ch)
+			if ch.Kind != "" { // its first message may have arrived before this event
+				return tea.Batch(m.resolveUsers(nil, ch.UserIDs...), m.fetchUnread())
+			}
 		}
+	case chat.ChannelCreated:
+	case chat.ChannelUpdated:
+		if open {
+			m.current.pane.addText(m.s.describeEvent(v), false)
+		}
+		return m.refreshChannel(v.ChannelID)
 	case chat.ChannelLost, chat.ChannelDeleted: // a deletion produces both events
 		had := m.list.get(v.ChannelID) != nil
 		m.list.remove(v.ChannelID)
 		switch {
-		case !open || !had:
+		case !open || !had || m.current.channel.Kind != "":
 		case v.Event == chat.ChannelDeleted:
 			m.current.pane.addText(m.s.describeEvent(v), true)
 		default:

@@ -52,11 +52,13 @@ func (m *screen) handleKey(k tea.KeyPressMsg) tea.Cmd {
 	return nil
 }
 
-// back handles Esc. It clears the selection, or else closes the thread, or else jumps to the latest
-// message.
+// back handles Esc. It cancels an edit, or else clears the selection, or else closes the thread, or
+// else jumps to the latest message.
 func (m *screen) back() {
 	m.status = ""
 	switch p := m.pane(); {
+	case m.editing != nil:
+		m.stopEditing()
 	case p.selected != nil:
 		p.selected = nil
 	case m.current.thread != nil:
@@ -141,6 +143,9 @@ func (m *screen) handleEnter() tea.Cmd {
 		return m.openSelected()
 	}
 	m.status = ""
+	if m.editing != nil {
+		return m.saveEdit(typed)
+	}
 	name, arg, post := parseInput(typed)
 	if name != "" {
 		if err := validateCommand(name, arg); err != nil {
@@ -196,6 +201,10 @@ func (m *screen) runCommand(name, arg string) tea.Cmd {
 		return m.quit()
 	case "/join", "/channel":
 		return m.joinChannel(name, arg)
+	case "/dm":
+		return m.joinChannel(name, "@"+strings.TrimPrefix(arg, "@"))
+	case "/edit", "/delete", "/react", "/unreact":
+		return m.amendCommand(name, arg)
 	case "/leave":
 		return m.leaveChannel(arg)
 	case "/thread":

@@ -93,6 +93,7 @@ func (m *screen) noInputSince(seq int) bool { return m.inputSeq == seq }
 // navigate saves the current draft and messages, switches to another location, and restores its
 // draft.
 func (m *screen) navigate(to location) {
+	m.stopEditing()
 	if m.drafts[m.target()] = m.input.value(); m.input.empty() {
 		delete(m.drafts, m.target())
 	}
@@ -119,8 +120,13 @@ func (m *screen) goToStart(ch chat.Channel, to startPosition) tea.Cmd {
 	if to.at == "" {
 		p.showCached(m.cache.get(m.target()))
 	}
-	return func() tea.Msg { // refresh the member count
-		now, err := withFailover(m.ctx, m.s, func(ctx context.Context, c *client.Client) (chat.Channel, error) { return c.Channel(ctx, ch.ID) })
+	return m.refreshChannel(ch.ID)
+}
+
+// refreshChannel reloads a channel's settings and member count.
+func (m *screen) refreshChannel(id topology.ChannelID) tea.Cmd {
+	return func() tea.Msg {
+		now, err := m.s.channel(m.ctx, id)
 		if err != nil {
 			return nil
 		}
@@ -151,6 +157,7 @@ func (m *screen) scrollToEnd() {
 
 // updateChannel replaces the stored details of ch.
 func (m *screen) updateChannel(ch chat.Channel) {
+	m.s.names.AddChannels(ch)
 	if p := m.list.get(ch.ID); p != nil {
 		p.channel = ch
 	}
@@ -195,7 +202,7 @@ func (m *screen) handleJoined(a joinedMsg) tea.Cmd {
 	}
 	m.list.add(a.channel)
 	if !m.noInputSince(a.inputSeq) {
-		m.pane().addText("you have joined #"+a.channel.Name, false)
+		m.pane().addText("you have joined "+m.s.label(a.channel), false)
 		return nil
 	}
 	return m.goTo(a.channel)
@@ -213,7 +220,12 @@ func (m *screen) leaveChannel(name string) tea.Cmd {
 	}
 	pressed := m.inputSeq
 	return func() tea.Msg {
-		_, err := withFailover(m.ctx, m.s, func(ctx context.Context, c *client.Client) (topology.Rev, error) { return c.Leave(ctx, ch.ID) })
+		_, err := withFailover(m.ctx, m.s, func(ctx context.Context, c *client.Client) (topology.Rev, error) {
+			if ch.Kind != "" {
+				return 0, c.CloseDM(ctx, ch.ID)
+			}
+			return c.Leave(ctx, ch.ID)
+		})
 		return leftMsg{pressed, "/leave " + ch.Name, ch.ID, err}
 	}
 }
@@ -300,14 +312,17 @@ func (m *screen) unknownUsers(page chat.MessagePage) (ids []topology.UserID) {
 
 // openThread opens the thread of a message.
 func (m *screen) openThread(root chat.Message) {
-	title := typeset.Row(m.s.names.Set(root.Text, true)).String()
-	t := &thread{root: root, title: oneLine(title), pane: newPane(m.draw), more: true}
+	t := &thread{root: root, title: m.threadTitle(root), pane: newPane(m.draw), more: true}
 	t.pane.loaded = true
 	t.pane.put(&item{msg: root, expanded: true})
 	m.navigate(location{channel: m.current.channel, pane: m.current.pane, thread: t})
 	for _, msg := range m.cache.get(m.target()) {
 		t.pane.put(&item{order: msg.Seq, msg: msg, expanded: true})
 	}
+}
+
+func (m *screen) threadTitle(root chat.Message) string {
+	return oneLine(typeset.Row(m.s.names.Set(displayText(root), true)).String())
 }
 
 // openThreadOf opens the thread that msg starts or belongs to.

@@ -35,7 +35,7 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 		cancel()
 		return errors.Join(err, g.Wait())
 	}
-	fmt.Fprintf(out, "#%s · %s · you are %s\n", p.channel.Name, formatMemberCount(p.channel.MemberCount), p.name(p.me.ID))
+	fmt.Fprintf(out, "%s · %s · you are %s\n", p.label(p.channel), formatMemberCount(p.channel.MemberCount), p.name(p.me.ID))
 	p.print(old...)
 	g.Go(func() error {
 		for e := range p.stream.Events() {
@@ -110,6 +110,12 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 			return line{}, false
 		}
 		return p.formatMessage(ctx, m.Message), true
+	case chat.TypeMessageEdited, chat.TypeMessageDeleted, chat.TypeReactionAdded, chat.TypeReactionRemoved:
+		var v chat.AmendmentEvent
+		if json.Unmarshal(e.Raw, &v) == nil {
+			p.resolveUsers(ctx, v.By)
+			return line{Text: p.describeAmendment(v)}, true
+		}
 	case chat.TypeTyping:
 		var t chat.TypingEvent
 		if json.Unmarshal(e.Raw, &t) != nil || t.UserID == p.me.ID {
@@ -133,12 +139,12 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 func (p *plain) formatMessage(ctx context.Context, m chat.Message) line {
 	p.shown[m.MessageID] = true
 	p.resolveUsers(ctx, p.names.Strangers(m)...)
-	text := p.names.Plain(m.Text)
+	text := p.names.Plain(displayText(m))
 	if m.ThreadRoot != nil {
 		text = "↳ " + text
 	}
-	if m.ReplyCount > 0 {
-		text += "  " + formatReplyCount(m.ReplyCount)
+	if details := formatDetails(m); details != "" {
+		text += "  " + details
 	}
 	return line{When: formatClock(m.TS), Who: p.name(m.UserID), Text: text}
 }

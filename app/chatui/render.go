@@ -67,15 +67,15 @@ func (d *renderer) item(it *item, width int) []string {
 	if more := len(rows) - maxMessageRows; more > 0 && !it.expanded {
 		rows = append(rows[:maxMessageRows:maxMessageRows], d.infoRow(fmt.Sprintf("      … %d more lines: open the thread to see all", more), width))
 	}
-	if it.msg.ReplyCount > 0 {
-		rows = append(rows, d.infoRow("      "+formatReplyCount(it.msg.ReplyCount), width))
+	if details := formatDetails(it.msg); details != "" {
+		rows = append(rows, d.infoRow("      "+details, width))
 	}
 	return rows
 }
 
 // body formats the text of m. Self-mentions are not highlighted.
 func (d *renderer) body(m chat.Message) []typeset.Line {
-	lines := d.names.Set(m.Text, d.links)
+	lines := d.names.Set(displayText(m), d.links)
 	if m.UserID == d.me {
 		for _, l := range lines {
 			for n := range l.Letters {

@@ -62,6 +62,8 @@ type screen struct {
 	inputSeq    int               // number of key presses and pastes so far
 	drafts      map[target]string // unsent input per channel or thread
 	cache       viewCache
+	editing     *chat.Message         // the message whose text is in the input
+	amendments  []chat.AmendmentEvent // the most recent ones
 	tab         completion
 	out         outbox
 	typing      typingUsers
@@ -170,9 +172,13 @@ func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	switch msg := msg.(type) {
 	case postedMsg:
 		m.handlePosted(msg)
+	case editedMsg:
+		m.handleEdited(msg)
 	case pageMsg:
+		m.updatePage(msg.page)
 		cmd = m.handlePage(msg)
 	case repliesMsg:
+		m.updatePage(msg.page)
 		cmd = m.handleReplies(msg)
 	case rootMsg:
 		switch {

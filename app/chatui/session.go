@@ -187,8 +187,11 @@ const defaultChannel = "general"
 const maxSuggestions = 5
 
 // ensureJoined looks up a channel by name or ID and joins it if necessary. An empty name selects
-// general, or else the user's first channel.
+// general, or else the user's first channel. A name that starts with @ selects a direct conversation.
 func (s *session) ensureJoined(ctx context.Context, name string) (chat.Channel, error) {
+	if strings.HasPrefix(name, "@") {
+		return s.openDM(ctx, name)
+	}
 	name = strings.TrimPrefix(name, "#")
 	var found chat.Channel
 	var others []string // joinable channels
@@ -240,6 +243,10 @@ func (s *session) after(ctx context.Context, ch topology.ChannelID, m topology.M
 	})
 }
 
+func (s *session) channel(ctx context.Context, id topology.ChannelID) (chat.Channel, error) {
+	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.Channel, error) { return c.Channel(ctx, id) })
+}
+
 func (s *session) unread(ctx context.Context) (chat.UnreadResponse, error) {
 	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.UnreadResponse, error) { return c.Unread(ctx) })
 }
@@ -264,6 +271,8 @@ func (s *session) describeEvent(c chat.ChannelEvent) string {
 		return strings.Join(names, ", ") + " joined"
 	case chat.MemberLeft:
 		return strings.Join(names, ", ") + " left"
+	case chat.ChannelUpdated:
+		return s.name(c.By) + " changed the channel settings"
 	case chat.ChannelDeleted:
 		return "this channel was deleted"
 	default:

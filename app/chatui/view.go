@@ -103,18 +103,21 @@ func (m *screen) placeholder() string {
 	if m.current.thread != nil {
 		return "Reply to " + m.s.name(m.current.thread.root.UserID)
 	}
-	return "Message #" + typeset.Printable(m.current.channel.Name)
+	return "Message " + m.s.label(m.current.channel)
 }
 
 func (m *screen) title() string {
 	ch := m.current.channel
 	if m.current.thread != nil {
 		root := m.current.thread.root
-		return fmt.Sprintf("#%s · thread by %s: %s", typeset.Printable(ch.Name), m.s.name(root.UserID), m.current.thread.title)
+		return fmt.Sprintf("%s · thread by %s: %s", m.s.label(ch), m.s.name(root.UserID), m.current.thread.title)
 	}
-	t := fmt.Sprintf("#%s · %s · you are %s", typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount), m.s.name(m.s.me.ID))
+	t := fmt.Sprintf("%s · %s · you are %s", m.s.label(ch), formatMemberCount(ch.MemberCount), m.s.name(m.s.me.ID))
 	if !ch.IsMember {
 		t = fmt.Sprintf("#%s · /join %s to post · %s", typeset.Printable(ch.Name), typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount))
+	}
+	if ch.Archived {
+		t += " · archived"
 	}
 	if ch.Topic != "" {
 		t += " · " + oneLine(ch.Topic)
@@ -140,7 +143,7 @@ func (m *screen) listRows(height int) []string {
 				count = fmt.Sprintf("@%d", p.mentions) // mentions in threads
 			}
 		}
-		row := m.draw.pad(" #"+typeset.Printable(p.channel.Name), listWidth-len(count)-1) + count + " "
+		row := m.draw.pad(" "+m.s.label(p.channel), listWidth-len(count)-1) + count + " "
 		switch {
 		case first+n == at:
 			row = m.style.selected.Render(row)
@@ -210,12 +213,14 @@ func (m *screen) footer() string {
 	var all []string
 	at := m.pane().selected
 	switch {
+	case m.editing != nil:
+		all = []string{"Enter save the edit", "Esc cancel"}
 	case at != nil && at.notice.result != nil:
 		all = []string{"Enter jump to message", "Esc back", "↑↓ select"}
 	case m.current.thread != nil:
 		all = []string{"Enter reply", "Esc back to the channel", "PgUp PgDn scroll", "Alt-Enter new line"}
 	case at != nil:
-		all = []string{"Enter open the thread", "Esc back", "↑↓ select"}
+		all = []string{"Enter open the thread", "Esc back", "↑↓ select", "/react /edit /delete"}
 	case m.pane().offset > 0:
 		all = []string{"PgDn scroll", "Esc jump to latest", "Enter send", "↑↓ select"}
 	default:

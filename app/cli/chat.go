@@ -23,7 +23,7 @@ func chatCommand() *cobra.Command {
 	f := cmd.Flags()
 	user := addUserFlags(cmd, "", "")
 	region := f.String("region", "", "region of the preferred edge (default: the first edge)")
-	channel := f.String("channel", "", "channel name or ID (default: your first channel)")
+	channel := f.String("channel", "", "channel name or ID, or @USER for a direct conversation (default: your first channel)")
 	plain := f.Bool("plain", false, "use plain line-based input and output, even on a terminal")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		s, err := loadSession(cmd)

@@ -66,8 +66,38 @@ func checkChat(t *testing.T, d *dev, k *talk) {
 	k.checkTyping(t)
 	k.checkUnread(t, d)
 	k.checkJoin(t)
+	k.checkDirect(t)
 	k.checkScrollBack(t, d)
 	k.checkResize(t)
+}
+
+// checkDirect sends a direct message, then edits it, reacts to it and deletes it.
+func (k *talk) checkDirect(t *testing.T) {
+	t.Helper()
+	k.fay.enters(t, "/dm gus")
+	k.fay.sees(t, "@gus · 2 members")
+	k.fay.enters(t, "lunch at noon")
+	k.fay.sees(t, "fay lunch at noon")
+	k.gus.until(t, "the unread conversation", regexp.MustCompile(`@fay +1 `).MatchString)
+	k.gus.enters(t, "/dm @fay")
+	k.gus.sees(t, "fay lunch at noon")
+	k.fay.enters(t, "/edit")
+	k.fay.sees(t, "> lunch at noon")
+	k.fay.enters(t, " or later")
+	k.gus.sees(t, "fay lunch at noon or later", "(edited)")
+	k.fay.misses(t, "Enter save")
+	k.gus.enters(t, "/react :tada:")
+	k.fay.sees(t, "🎉")
+	k.gus.enters(t, "/unreact tada")
+	k.fay.misses(t, "🎉")
+	k.fay.enters(t, "/delete")
+	k.gus.sees(t, "This message was deleted.")
+	k.gus.misses(t, "lunch at noon")
+	for _, who := range []*terminal{k.fay, k.gus} {
+		who.enters(t, "/leave")
+		who.misses(t, "This message was deleted.")
+		who.goes(t, "general")
+	}
 }
 
 // checkPaste checks that pasted code keeps its line breaks and that an unknown command stays in the

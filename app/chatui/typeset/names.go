@@ -1,6 +1,7 @@
 package typeset
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -57,7 +58,7 @@ func (n *Names) AddChannels(chs ...chat.Channel) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, ch := range chs {
-		if name := sanitizeName(ch.Name); n.channels[ch.ID] != name {
+		if name := sanitizeName(ch.Name); ch.Kind == "" && n.channels[ch.ID] != name {
 			n.channels[ch.ID] = name
 			n.version++
 		}
@@ -102,6 +103,14 @@ func (n *Names) displayName(id topology.UserID) (string, bool) {
 		return u.DisplayName + " (" + u.Name + ")", true
 	}
 	return u.DisplayName, true
+}
+
+// FindUser looks up a user by name, preferring an exact match, or by ID.
+func (n *Names) FindUser(name string) (topology.UserID, bool) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	id := cmp.Or(n.byName[name], n.folded[markup.Fold(name)], n.users[topology.UserID(name)].ID)
+	return id, id != ""
 }
 
 // People returns mentions for the active users whose name or display name starts with prefix, with
