@@ -77,7 +77,7 @@ func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 }
 
 // commitTimes returns the time at which each message was confirmed, falling back to the ack time if
-// there is no append log.
+// there is no append log. It omits direct messages, which have no latency budget.
 func (r *Run) commitTimes() map[topology.MessageID]int64 {
 	if r.committed != nil {
 		return r.committed
@@ -91,6 +91,11 @@ func (r *Run) commitTimes() map[topology.MessageID]int64 {
 	for _, l := range r.appends {
 		if _, known := r.committed[l.MessageID]; l.MessageID != "" && (l.State != history.Recovered || !known) {
 			r.committed[l.MessageID] = l.AtUS
+		}
+	}
+	for id, o := range r.sent {
+		if o.begin.Do == history.DoDirectPost {
+			delete(r.committed, id)
 		}
 	}
 	return r.committed
@@ -214,11 +219,11 @@ func checkLiveness(r *Run, o Options, f *finding) {
 			f.violate("%s received no message after all faults ended (%s)", p.name, p.lines[len(p.lines)-1].at())
 		}
 	})
-	for _, op := range r.posts {
+	for _, op := range slices.Concat(r.posts, r.amendments, r.openedDMs) {
 		if op.begin.AtUS >= r.healed && op.client.role != history.RoleControl {
 			f.examined++
 			if !op.ok() {
-				f.violate("a post sent by %s after all faults ended was not acked (%s)", op.client.name, op.begin.at())
+				f.violate("a %s request sent by %s after all faults ended was not acked (%s)", op.begin.Do, op.client.name, op.begin.at())
 			}
 		}
 	}

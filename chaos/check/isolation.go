@@ -96,6 +96,7 @@ var sealPattern = regexp.MustCompile(`⟦(\S+) (\S+) (\S+) ([0-9a-f]+)⟧`)
 // channel only while it is a member.
 func checkLeaks(r *Run, o Options, f *finding) {
 	seal := history.NewSealer(o.Key)
+	checkDeletedText(r, f)
 	members := buildMemberships(r)
 	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {

@@ -7,6 +7,7 @@ import (
 
 	"parley/chaos/history"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 type idempotencyKey struct {
@@ -47,7 +48,7 @@ func checkDurability(r *Run, _ Options, f *finding) {
 		case !o.ok():
 		case len(got) == 0:
 			f.violate("acked message %s of channel %s (%s) is not in history", o.end.MessageID, o.begin.Channel, o.end.at())
-		case got[0].MessageID != o.end.MessageID || got[0].Text != o.begin.Text || got[0].Seq != o.end.Seq:
+		case got[0].MessageID != o.end.MessageID || !got[0].hadText(o.begin.Text) || got[0].Seq != o.end.Seq:
 			f.violate("acked message %s seq %d (%s) differs in ID, seq or text from stored message %s seq %d (%s)", o.end.MessageID, o.end.Seq, o.end.at(),
 				got[0].MessageID, got[0].Seq, got[0].at())
 		}
@@ -55,6 +56,7 @@ func checkDurability(r *Run, _ Options, f *finding) {
 			acked++
 		}
 	}
+	checkAmendmentsKept(r, f)
 	if acked == 0 {
 		f.inconclusive("no post was acked")
 	}
@@ -158,6 +160,7 @@ func checkRealTimeOrder(r *Run, f *finding) {
 
 // checkPublished verifies that every delivered message is in the final history.
 func checkPublished(r *Run, _ Options, f *finding) {
+	checkAmendmentsPublished(r, f)
 	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
 			m := l.Event.Message
@@ -174,7 +177,7 @@ func checkPublished(r *Run, _ Options, f *finding) {
 			switch {
 			case final == nil:
 				f.violate("%s received message %s (%s), which is missing from history", p.name, m.MessageID, l.at())
-			case final.Text != m.Text || final.User != m.UserID:
+			case !r.matchesPost(m, final) || final.User != m.UserID:
 				f.violate("%s received message %s (%s) with a different text or author than in history (%s)", p.name, m.MessageID, l.at(), final.at())
 			case l.Event.Rev > c.head.Rev:
 				f.violate("%s received rev %d (%s), beyond the final head %d (%s)", p.name, l.Event.Rev, l.at(), c.head.Rev, c.head.at())
@@ -184,9 +187,25 @@ func checkPublished(r *Run, _ Options, f *finding) {
 	})
 }
 
+// matchesPost reports whether a delivered message has the text that was posted, or is the tombstone of
+// a deleted message.
+func (r *Run) matchesPost(m *chat.Message, final *Line) bool {
+	if m.Deleted {
+		return final.Deleted
+	}
+	if o := r.sent[m.MessageID]; o != nil && final.amended() {
+		return o.begin.Text == m.Text
+	}
+	return final.hadText(m.Text)
+}
+
+// hadText reports whether a final message may have been posted with the given text.
+func (l *Line) hadText(text string) bool { return l.Text == text || l.amended() }
+
 // checkIdempotency verifies that a post retried with the same key, author and channel returns the
 // same message.
 func checkIdempotency(r *Run, _ Options, f *finding) {
+	checkConversationsUnique(r, f)
 	first := map[idempotencyKey]*op{}
 	for _, o := range r.posts {
 		if !o.ok() {

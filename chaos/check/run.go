@@ -33,6 +33,15 @@ type event struct {
 	Hello    []chat.HelloChannel `json:"channels"`
 	Message  *chat.Message       `json:"message"`
 	LastRead *topology.MessageID `json:"last_read_message_id"`
+
+	MessageID topology.MessageID `json:"message_id"`
+	Text      string             `json:"text"`
+	Name      string             `json:"name"`
+}
+
+// isChange reports whether the event is an entry of its channel's log.
+func (e *event) isChange() bool {
+	return e.Rev != 0 && e.Type != chat.TypeAck && e.Type != chat.TypeResumed && e.Type != chat.TypeReset
 }
 
 // op is one operation of a client, from its invocation to its end.
@@ -72,16 +81,19 @@ type channel struct {
 
 // Run holds the merged histories of one test run.
 type Run struct {
-	clients  map[string]*clientLog
-	names    []string // sorted client names
-	posts    []*op
-	marks    []*op
-	faults   []faultSpan
-	channels map[topology.ChannelID]*channel
-	final    map[readPositionKey]*Line
-	appends  []*Line
-	placed   []*Line
-	healed   int64 // 0 if there is no Healed record
+	clients    map[string]*clientLog
+	names      []string // sorted client names
+	posts      []*op
+	marks      []*op
+	amendments []*op
+	openedDMs  []*op
+	sent       map[topology.MessageID]*op // acked posts
+	faults     []faultSpan
+	channels   map[topology.ChannelID]*channel
+	final      map[readPositionKey]*Line
+	appends    []*Line
+	placed     []*Line
+	healed     int64 // 0 if there is no Healed record
 	// committed caches the result of commitTimes.
 	committed map[topology.MessageID]int64
 	end       int64
@@ -175,11 +187,15 @@ func (r *Run) addClientRecord(l *Line) error {
 		}
 	case history.Invoke:
 		p.ops[l.Op] = &op{client: p, begin: l}
-		if l.Do == history.DoPost {
-			r.posts = append(r.posts, p.ops[l.Op])
-		}
-		if l.Do == history.DoMarkRead {
-			r.marks = append(r.marks, p.ops[l.Op])
+		switch o := p.ops[l.Op]; l.Do {
+		case history.DoPost, history.DoDirectPost:
+			r.posts = append(r.posts, o)
+		case history.DoMarkRead:
+			r.marks = append(r.marks, o)
+		case history.DoEdit, history.DoDelete, history.DoReact, history.DoUnreact:
+			r.amendments = append(r.amendments, o)
+		case history.DoOpenDM:
+			r.openedDMs = append(r.openedDMs, o)
 		}
 	case history.OK, history.Fail, history.Unknown:
 		o := p.ops[l.Op]
@@ -194,6 +210,12 @@ func (r *Run) addClientRecord(l *Line) error {
 
 // finalize sorts the loaded records and derives the end time if none was recorded.
 func (r *Run) finalize() {
+	r.sent = map[topology.MessageID]*op{}
+	for _, o := range r.posts {
+		if o.ok() {
+			r.sent[o.end.MessageID] = o
+		}
+	}
 	for name := range r.clients {
 		r.names = append(r.names, name)
 	}

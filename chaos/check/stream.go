@@ -35,7 +35,7 @@ type consumer struct {
 	cursors map[topology.ChannelID]topology.Rev
 	socket  uint64 // 0 = none is open
 	resume  bool
-	began   bool
+	helloAt int64 // time of the first hello; 0 before it
 	last    *Line
 }
 
@@ -66,8 +66,8 @@ func (c *consumer) frame(l *Line) {
 		for _, ch := range e.Hello {
 			c.cursors[ch.ID] = ch.Rev
 		}
-		c.began = true
-	case e.Type == chat.TypeMessage, e.Type == chat.TypeChannel && e.Rev != 0:
+		c.helloAt = l.AtUS
+	case e.isChange():
 		c.advance(l, e.ChannelID, e.Rev)
 		if e.Event == chat.MemberLeft && slices.Contains(e.UserIDs, c.p.user) { // the ChannelLost event may have arrived earlier
 			delete(c.cursors, e.ChannelID)
@@ -106,9 +106,10 @@ func (c *consumer) advance(l *Line, ch topology.ChannelID, rev topology.Rev) {
 // checkCaughtUp verifies that a client still connected at the end of the run has received every
 // rev.
 func (c *consumer) checkCaughtUp() {
-	if c.socket == 0 || !c.began {
+	if c.socket == 0 || c.helloAt == 0 {
 		return
 	}
+	c.checkDirectDelivered()
 	for ch, rev := range c.cursors {
 		final := c.r.channels[ch]
 		if ch == chat.UserCursor || final == nil || final.head == nil {

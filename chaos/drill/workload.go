@@ -76,13 +76,16 @@ func (w *cluster) edgesForUser(i int) []string {
 	return []string{w.regions[i%2].edge.url(), w.regions[(i+1)%2].edge.url()}
 }
 
+// activityMix is the fraction of posts followed by an edit, deletion, reaction or direct message.
+const activityMix = 0.25
+
 // initSwarm creates the workload's history file and swarm.
 func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
 	_ = os.Remove(c.file) // left by an earlier run
 	if c.rec, err = history.Create(c.file); err != nil {
 		return err
 	}
-	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout})
+	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout, Mix: activityMix})
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // Kind is the type of a Record. It determines which fields are set.
@@ -48,7 +49,7 @@ const (
 	// Placed records a workspace's new placement: Workspace, Cell, Epoch.
 	Placed Kind = "placed"
 	// Final records one message of a channel's final history, in pagination order: Workspace,
-	// Channel, MessageID, Seq, User, Text, Root, ClientMsgID, Replies.
+	// Channel, MessageID, Seq, User, Text, Root, ClientMsgID, Replies, Edited, Deleted, Reactions.
 	Final Kind = "final"
 	// FinalHead records a channel's final state: Workspace, Channel, Rev (its head), Seq (of the
 	// last message), Private, Members.
@@ -71,6 +72,18 @@ const (
 	DoMarkRead = "mark_read"
 	DoPage     = "page"
 	DoConnect  = "connect"
+
+	// These operations set MessageID, and Text to the new text or the emoji name. Their OK record has a
+	// Rev if they changed the message.
+	DoEdit    = "edit"
+	DoDelete  = "delete"
+	DoReact   = "react"
+	DoUnreact = "unreact"
+	// DoOpenDM sets Members. Its OK record sets Channel.
+	DoOpenDM = "open_dm"
+	// DoDirectPost is a post to a direct conversation. It may need a directory write, so the latency
+	// budgets for posts do not apply to it.
+	DoDirectPost = "direct_post"
 )
 
 // Roles of clients.
@@ -109,6 +122,9 @@ type Record struct {
 	Replies     int                  `json:"replies,omitempty"`
 	Private     bool                 `json:"private,omitempty"`
 	Members     []topology.UserID    `json:"members,omitempty"`
+	Edited      bool                 `json:"edited,omitempty"`
+	Deleted     bool                 `json:"deleted,omitempty"`
+	Reactions   []chat.Reaction      `json:"reactions,omitempty"`
 
 	Name  string            `json:"name,omitempty"`
 	State string            `json:"state,omitempty"`

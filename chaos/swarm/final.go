@@ -153,6 +153,7 @@ func (s *Swarm) recordMessage(p Person, m chat.Message) {
 	r := history.Record{
 		Kind: history.Final, Workspace: p.Workspace, Channel: m.ChannelID, MessageID: m.MessageID, Seq: m.Seq, User: m.UserID, Text: m.Text,
 		ClientMsgID: m.ClientMsgID, Replies: int(m.ReplyCount), //nolint:gosec // reply counts fit in an int
+		Edited: m.EditedTS != nil, Deleted: m.Deleted, Reactions: m.Reactions,
 	}
 	if m.ThreadRoot != nil {
 		r.Root = *m.ThreadRoot

@@ -52,6 +52,8 @@ type Config struct {
 	OpMax time.Duration
 	// MarkEvery is the interval at which each user marks received messages as read; 0 = 3 s.
 	MarkEvery time.Duration
+	// Mix is the fraction of posts that are followed by an edit, deletion, reaction or direct message.
+	Mix float64
 }
 
 // Swarm is a group of simulated users. Create it with New and call Run once.
@@ -71,11 +73,14 @@ type Swarm struct {
 	lines    map[int]postedMessage // possible thread roots, by line index
 	skipped  int
 	scripted int
+
+	reactionTargets map[topology.ChannelID]postedMessage
 }
 
 type postedMessage struct {
 	channel topology.ChannelID
 	id      topology.MessageID
+	rev     topology.Rev
 }
 
 // postStats holds the post outcomes and latencies of one role.
@@ -97,6 +102,7 @@ func New(cfg Config) (*Swarm, error) {
 		return nil, problem.Field("op_max", "must be 1 s to 5 min")
 	}
 	s := &Swarm{cfg: cfg, posts: map[string]*postStats{}, lines: map[int]postedMessage{}, run: time.Now().UnixMilli()}
+	s.reactionTargets = map[topology.ChannelID]postedMessage{}
 	for i, p := range cfg.People {
 		if len(p.Channels) == 0 {
 			return nil, problem.Field("users", "user %s has no channel to post to", p.Name)
@@ -182,16 +188,13 @@ func (s *Swarm) newClientMsgID(name string) string {
 const maxThreadRoots = 100_000
 
 // addThreadRoot stores the ID of a top-level message so that later lines can reply to it.
-func (s *Swarm) addThreadRoot(line int, ch topology.ChannelID, id topology.MessageID, top bool) {
-	if !top {
-		return
-	}
+func (s *Swarm) addThreadRoot(line int, m postedMessage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.lines) >= maxThreadRoots {
 		clear(s.lines)
 	}
-	s.lines[line%len(s.cfg.Script)] = postedMessage{ch, id}
+	s.lines[line%len(s.cfg.Script)] = m
 }
 
 // rootOf returns the message ID of a script line, if the line was posted to ch.

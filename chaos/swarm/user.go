@@ -22,6 +22,7 @@ type simUser struct {
 	stream    *client.Stream
 	https     []*client.Client
 	queue     chan task
+	activity  *activity
 	useSocket bool // post over the socket instead of HTTP
 
 	mu   sync.Mutex
@@ -54,6 +55,7 @@ func newSimUser(s *Swarm, p Person, index int) (*simUser, error) {
 	if err != nil {
 		return nil, err
 	}
+	out.activity = newActivity(out, index)
 	out.stream.Observe(observer{out})
 	return out, nil
 }
@@ -74,11 +76,12 @@ func (p *simUser) run(ctx, postCtx context.Context) {
 			p.handleEvent(e)
 		}
 	})
+	all.Go(func() { p.activity.run(ctx, postCtx) })
 	all.Go(func() { p.markReadLoop(ctx, postCtx) })
 	for {
 		select {
 		case t := <-p.queue:
-			p.post(ctx, t)
+			p.postLine(ctx, t)
 		case <-postCtx.Done():
 			return
 		}
@@ -92,21 +95,39 @@ func (p *simUser) nextOp() uint64 {
 	return p.op
 }
 
-// post sends one script line and records the outcome. A post in flight continues when the posting
-// phase ends.
-func (p *simUser) post(ctx context.Context, t task) {
+// postLine posts one script line.
+func (p *simUser) postLine(ctx context.Context, t task) {
 	ch := p.Channels[t.Channel%len(p.Channels)]
-	req := chat.PostRequest{ClientMsgID: p.s.newClientMsgID(p.Name)}
+	req := chat.PostRequest{Text: t.Text}
 	if t.Root >= 0 {
 		root, ok := p.s.rootOf(t.Root, ch)
 		if ok {
 			req.ThreadRoot = &root
 		}
 	}
+	began := time.Now()
+	m, err := p.post(ctx, history.DoPost, ch, req)
+	if p.s.observePost(p.Role, time.Since(began), err); err != nil {
+		return
+	}
+	if req.ThreadRoot == nil {
+		p.s.addThreadRoot(t.line, m)
+	}
+	p.s.offerReactionTarget(m)
+	select {
+	case p.activity.posted <- m:
+	default: // the previous action is still in flight
+	}
+}
+
+// post seals and sends a message and records the outcome. A post in flight continues when the posting
+// phase ends.
+func (p *simUser) post(ctx context.Context, do string, ch topology.ChannelID, req chat.PostRequest) (postedMessage, error) {
+	req.ClientMsgID = p.s.newClientMsgID(p.Name)
 	origin := history.Origin{Workspace: p.Workspace, Channel: ch, ClientMsgID: req.ClientMsgID}
-	req.Text = p.s.cfg.Seal.Seal(t.Text, origin)
+	req.Text = p.s.cfg.Seal.Seal(req.Text, origin)
 	op := p.nextOp()
-	rec := history.Record{Op: op, Do: history.DoPost, Channel: ch, ClientMsgID: req.ClientMsgID}
+	rec := history.Record{Op: op, Do: do, Channel: ch, ClientMsgID: req.ClientMsgID}
 	begin := rec
 	begin.Kind, begin.Text, begin.Workspace, begin.User = history.Invoke, req.Text, p.Workspace, p.User
 	if req.ThreadRoot != nil {
@@ -117,12 +138,9 @@ func (p *simUser) post(ctx context.Context, t task) {
 	defer cancel()
 	p.s.inFlight.Add(1)
 	defer p.s.inFlight.Add(-1)
-	began := time.Now()
 	posted, err := p.send(ctx, ch, req)
-	p.s.observePost(p.Role, time.Since(began), err)
 	if err == nil {
 		rec.Kind, rec.MessageID, rec.Seq, rec.Rev = history.OK, posted.MessageID, posted.Seq, posted.Rev
-		p.s.addThreadRoot(t.line, ch, posted.MessageID, req.ThreadRoot == nil)
 	} else {
 		rec.Kind, rec.Why, rec.Status = history.Unknown, err.Error(), problem.KindOf(err).Status()
 		if isRejected(err) {
@@ -130,6 +148,7 @@ func (p *simUser) post(ctx context.Context, t task) {
 		}
 	}
 	p.record(rec)
+	return postedMessage{ch, posted.MessageID, posted.Rev}, err
 }
 
 // send posts over the socket, or over HTTP with failover between the edges.
