@@ -2,10 +2,8 @@ package directory
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"parley/internal/problem"
@@ -106,52 +104,34 @@ func (d *Directory) SignOutTools(ctx context.Context, p topology.Place, now time
 }
 
 // statusListeners holds the callbacks for account status changes.
-type statusListeners struct {
-	mu        sync.Mutex
-	callbacks map[*func(topology.Place, topology.UserID)]struct{}
-}
+type statusListeners struct{}
 
 // OnStanding calls do shortly after any process changes a user's account status, until stop is
 // called. An empty user ID means that any user may have changed. do must not block.
 func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop func()) {
-	c.statusListeners.mu.Lock()
-	defer c.statusListeners.mu.Unlock()
-	if c.statusListeners.callbacks == nil {
-		c.statusListeners.callbacks = map[*func(topology.Place, topology.UserID)]struct{}{}
-	}
-	c.statusListeners.callbacks[&do] = struct{}{}
-	return func() {
-		c.statusListeners.mu.Lock()
-		defer c.statusListeners.mu.Unlock()
-		delete(c.statusListeners.callbacks, &do)
-	}
+	return c.OnChange(func(inv Invalidation) {
+		if inv.All {
+			do(topology.Place{}, "")
+			return
+		}
+		for _, u := range inv.Users {
+			do(u.Place, u.User)
+		}
+	})
 }
 
-func (c *Cache) notifyStatusChange(k userKey) {
-	c.users.invalidate(k)
-	c.prefetched.invalidate(k)
-	c.statusListeners.mu.Lock()
-	all := slices.Collect(maps.Keys(c.statusListeners.callbacks))
-	c.statusListeners.mu.Unlock()
-	for _, do := range all {
-		(*do)(k.Place, k.user)
-	}
-}
+func (c *Cache) notifyStatusChange(k userKey) { c.Invalidate(userChanged(k.Place, k.user)) }
 
 // PutStanding changes a user's account status.
 func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (User, error) {
 	user, err := c.Directory.PutStanding(ctx, p, u, s, now)
-	if mayHaveApplied(err) {
-		c.notifyStatusChange(userKey{p, u})
-	}
+	c.invalidateAfter(err, userChanged(p, u))
 	return user, err
 }
 
 // SignOutTools revokes the workspace's service tokens.
 func (c *Cache) SignOutTools(ctx context.Context, p topology.Place, now time.Time) error {
 	err := c.Directory.SignOutTools(ctx, p, now)
-	if mayHaveApplied(err) {
-		c.workspaces.invalidate(p.Workspace)
-	}
+	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{p.Workspace}})
 	return err
 }
