@@ -86,6 +86,14 @@ func scanUnfolded(s scanner) (u unfoldedUser, err error) {
 	return u, err
 }
 
+// backfillNames derives the folded names and the search index for users created by older versions.
+func (d *Directory) backfillNames(ctx context.Context) error {
+	if err := d.foldNames(ctx); err != nil {
+		return err
+	}
+	return d.indexAllUsers(ctx)
+}
+
 // foldNames backfills folded names for users created by older versions. Folding is deterministic,
 // so several starting processes may run it concurrently. Locking the counter row keeps them from
 // deadlocking on user rows.

@@ -18,8 +18,8 @@ import (
 )
 
 // collateC makes Postgres sort and compare text bytewise like SQLite, regardless of the database's
-// collation.
-var collateC = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `) //nolint:gochecknoglobals // a constant table
+// collation. It also removes a table option that only SQLite has.
+var collateC = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `, " WITHOUT ROWID", "") //nolint:gochecknoglobals // a constant table
 
 const (
 	// migrateTimeout limits a schema migration, including the wait for another process's migration.
@@ -59,7 +59,7 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	if err := d.watcher.start(ctx); err != nil {
 		return nil, errors.Join(postgres{}.classify(err), d.watcher.db.Close(), d.read.Close(), d.write.Close())
 	}
-	if err := d.foldNames(ctx); err != nil {
+	if err := d.backfillNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil

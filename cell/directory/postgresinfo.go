@@ -23,20 +23,21 @@ type serverInfo struct {
 // type names.
 func expectedTables() map[string]string {
 	return map[string]string{
-		"workspaces":   "id text, epoch bigint, generation bigint, state text, slug text, name text, last_move text, changed bigint",
-		"users":        "workspace text, generation bigint, id text, name text, display_name text, admin integer, urev bigint, folded text",
-		"origins":      "workspace text, generation bigint, origin text, person text",
-		"addresses":    "workspace text, generation bigint, address text, person text",
-		"channels":     "workspace text, generation bigint, id text, number bigint, name text, topic text, private integer, importing integer, import_digest text, created_by text, created_ts bigint, members bigint, origin text",
-		"members":      "workspace text, generation bigint, channel text, member text, joined_seq bigint, joined_rev bigint",
-		"outbox":       "id bigint, workspace text, generation bigint, channel text, kind bigint, author text, subjects text, at bigint, at_rev bigint",
-		"user_changes": "workspace text, generation bigint, member text, urev bigint, kind text, channel text, author text, at bigint, entry bigint",
-		"counters":     "name text, value bigint",
-		"leases":       "name text, holder text, until bigint",
-		"links":        "workspace text, generation bigint, hash text, person text, signin text, until bigint",
-		"signins":      "workspace text, generation bigint, id text, person text, hash text, device text, since bigint, seen bigint, until bigint, ended bigint",
-		"signin_keys":  "workspace text, generation bigint, signin text, hash text, until bigint",
-		"purges":       "entry bigint, workspace text, generation bigint, channel text, author text, since bigint, looks bigint, due bigint",
+		"workspaces":    "id text, epoch bigint, generation bigint, state text, slug text, name text, last_move text, changed bigint",
+		"users":         "workspace text, generation bigint, id text, name text, display_name text, admin integer, urev bigint, folded text",
+		"user_prefixes": "workspace text, generation bigint, prefix text, name text",
+		"origins":       "workspace text, generation bigint, origin text, person text",
+		"addresses":     "workspace text, generation bigint, address text, person text",
+		"channels":      "workspace text, generation bigint, id text, number bigint, name text, topic text, private integer, importing integer, import_digest text, created_by text, created_ts bigint, members bigint, origin text",
+		"members":       "workspace text, generation bigint, channel text, member text, joined_seq bigint, joined_rev bigint",
+		"outbox":        "id bigint, workspace text, generation bigint, channel text, kind bigint, author text, subjects text, at bigint, at_rev bigint",
+		"user_changes":  "workspace text, generation bigint, member text, urev bigint, kind text, channel text, author text, at bigint, entry bigint",
+		"counters":      "name text, value bigint",
+		"leases":        "name text, holder text, until bigint",
+		"links":         "workspace text, generation bigint, hash text, person text, signin text, until bigint",
+		"signins":       "workspace text, generation bigint, id text, person text, hash text, device text, since bigint, seen bigint, until bigint, ended bigint",
+		"signin_keys":   "workspace text, generation bigint, signin text, hash text, until bigint",
+		"purges":        "entry bigint, workspace text, generation bigint, channel text, author text, since bigint, looks bigint, due bigint",
 	}
 }
 

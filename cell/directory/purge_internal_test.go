@@ -18,7 +18,7 @@ func TestPlaceTables_AreAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := regexp.MustCompile(`(?s)CREATE TABLE (\w+) \((.*?)\n\);`)
+	table := regexp.MustCompile(`(?s)CREATE TABLE (\w+) \((.*?)\n\)`)
 	var found []string
 	for _, f := range files {
 		sql, err := migrations.ReadFile(f)

@@ -49,7 +49,7 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	d.read.SetMaxOpenConns(readConns)
 	d.read.SetMaxIdleConns(readConns)
 	d.queries = &stmtCache{DB: d.read}
-	if err := d.foldNames(ctx); err != nil {
+	if err := d.backfillNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil

@@ -355,10 +355,15 @@ func numbered(name string, n int) string {
 // store inserts the new users, origins and email addresses.
 func (c *userMatcher) store(ctx context.Context) error {
 	users := make([][]any, len(c.added))
+	names := make([]userNames, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), markup.Fold(u.Name)}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), markup.Fold(u.Name), c.p.Generation}
+		names[i] = userNames{u.Name, u.DisplayName}
 	}
-	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, folded)`, users, ``); err != nil {
+	if err := insertPrefixes(ctx, c.tx, c.p, names); err != nil {
+		return err
+	}
+	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, folded, indexed_generation)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`

@@ -40,6 +40,20 @@ func (s Status) String() string {
 	}
 }
 
+// Display returns the status name that subscribers see, given the user's away setting and whether
+// do not disturb is active. Both apply only to a connected user.
+func (s Status) Display(away, dnd bool) string {
+	connected := s == Online || s == Away
+	switch {
+	case connected && dnd:
+		return "dnd"
+	case connected && away:
+		return Away.String()
+	default:
+		return s.String()
+	}
+}
+
 // LeaseTTL is how long a gateway's statuses remain valid without a renewal.
 const LeaseTTL = 30 * time.Second
 

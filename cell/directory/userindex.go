@@ -1,0 +1,158 @@
+package directory
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"parley/internal/topology"
+)
+
+// userNames holds the fields from which a user's rows in user_prefixes are derived.
+type userNames struct{ name, displayName string }
+
+func (n userNames) words() []string { return searchWords(n.displayName + " " + n.name) }
+
+// unindexedUsers selects the users who have no rows in user_prefixes yet. A partial index covers it.
+const unindexedUsers = ` FROM users WHERE indexed_generation <> generation`
+
+// indexAllUsers adds the users created by older versions to the search index.
+func (d *Directory) indexAllUsers(ctx context.Context) error {
+	scan := func(s scanner) (p topology.Place, err error) {
+		err = s.Scan(&p.Workspace, &p.Generation)
+		return p, err
+	}
+	places, err := queryAll(ctx, d, scan, `SELECT DISTINCT workspace, generation`+unindexedUsers)
+	if err != nil {
+		return err
+	}
+	for _, p := range places {
+		if err := d.indexWorkspace(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// indexWorkspace indexes a workspace's unindexed users, one batch per transaction. The index is not
+// copied, so it may be written during a move. A generation that is being purged is skipped.
+func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place) error {
+	var more bool
+	err := d.call(ctx, func(ctx context.Context) error {
+		users, err := nextUnindexed(ctx, d.queries, p)
+		more = len(users) > 0
+		return err
+	})
+	for err == nil && more {
+		err = d.tx(ctx, func(tx *txn) (err error) {
+			more, err = exists(ctx, tx, `SELECT 1 FROM workspaces WHERE id = $1 AND generation = $2 AND state <> $3`+tx.forUpdate, p.Workspace, p.Generation, StateDeleted)
+			if err == nil && more {
+				more, err = indexBatch(ctx, tx, p)
+			}
+			return err
+		})
+	}
+	return err
+}
+
+func nextUnindexed(ctx context.Context, db querier, p topology.Place) ([]userNames, error) {
+	scan := func(s scanner) (n userNames, err error) { err = s.Scan(&n.name, &n.displayName); return n, err }
+	return queryRows(ctx, db, scan, `SELECT name, display_name`+unindexedUsers+` AND workspace = $1 AND generation = $2
+		ORDER BY indexed_generation, name LIMIT $3`, p.Workspace, p.Generation, maxQueryValues)
+}
+
+// indexBatch indexes some users of a locked workspace and reports whether more may remain.
+func indexBatch(ctx context.Context, tx *txn, p topology.Place) (more bool, err error) {
+	users, err := nextUnindexed(ctx, tx, p)
+	if err != nil || len(users) == 0 {
+		return false, err
+	}
+	if err := insertPrefixes(ctx, tx, p, users); err != nil {
+		return false, err
+	}
+	names := make([]string, len(users))
+	for i, u := range users {
+		names[i] = u.name
+	}
+	args := []any{p.Workspace, p.Generation}
+	from, and := tx.inList("name", placeholders(&args, names))
+	_, err = tx.ExecContext(ctx, `UPDATE users SET indexed_generation = generation`+from+` WHERE workspace = $1 AND generation = $2`+and, args...)
+	return len(users) == maxQueryValues, err
+}
+
+// indexCopiedUsers updates the search index after PutTable replaced the users in have with those in
+// want.
+func indexCopiedUsers(ctx context.Context, tx *txn, p topology.Place, have, want TablePage) error {
+	kept := namesInPage(want)
+	for old := range namesInPage(have) {
+		if kept[old] {
+			continue
+		}
+		if err := deletePrefixes(ctx, tx, p, old); err != nil {
+			return err
+		}
+	}
+	for {
+		if more, err := indexBatch(ctx, tx, p); err != nil || !more {
+			return err
+		}
+	}
+}
+
+func namesInPage(page TablePage) map[userNames]bool {
+	out := make(map[userNames]bool, len(page.Rows))
+	name, displayName := slices.Index(page.Columns, "name"), slices.Index(page.Columns, "display_name")
+	if name < 0 || displayName < 0 {
+		return out
+	}
+	for _, row := range page.Rows {
+		var n userNames
+		n.name, _ = row[name].(string)
+		n.displayName, _ = row[displayName].(string)
+		out[n] = true
+	}
+	return out
+}
+
+// insertPrefixes adds users to the search index. The database expands each word to its prefixes,
+// which needs far fewer parameters.
+func insertPrefixes(ctx context.Context, tx *txn, p topology.Place, users []userNames) error {
+	var rows [][]string
+	for _, u := range users {
+		for _, word := range u.words() {
+			rows = append(rows, []string{word, u.name})
+		}
+	}
+	for part := range slices.Chunk(rows, maxInsertRows) {
+		args := []any{p.Workspace, p.Generation}
+		values := make([]string, len(part))
+		for i, row := range part {
+			values[i] = `(` + placeholders(&args, row) + `)`
+		}
+		// SQLite needs the WHERE clause to tell ON CONFLICT from a join condition.
+		_, err := tx.ExecContext(ctx, `WITH RECURSIVE prefixes (prefix, name) AS (
+				SELECT column1, column2 FROM (VALUES `+strings.Join(values, ", ")+`) AS words
+				UNION ALL SELECT substr(prefix, 1, length(prefix) - 1), name FROM prefixes WHERE length(prefix) > 1)
+			INSERT INTO user_prefixes (workspace, generation, prefix, name)
+			SELECT $1, $2, prefix, name FROM prefixes WHERE true ON CONFLICT DO NOTHING`, args...)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deletePrefixes removes a user from the search index. It deletes by full primary key, because
+// without table statistics Postgres may scan the workspace for a list of prefixes.
+func deletePrefixes(ctx context.Context, tx *txn, p topology.Place, u userNames) error {
+	for _, word := range u.words() {
+		for prefix := []rune(word); len(prefix) > 0; prefix = prefix[:len(prefix)-1] {
+			_, err := tx.ExecContext(ctx, `DELETE FROM user_prefixes WHERE workspace = $1 AND generation = $2 AND prefix = $3 AND name = $4`,
+				p.Workspace, p.Generation, string(prefix), u.name)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
