@@ -106,6 +106,13 @@ type Channel struct {
 	Origin       string // the channel's ID in the system it was imported from
 	CreatedBy    topology.UserID
 	CreatedTS    int64 // µs
+
+	Participants UserList // the fixed members of a direct conversation; empty for other channels
+	Archived     bool
+	Default      bool // new users join automatically
+	Announcement bool // only admins and Posters may post top-level messages
+	Posters      UserList
+	Blocked      bool // an outbox entry with Entry.Blocks is pending; set only by the Channel method
 }
 
 // Membership is a user in a channel.
@@ -115,6 +122,13 @@ type Membership struct {
 	// count as unread. Until the join is in the channel's log, JoinedSeq is greater than every seq.
 	JoinedSeq topology.Seq
 	JoinedRev topology.Rev
+
+	Direct bool // the channel is a direct conversation
+	Closed bool // the user's sessions do not subscribe to the conversation
+	// ClosedSeq and ClosedRev are the conversation's head when it was last closed. It has no later
+	// message or reply while Closed is set.
+	ClosedSeq topology.Seq
+	ClosedRev topology.Rev
 }
 
 // Entry is an outbox entry: a membership change that must be appended to its channel's log.
@@ -127,6 +141,8 @@ type Entry struct {
 	Subjects []topology.UserID
 	At       time.Time
 	AtRev    topology.Rev // for a deletion, the required head rev; 0 means any
+	Settings string       // for an update, chat.ChannelSettings as JSON
+	Blocks   bool         // posts to the channel wait until the entry is completed
 }
 
 // Key returns the entry's idempotency key in the channel's log. A log copied from another cell
@@ -153,6 +169,11 @@ type UserChange struct {
 	Channel topology.ChannelID
 	By      topology.UserID
 	At      int64 // µs
+
+	// Direct is set if a direct conversation was opened (Gained) or closed (Lost). It was open for
+	// the revs after OpenRev and, for Lost, up to ClosedRev.
+	Direct             bool
+	OpenRev, ClosedRev topology.Rev
 }
 
 // Directory is a cell's metadata store. All databases use the same SQL, so there is one concrete
