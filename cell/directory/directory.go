@@ -92,6 +92,7 @@ type User struct {
 	Inactive          bool
 	SignedOut         int64  // tokens issued up to this time (µs) are revoked
 	Ended             string // space-separated IDs of recently revoked sign-ins
+	Profile           Profile
 }
 
 // Channel is a channel's row.
