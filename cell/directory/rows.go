@@ -22,12 +22,15 @@ type TablePage struct {
 	Columns []string `json:"columns"`
 	Rows    [][]any  `json:"rows"` // strings and integers
 	More    bool     `json:"more"` // more pages may follow
+	// Keys, if not empty, lists the rows that the page covers instead of a key range. Those missing
+	// from Rows were deleted.
+	Keys [][]any `json:"keys,omitempty"`
 }
 
 // copiedTables returns the tables that a move copies, in dependency order. It omits the outbox,
-// which is empty at cutover.
+// which is empty at cutover, and the tables that each cell derives.
 func copiedTables() []table {
-	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name == "outbox" })
+	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name == "outbox" || t.name == "row_changes" || t.name == "user_prefixes" })
 	slices.Reverse(all)
 	return append(all, table{name: "purges", key: "channel"})
 }
@@ -89,7 +92,6 @@ func (t table) parseKey(key []any) ([]any, error) {
 
 // page returns the rows with keys in (after, upTo]. Either bound may be nil.
 func (t table) page(ctx context.Context, db querier, p topology.Place, after, upTo []any, limit int) (TablePage, error) {
-	out := TablePage{Table: t.name, After: after}
 	args := []any{p.Workspace, p.Generation, limit}
 	where := `workspace = $1 AND generation = $2`
 	bound := func(op string, key []any) {
@@ -102,7 +104,15 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	if t.name == "purges" {
 		where += ` AND channel <> ''`
 	}
-	rows, err := db.QueryContext(ctx, `SELECT * FROM `+t.name+` WHERE `+where+` ORDER BY `+t.key+` LIMIT $3`, args...)
+	out, err := t.selectRows(ctx, db, `SELECT * FROM `+t.name+` WHERE `+where+` ORDER BY `+t.key+` LIMIT $3`, args)
+	out.After, out.More = after, len(out.Rows) == limit
+	return out, err
+}
+
+// selectRows runs a query for whole rows and returns the columns that a move copies.
+func (t table) selectRows(ctx context.Context, db querier, query string, args []any) (TablePage, error) {
+	out := TablePage{Table: t.name}
+	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return out, err
 	}
@@ -113,7 +123,7 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	}
 	carried := make([]int, 0, len(columns)) // indexes of the columns to copy
 	for i, c := range columns {
-		if c != "workspace" && c != "generation" && c != entryColumn {
+		if c != "workspace" && c != "generation" && c != entryColumn && c != "indexed_generation" {
 			carried = append(carried, i)
 			out.Columns = append(out.Columns, c)
 		}
@@ -136,7 +146,6 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 		}
 		out.Rows = append(out.Rows, kept)
 	}
-	out.More = len(out.Rows) == limit
 	return out, rows.Err()
 }
 
@@ -213,6 +222,11 @@ func (r TablePage) check() (after []any, t table, err error) {
 	if after, err = t.parseKey(r.After); err != nil {
 		return nil, t, err
 	}
+	for i, key := range r.Keys {
+		if r.Keys[i], err = t.parseKey(key); err != nil || len(key) == 0 || i >= keysPerPage {
+			return nil, t, problem.Field("keys", "must be at most %d valid row keys", keysPerPage)
+		}
+	}
 	for _, row := range r.Rows {
 		if len(row) != len(r.Columns) {
 			return nil, t, problem.Field("rows", "a row has %d values for %d columns", len(row), len(r.Columns))
@@ -224,42 +238,64 @@ func (r TablePage) check() (after []any, t table, err error) {
 	return after, t, nil
 }
 
-// PutTable makes a key range of a copy identical to a page returned by Table. It replaces rows that
-// differ, deletes rows that the page lacks, and returns the number of changes.
+// PutTable makes part of a copy identical to a page returned by Table or ChangedRows. It replaces
+// rows that differ, deletes rows that the page lacks, and returns the number of changes. Columns
+// that an older source cell lacks get their default values.
 func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64, r TablePage) (changed int, err error) {
 	after, t, err := r.check()
 	if err != nil {
 		return 0, err
 	}
-	var upTo []any
-	if r.More {
-		if upTo, err = r.Last(); err != nil {
-			return 0, err
-		}
-	}
 	err = d.tx(ctx, func(tx *txn) error {
 		changed = 0
-		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+		if err := lockForCopy(ctx, tx, p, claim); err != nil {
 			return err
 		}
-		var present uint64
-		if err := tx.QueryRowContext(ctx, `SELECT copier FROM workspaces WHERE id = $1`, p.Workspace).Scan(&present); err != nil {
-			return err
-		}
-		if present != claim {
-			return problem.New(problem.Conflict, "another process has taken over copying the workspace")
-		}
-		have, err := t.page(ctx, tx, p, after, upTo, math.MaxInt32)
+		have, err := t.coveredBy(ctx, tx, p, r, after)
 		if err != nil {
 			return err
 		}
-		if len(have.Columns) != len(r.Columns) || slices.ContainsFunc(r.Columns, func(c string) bool { return !slices.Contains(have.Columns, c) }) {
-			return problem.New(problem.Unsupported, "the cells have different columns in table %s: %v in the target, %v in the source; upgrade the older cell", t.name, have.Columns, r.Columns)
+		if i := slices.IndexFunc(r.Columns, func(c string) bool { return !slices.Contains(have.Columns, c) }); i >= 0 {
+			return problem.New(problem.Unsupported, "the source cell has column %.80q in table %s, which the target cell's version does not support; upgrade the target cell first", r.Columns[i], t.name)
 		}
-		changed, err = t.replace(ctx, tx, p, have, r)
-		return err
+		if changed, err = t.replace(ctx, tx, p, have, r); err != nil {
+			return err
+		}
+		if t.name == "users" {
+			return indexCopiedUsers(ctx, tx, p, have, r)
+		}
+		return d.enqueueCopiedPurges(ctx, tx, p, r)
 	})
 	return changed, err
+}
+
+// lockForCopy is like lockForWrite, but for the latest claimant of a copy.
+func lockForCopy(ctx context.Context, tx *txn, p topology.Place, claim uint64) error {
+	if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+		return err
+	}
+	var present uint64
+	if err := tx.QueryRowContext(ctx, `SELECT copier FROM workspaces WHERE id = $1`, p.Workspace).Scan(&present); err != nil {
+		return err
+	}
+	if present != claim {
+		return problem.New(problem.Conflict, "another process has taken over copying the workspace")
+	}
+	return nil
+}
+
+// coveredBy returns the stored rows that a page replaces. after is the page's parsed start key.
+func (t table) coveredBy(ctx context.Context, tx *txn, p topology.Place, r TablePage, after []any) (_ TablePage, err error) {
+	if len(r.Keys) > 0 {
+		return t.lookup(ctx, tx, p, r.Keys)
+	}
+	var upTo []any
+	if r.More {
+		if upTo, err = r.Last(); err != nil {
+			return TablePage{}, err
+		}
+	}
+	return t.page(ctx, tx, p, after, upTo, math.MaxInt32)
 }
 
 // replace deletes and inserts rows so that the stored rows in have become those in want.
@@ -271,7 +307,7 @@ func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, wan
 		if err != nil {
 			return 0, err
 		}
-		same := make([]any, len(row)) // reordered to match want.Columns
+		same := make([]any, len(want.Columns)) // reordered to match want.Columns
 		for i, c := range want.Columns {
 			same[i] = row[slices.Index(have.Columns, c)]
 		}
@@ -313,11 +349,8 @@ const copyInsertRows = 50
 // renamed or deleted in the source cell, and a later page restores it if it still exists.
 func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []string, rows [][]any) error {
 	for _, u := range t.unique {
-		i := slices.Index(columns, u)
-		for _, row := range rows {
-			if err := t.drop(ctx, tx, p, u, row[i]); err != nil {
-				return err
-			}
+		if err := t.dropConflicts(ctx, tx, p, u, slices.Index(columns, u), rows); err != nil {
+			return err
 		}
 	}
 	into := `INSERT INTO ` + t.name + ` (workspace, generation, ` + strings.Join(columns, ", ")
@@ -340,6 +373,31 @@ func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []
 		}
 		if _, err := tx.ExecContext(ctx, into+`) VALUES `+strings.Join(values, ", "), args...); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// dropConflicts deletes the rows whose value in a unique column appears in rows at index i. It
+// queries first, because conflicts are rare and one statement per row is slow.
+func (t table) dropConflicts(ctx context.Context, tx *txn, p topology.Place, column string, i int, rows [][]any) error {
+	if i < 0 {
+		return nil
+	}
+	scan := func(s scanner) (v any, err error) { err = s.Scan(&v); return v, err }
+	for part := range slices.Chunk(rows, copyInsertRows) {
+		args, terms := []any{p.Workspace, p.Generation}, make([]string, len(part))
+		for k, row := range part {
+			terms[k] = `SELECT ` + column + ` FROM ` + t.name + ` WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + placeholders(&args, row[i:i+1])
+		}
+		taken, err := queryRows(ctx, tx, scan, strings.Join(terms, ` UNION ALL `), args...)
+		if err != nil {
+			return err
+		}
+		for _, v := range taken {
+			if err := t.drop(ctx, tx, p, column, v); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

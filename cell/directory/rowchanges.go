@@ -1,0 +1,142 @@
+package directory
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"parley/internal/topology"
+)
+
+// While another cell copies a workspace, triggers record the key of every changed row in the table
+// row_changes, with the workspace's write counter. A copy pass therefore costs as much as the writes
+// since the previous pass, whatever the size of the directory. migration/model/rows checks the
+// protocol.
+
+// keysPerPage limits TablePage.Keys. Each key adds one term to a query.
+const keysPerPage = 50
+
+// RowCursor is a position among a workspace's changed rows. With only Writes set, it precedes the
+// rows last changed by that write.
+type RowCursor struct {
+	Writes uint64 `json:"writes"`
+	Table  string `json:"table,omitempty"`
+	Key    string `json:"key,omitempty"` // a JSON array
+}
+
+// RowChanges is a batch of changed rows.
+type RowChanges struct {
+	Pages []TablePage `json:"pages"`          // to be passed to PutTable in order
+	Next  *RowCursor  `json:"next,omitempty"` // nil in the last batch
+}
+
+// ChangedRows returns the current state of up to limit rows whose last change comes after the
+// cursor and no later than write upTo. Changes are recorded from StepLend until the move ends.
+func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after RowCursor, upTo uint64, limit int) (out RowChanges, err error) {
+	scan := func(s scanner) (c RowCursor, err error) { err = s.Scan(&c.Writes, &c.Table, &c.Key); return c, err }
+	changed, err := queryAll(ctx, d, scan, `SELECT writes, name, row_key FROM row_changes WHERE workspace = $1 AND generation = $2
+		AND (writes, name, row_key) > ($3, $4, $5) AND writes <= $6 ORDER BY writes, name, row_key LIMIT $7`,
+		p.Workspace, p.Generation, clampInt64(after.Writes), after.Table, after.Key, clampInt64(upTo), clampLimit(limit))
+	if err != nil || len(changed) == 0 {
+		return out, err
+	}
+	if len(changed) == clampLimit(limit) {
+		out.Next = &changed[len(changed)-1]
+	}
+	keys, err := keysByTable(changed)
+	if err != nil {
+		return out, err
+	}
+	for _, t := range copiedTables() {
+		for part := range slices.Chunk(keys[t.name], keysPerPage) {
+			var page TablePage
+			if err := d.call(ctx, func(ctx context.Context) (err error) { page, err = t.lookup(ctx, d.queries, p, part); return err }); err != nil {
+				return out, err
+			}
+			out.Pages = append(out.Pages, page)
+		}
+	}
+	return out, nil
+}
+
+// keysByTable decodes the keys of changed rows.
+func keysByTable(changed []RowCursor) (map[string][][]any, error) {
+	keys := map[string][][]any{}
+	for _, c := range changed {
+		t, err := copiedTable(c.Table) // a newer process may have added a table
+		if err != nil {
+			return nil, err
+		}
+		var key []any
+		dec := json.NewDecoder(strings.NewReader(c.Key))
+		dec.UseNumber()
+		if err := dec.Decode(&key); err != nil {
+			return nil, err
+		}
+		if key, err = t.parseKey(key); err != nil {
+			return nil, err
+		}
+		if t.name != "purges" || key[0] != "" { // the purge of a whole generation concerns only this cell
+			keys[t.name] = append(keys[t.name], key)
+		}
+	}
+	return keys, nil
+}
+
+// lookup returns the rows that have the given keys. It uses one statement, so that the rows come
+// from one snapshot and cannot conflict on a unique column.
+func (t table) lookup(ctx context.Context, db querier, p topology.Place, keys [][]any) (TablePage, error) {
+	args := []any{p.Workspace, p.Generation}
+	terms := make([]string, len(keys))
+	for i, key := range keys {
+		terms[i] = `SELECT * FROM ` + t.name + ` WHERE workspace = $1 AND generation = $2 AND (` + t.key + `) = (` + placeholders(&args, key) + `)`
+	}
+	out, err := t.selectRows(ctx, db, strings.Join(terms, ` UNION ALL `), args)
+	out.Keys = keys
+	return out, err
+}
+
+// enqueueCopiedPurges queues a purge for every channel in a page of changed purges. The source may
+// have finished one and deleted its row, while the copy still holds the channel's messages.
+func (d *Directory) enqueueCopiedPurges(ctx context.Context, tx *txn, p topology.Place, r TablePage) error {
+	if r.Table != "purges" {
+		return nil
+	}
+	for _, key := range r.Keys {
+		if ch, _ := key[0].(string); ch != "" {
+			if err := enqueuePurge(ctx, tx, Purge{Place: p, Channel: topology.ChannelID(ch), Since: d.now()}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// clearRowChanges deletes the changes recorded for an aborted move, unless a later move has begun.
+// After a committed move they are purged with the generation.
+func clearRowChanges(ctx context.Context, tx *txn, w Workspace) error {
+	if w.Leaving() {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, `DELETE FROM row_changes WHERE workspace = $1 AND generation = $2`, w.ID, w.Generation)
+	return err
+}
+
+// ExistingChannels returns the set of the given channels that have not been deleted.
+func (d *Directory) ExistingChannels(ctx context.Context, p topology.Place, ids []topology.ChannelID) (map[topology.ChannelID]bool, error) {
+	scan := func(s scanner) (ch topology.ChannelID, err error) { err = s.Scan(&ch); return ch, err }
+	out := make(map[topology.ChannelID]bool, len(ids))
+	for part := range slices.Chunk(ids, maxQueryValues) {
+		args := []any{p.Workspace, p.Generation}
+		query := `SELECT id` + lookupClause(&args, part, "channels", "id")
+		found, err := queryAll(ctx, d, scan, query, args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, ch := range found {
+			out[ch] = true
+		}
+	}
+	return out, nil
+}
