@@ -57,7 +57,7 @@ func buildVersion() version {
 		Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		Wire: wireVersions{Link: frame.Version, Cell: channelnet.Version},
 		Storage: storageVersions{
-			ControlLog: state.Version, ControlSnapshot: state.SnapshotVersion, Change: int(change.Change{}.Append(nil)[0]),
+			ControlLog: state.Version, ControlSnapshot: state.SnapshotVersion, Change: int(change.Change{Kind: change.Edited}.Append(nil)[0]),
 			Directory: directoryFormat, Cassandra: cassandraFormat,
 		},
 	}

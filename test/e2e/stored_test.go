@@ -67,6 +67,7 @@ func TestStoredData(t *testing.T) {
 			d := start(t, dir)
 			checkStored(t, d, want)
 			checkStoredSearch(t, d, dir, want)
+			checkStoredAmendments(t, d, want)
 		})
 	}
 }
@@ -105,6 +106,35 @@ func checkStored(t *testing.T, d *dev, want stored) {
 		}
 	}
 	checkStoredReads(t, people, want)
+}
+
+// checkStoredAmendments edits, reacts to and deletes each channel's first stored message and reply.
+func checkStoredAmendments(t *testing.T, d *dev, want stored) {
+	t.Helper()
+	for name, ch := range want.Channels {
+		for _, isReply := range []bool{false, true} {
+			i := slices.IndexFunc(ch.Messages, func(m storedMessage) bool {
+				return (m.Root != "") == isReply && slices.ContainsFunc(ch.Members, func(u string) bool { return want.People[u] == m.Author })
+			})
+			if i < 0 {
+				continue
+			}
+			m, ctx := ch.Messages[i], step(t)
+			author := d.with(t, strings.TrimSpace(d.must(t, nil, "workspace", "token", "stored", "--user", string(m.Author))), 0)
+			id := storedChannel(t, author, name).ID
+			_, editErr := author.Edit(ctx, id, m.ID, chat.EditRequest{Text: "revised"})
+			_, reactErr := author.SetReaction(ctx, id, m.ID, "tada", true)
+			got, err := author.Message(ctx, id, m.ID)
+			if err := errors.Join(editErr, reactErr, err); err != nil || got.Text != "revised" || len(got.Reactions) != 1 || got.TS != m.TS {
+				t.Errorf("#%s: after an edit and a reaction: %+v, %v", name, got, err)
+			}
+			_, deleteErr := author.DeleteMessage(ctx, id, m.ID)
+			got, err = author.Message(ctx, id, m.ID)
+			if err := errors.Join(deleteErr, err); err != nil || got.Text != "" || !got.Deleted {
+				t.Errorf("#%s: after the deletion: %+v, %v", name, got, err)
+			}
+		}
+	}
 }
 
 // checkStoredReads checks the read positions and the counts derived from them.
