@@ -28,7 +28,10 @@ type pendingPost struct {
 	acked  bool
 }
 
-const messagePrefix = `{"type":"message","channel_id":"`
+const (
+	messagePrefix  = `{"type":"message","channel_id":"`
+	reactionPrefix = `{"type":"reaction_added","channel_id":"`
+)
 
 // post sends the next post, choosing the channel and then one of its sockets round-robin.
 func (l *Load) post() {
@@ -59,6 +62,10 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 		l.advance(c, ch, rev, b, now)
 		return
 	}
+	if ch, rev, ok := l.parseReaction(b); ok {
+		l.advance(c, ch, rev, b, now)
+		return
+	}
 	var e struct {
 		chat.Envelope
 		Channels []chat.HelloChannel `json:"channels"`
@@ -80,6 +87,19 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 			l.advance(c, ch, uint64(e.Rev), b, now)
 		}
 	}
+}
+
+// parseReaction returns the channel and rev of a reaction event without decoding its JSON.
+func (l *Load) parseReaction(b []byte) (*channel, uint64, bool) {
+	b, ok := bytes.CutPrefix(b, []byte(reactionPrefix))
+	if !ok {
+		return nil, 0, false
+	}
+	id, b, _ := bytes.Cut(b, []byte(`","rev":`))
+	digits, _, _ := bytes.Cut(b, []byte(","))
+	rev, err := strconv.ParseUint(string(digits), 10, 64)
+	ch := l.channels[string(id)]
+	return ch, rev, ch != nil && err == nil
 }
 
 // parseMessage returns the channel and rev of a message event. The fast path expects type, channel

@@ -42,7 +42,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	few := 3
 	sockets, many, typical, idle, members := 1000, 5000, workload.TypicalSize(), workload.Idle{Sockets: 5000, Channels: 10}, workload.BytesSize()
 	routes, beside, indexing, quiet, moving := workload.RoutesSize(), workload.BesideSize(), workload.IndexingSize(), workload.QuietSize(), workload.MovingSize()
-	far := workload.FarMovingSize()
+	far, reactions := workload.FarMovingSize(), workload.ReactionsSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
 	if quick {
 		few = 1
@@ -51,6 +51,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		routes = workload.Routes{Table: 100_000, Published: 10_000, Changes: 50}
 		beside.Typical, beside.Messages, indexing.Messages = typical, 5000, 5000
 		quiet, moving = workload.Quiet{Settle: 5 * time.Second, For: 5 * time.Second}, workload.Moving{Sockets: 500, PerS: 20, Moves: 4, Every: 4}
+		reactions.Typical, reactions.Readers, reactions.Within = typical, 100, 2*time.Second
 		far.Moves, copying.Messages = 4, 5000
 		spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	}
@@ -60,6 +61,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"single fan-out", 0, workload.Fanout{Sockets: sockets, InFlight: 1}.Run},
 		{"typical", 0, typical.Run},
 		{"beside import", few, beside.Run},
+		{"reactions", few, reactions.Run},
 		{"indexing", few, indexing.Run},
 		{"idle", few, idle.Run}, // each run is a cold start, and memory use hardly varies
 		{"idle cluster", few, quiet.Run},
