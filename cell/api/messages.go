@@ -39,8 +39,9 @@ func (a *API) registerMessages(doc huma.API) {
 	const base = "/api/v1/channels/{channel_id}"
 	route(a, doc, http.MethodPost, base+"/messages", "post-message", "Post a message or a reply", http.StatusCreated, chat.BodyBytesMax, a.post)
 	route(a, doc, http.MethodGet, base+"/messages", "list-messages", "List a channel's top-level messages", http.StatusOK, 0, a.history)
-	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a top-level message", http.StatusOK, 0, a.message)
+	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a message or a reply", http.StatusOK, 0, a.message)
 	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
+	a.registerAmendments(doc)
 }
 
 func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) {
@@ -53,7 +54,7 @@ func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) 
 	}
 	p := channel.Post{
 		Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, Author: c.User, Text: in.Body.Text,
-		Key: in.Body.ClientMsgID,
+		Key: in.Body.ClientMsgID, Broadcast: in.Body.Broadcast,
 	}
 	if p.Key == "" {
 		p.Key = in.Key
@@ -100,7 +101,7 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 	if err != nil {
 		return nil, err
 	}
-	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
+	return respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
 }
 
 // resolveCursor converts a before or after parameter (a top-level message ID, date or time) to a
@@ -140,7 +141,7 @@ func (a *API) message(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return respond(history.ToWire(in.Channel, &m)), nil
+	return respond(history.ToWireFor(in.Channel, &m, c.User)), nil
 }
 
 func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePage], error) {
@@ -164,7 +165,7 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePag
 	if err != nil {
 		return nil, err
 	}
-	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
+	return respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
 }
 
 // replyCursor returns the seq of a reply within its thread. A reply's ID encodes its rev, not its
@@ -195,12 +196,12 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 }
 
 // messagePage builds a page from up to limit+1 messages. The extra message only sets HasMore.
-func messagePage(ch topology.ChannelID, ms []history.Message, limit int) chat.MessagePage {
+func messagePage(ch topology.ChannelID, ms []history.Message, limit int, viewer topology.UserID) chat.MessagePage {
 	p := chat.MessagePage{HasMore: len(ms) > limit}
 	ms = ms[:min(len(ms), limit)]
 	p.Messages = make([]chat.Message, len(ms))
 	for i := range ms {
-		p.Messages[i] = history.ToWire(ch, &ms[i])
+		p.Messages[i] = history.ToWireFor(ch, &ms[i], viewer)
 	}
 	return p
 }

@@ -98,7 +98,7 @@ type tableSpec struct {
 func tableSpecs() map[string]tableSpec {
 	permanent := tableSpec{graceMin: 864000}
 	return map[string]tableSpec{
-		"fence": permanent, "log": permanent, "mark": permanent, "message": permanent, "reply": permanent,
+		"fence": permanent, "log": permanent, "mark": permanent, "message": permanent, "reply": permanent, "message_index": permanent,
 		"dirty": {graceMin: 10800}, "dedupe": {graceMin: 10800, ttl: int(history.Window.Seconds())},
 	}
 }

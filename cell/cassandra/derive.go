@@ -5,15 +5,16 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
-	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 const (
-	messageInsert = `INSERT INTO message (workspace, generation, channel, bucket, seq, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
-	threadUpdate  = `UPDATE message USING TIMESTAMP ? SET thread = ? WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq = ?`
-	replyInsert   = `INSERT INTO reply (workspace, generation, channel, root, bucket, seq, body) VALUES (?, ?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
-	dedupeInsert  = `INSERT INTO dedupe (workspace, generation, channel, slot, author, key, value) VALUES (?, ?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
+	messageInsert  = `INSERT INTO message (workspace, generation, channel, bucket, seq, body) VALUES (?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
+	threadUpdate   = `UPDATE message USING TIMESTAMP ? SET thread = ? WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq = ?`
+	replyInsert    = `INSERT INTO reply (workspace, generation, channel, root, bucket, seq, body) VALUES (?, ?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
+	messagePartSet = `UPDATE message USING TIMESTAMP ? SET parts[?] = ? WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq = ?`
+	replyPartSet   = `UPDATE reply USING TIMESTAMP ? SET parts[?] = ? WHERE workspace = ? AND generation = ? AND channel = ? AND root = ? AND bucket = ? AND seq = ?`
+	dedupeInsert   = `INSERT INTO dedupe (workspace, generation, channel, slot, author, key, value) VALUES (?, ?, ?, ?, ?, ?, ?) USING TIMESTAMP ?`
 )
 
 // derivation collects the rows of one batch of changes.
@@ -24,6 +25,7 @@ type derivation struct {
 	indexBySeq map[topology.Seq]int   // index into messages
 	replies    map[threadBucket][]row // by partition
 	dedupe     map[int][]row          // by slot
+	indexes    [history.LastIndex + 1][]row
 }
 
 // row holds the statements for one row. They are never split across writes.
@@ -50,9 +52,10 @@ func (d *derivation) add(c *change.Change) error {
 		return err
 	}
 	for i := range r.Parts {
-		if err := d.addPart(&r.Parts[i]); err != nil {
-			return err
-		}
+		d.addPart(&r.Parts[i])
+	}
+	for _, u := range r.Index {
+		d.indexes[u.Index] = append(d.indexes[u.Index], row{stmts: []stmt{indexStatement(d.ch, u, c.Rev)}})
 	}
 	if r.Key != nil {
 		d.addKey(c, r.Key)
@@ -62,7 +65,7 @@ func (d *derivation) add(c *change.Change) error {
 
 // addPart adds the statement that writes a message part to its column. The write timestamp is the
 // part's rev, so the highest rev wins.
-func (d *derivation) addPart(p *history.Part) error {
+func (d *derivation) addPart(p *history.Part) {
 	switch {
 	case p.Name == history.Body && p.Root > 0:
 		at := threadBucket{p.Root, d.db.historyBucket(p.Seq)}
@@ -79,10 +82,15 @@ func (d *derivation) addPart(p *history.Part) error {
 		} else {
 			r.stmts = append(r.stmts, s)
 		}
-	default:
-		return problem.New(problem.Internal, "there is no column for part %q of a message", p.Name)
+	case p.Root > 0:
+		at := threadBucket{p.Root, d.db.historyBucket(p.Seq)}
+		args := append([]any{bigint(p.Rev), p.Name, p.Value}, partition(d.ch, bigint(p.Root), at.bucket, bigint(p.Seq))...)
+		d.replies[at] = append(d.replies[at], row{at.bucket, []stmt{{replyPartSet, args, len(p.Name) + len(p.Value)}}})
+	default: // not added to the body's row, so that many parts can be split across writes
+		bucket := d.db.historyBucket(p.Seq)
+		args := append([]any{bigint(p.Rev), p.Name, p.Value}, partition(d.ch, bucket, bigint(p.Seq))...)
+		d.messages = append(d.messages, row{bucket, []stmt{{messagePartSet, args, len(p.Name) + len(p.Value)}}})
 	}
-	return nil
 }
 
 // message returns the row of a top-level message, adding it if necessary.
@@ -122,6 +130,11 @@ func (d *derivation) writeGroups() [][]mutation {
 	}
 	for _, rows := range d.dedupe {
 		parts = append(parts, splitBySize(rows))
+	}
+	for _, rows := range d.indexes {
+		if len(rows) > 0 {
+			parts = append(parts, splitBySize(rows))
+		}
 	}
 	return parts
 }

@@ -110,6 +110,9 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 			return err
 		}
 	}
+	for i := range b.Tombstones {
+		d.addPart(&b.Tombstones[i])
+	}
 	parts := d.writeGroups()
 	if err := runConcurrently(len(parts), func(i int) error { return writeInOrder(ctx, h.batcher.put, parts[i]) }); err != nil {
 		return err
@@ -154,7 +157,7 @@ func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Checkpoi
 	}
 	p := h.cache[ch]
 	if p.persisted = max(p.persisted, persisted); m.Applied > p.Applied {
-		p.Checkpoint = history.Checkpoint{Applied: m.Applied, Seq: m.Seq, TS: m.TS}
+		p.Checkpoint = history.Checkpoint{Applied: m.Applied, Seq: m.Seq, TS: m.TS, Deleted: m.Deleted}
 	}
 	h.cache[ch] = p
 }
@@ -167,7 +170,7 @@ func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (
 	}
 	h.recordProgress(ch, m, m.Applied)
 	if p := h.progress(ch); p.Applied > m.Applied {
-		m.Applied, m.Seq, m.TS = p.Applied, p.Seq, p.TS
+		m.Applied, m.Seq, m.TS, m.Deleted = p.Applied, p.Seq, p.TS, p.Deleted
 	}
 	return m, nil
 }
@@ -194,6 +197,9 @@ func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRe
 	}
 	f := fieldDecoder{buf: applied}
 	m.Applied, m.Seq, m.TS = topology.Rev(f.uvarint()), topology.Seq(f.uvarint()), f.varint()
+	if len(f.buf) > 0 { // absent in checkpoints of earlier releases
+		m.Deleted = f.uvarint()
+	}
 	return m, f.err("mark")
 }
 
@@ -250,7 +256,7 @@ func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRe
 func appliedValue(m history.Checkpoint) []byte {
 	v := binary.AppendUvarint(nil, uint64(m.Applied))
 	v = binary.AppendUvarint(v, uint64(m.Seq))
-	return binary.AppendVarint(v, m.TS)
+	return binary.AppendUvarint(binary.AppendVarint(v, m.TS), m.Deleted)
 }
 
 // dedupeSlots is the number of partitions for a channel's deduplication keys. At 100,000 posts a

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	pageBack    = `SELECT seq, body, thread FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq < ? LIMIT ?`
-	pageForward = `SELECT seq, body, thread FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq > ? ORDER BY seq ASC LIMIT ?`
-	messageGet  = `SELECT body, thread FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq = ?`
-	threadRead  = `SELECT seq, body FROM reply WHERE workspace = ? AND generation = ? AND channel = ? AND root = ? AND bucket = ? AND seq > ? LIMIT ?`
+	pageBack    = `SELECT seq, body, thread, parts FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq < ? LIMIT ?`
+	pageForward = `SELECT seq, body, thread, parts FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq > ? ORDER BY seq ASC LIMIT ?`
+	messageGet  = `SELECT body, thread, parts FROM message WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND seq = ?`
+	threadRead  = `SELECT seq, body, parts FROM reply WHERE workspace = ? AND generation = ? AND channel = ? AND root = ? AND bucket = ? AND seq > ? LIMIT ?`
 	dedupeGet   = `SELECT value FROM dedupe WHERE workspace = ? AND generation = ? AND channel = ? AND slot = ? AND author = ? AND key = ?`
 )
 
@@ -103,8 +103,9 @@ func (h *historyStore) messages(ctx context.Context, cql string, ch topology.Cha
 	it := h.db.get(ctx, cql, partition(ch, bucket, seq, min(limit, math.MaxInt32))...).Iter()
 	out := make([]history.Message, 0, it.NumRows())
 	var body, thread []byte
-	for it.Scan(&seq, &body, &thread) {
-		m, err := decodeMessage(body, thread)
+	var parts map[string][]byte
+	for it.Scan(&seq, &body, &thread, &parts) {
+		m, err := decodeMessage(body, thread, parts)
 		if err != nil {
 			_ = it.Close() // report the corruption instead
 			return nil, err
@@ -114,11 +115,16 @@ func (h *historyStore) messages(ctx context.Context, cql string, ch topology.Cha
 	return out, readError(it.Close())
 }
 
-func decodeMessage(body, thread []byte) (history.Message, error) {
+func decodeMessage(body, thread []byte, parts map[string][]byte) (history.Message, error) {
 	var d history.Draft
 	err := d.Add(history.Body, body)
 	if err == nil && len(thread) > 0 {
 		err = d.Add(history.Thread, thread)
+	}
+	for name, value := range parts {
+		if err == nil {
+			err = d.Add(name, value)
+		}
 	}
 	m, _ := d.Message()
 	return m, err
@@ -134,14 +140,15 @@ func (h *historyStore) Get(ctx context.Context, ch topology.ChannelRef, seq topo
 	}
 	defer h.db.end()
 	var body, thread []byte
-	err := h.db.get(ctx, messageGet, partition(ch, h.db.historyBucket(seq), bigint(seq))...).Scan(&body, &thread)
+	var parts map[string][]byte
+	err := h.db.get(ctx, messageGet, partition(ch, h.db.historyBucket(seq), bigint(seq))...).Scan(&body, &thread, &parts)
 	if errors.Is(err, gocql.ErrNotFound) {
 		return history.Message{}, problem.New(problem.NotFound, "no such message")
 	}
 	if err != nil {
 		return history.Message{}, readError(err)
 	}
-	return decodeMessage(body, thread)
+	return decodeMessage(body, thread, parts)
 }
 
 // Thread implements history.Store. It reads buckets in the same way as pageAscending.
@@ -173,12 +180,13 @@ func (h *historyStore) Thread(ctx context.Context, ch topology.ChannelRef, root,
 func (h *historyStore) replies(ctx context.Context, args []any) ([]history.Message, error) {
 	it := h.db.get(ctx, threadRead, args...).Iter()
 	var (
-		out  []history.Message
-		seq  int64
-		body []byte
+		out   []history.Message
+		seq   int64
+		body  []byte
+		parts map[string][]byte
 	)
-	for it.Scan(&seq, &body) {
-		m, err := decodeMessage(body, nil)
+	for it.Scan(&seq, &body, &parts) {
+		m, err := decodeMessage(body, nil, parts)
 		if err != nil {
 			_ = it.Close() // report the corruption instead
 			return nil, err

@@ -174,3 +174,16 @@ func (l *logStore) missingRows(ctx context.Context, ch topology.ChannelRef, rows
 	}
 	return left, nil
 }
+
+// Redact overwrites a row (msglog.Store, clause 8). Its timestamp is below dropTime and
+// purgeTimestamp, so a row that was dropped or purged stays deleted.
+func (l *logStore) Redact(ctx context.Context, ch topology.ChannelRef, rev topology.Rev, blob []byte) error {
+	if err := checkRef(ch); err != nil {
+		return err
+	}
+	if err := l.db.begin(ctx); err != nil {
+		return err
+	}
+	defer l.db.end()
+	return writeInOrder(ctx, l.db.put, l.mutations(ch, []msglog.Row{{Rev: rev, Time: msglog.RedactedTime, Blob: blob}}))
+}

@@ -18,6 +18,7 @@ const (
 	deleteReplies    = `DELETE FROM reply USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ? AND root = ? AND bucket = ?`
 	deleteMessages   = `DELETE FROM message USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ?`
 	deleteDedupeKeys = `DELETE FROM dedupe USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ? AND slot = ?`
+	deleteIndex      = `DELETE FROM message_index USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ? AND kind = ?`
 	deleteCheckpoint = `DELETE applied, emitted FROM mark USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ?`
 	deleteFloor      = `DELETE floor FROM mark USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ?`
 
@@ -25,6 +26,7 @@ const (
 	messagePartitions    = `SELECT DISTINCT workspace, generation, channel, bucket FROM message`
 	replyPartitions      = `SELECT DISTINCT workspace, generation, channel, root, bucket FROM reply`
 	dedupePartitions     = `SELECT DISTINCT workspace, generation, channel, slot FROM dedupe`
+	indexPartitions      = `SELECT DISTINCT workspace, generation, channel, kind FROM message_index`
 	checkpointPartitions = `SELECT DISTINCT workspace, generation, channel FROM mark`
 )
 
@@ -142,6 +144,11 @@ func (f *channelPurge) deleteHistory(ctx context.Context) error {
 	}
 	for slot := range dedupeSlots {
 		if err := f.add(ctx, deleteDedupeKeys, slot); err != nil {
+			return err
+		}
+	}
+	for index := 1; index <= int(history.LastIndex); index++ {
+		if err := f.add(ctx, deleteIndex, index); err != nil {
 			return err
 		}
 	}
@@ -265,7 +272,7 @@ func (l *logStore) EachChannel(ctx context.Context, found func(topology.ChannelR
 
 // EachChannel implements purge.Channels. It reads the keys of all partitions.
 func (h *historyStore) EachChannel(ctx context.Context, found func(topology.ChannelRef) error) error {
-	return h.db.eachChannel(ctx, found, checkpointPartitions, messagePartitions, replyPartitions, dedupePartitions)
+	return h.db.eachChannel(ctx, found, checkpointPartitions, messagePartitions, replyPartitions, indexPartitions, dedupePartitions)
 }
 
 func (d *DB) eachChannel(ctx context.Context, found func(topology.ChannelRef) error, tables ...string) error {

@@ -47,6 +47,8 @@ const (
 	// Broadcast marks a Reply that was also sent to the channel, and the top-level Message at the
 	// next rev that shows it there. That message's Target is the reply.
 	Broadcast
+	// WasPinned marks a MessageDeleted change that also removes the message's pin.
+	WasPinned
 )
 
 // Target identifies the message that a change refers to. It repeats the message's immutable fields,
@@ -81,17 +83,40 @@ type Change struct {
 	Text        string
 	Mentions    []topology.UserID // mentioned users; MentionAll means everyone in the channel
 	// Subjects lists the members for Created, Joined and Left. For Edited and MessageDeleted, it
-	// lists the users that the previous text mentioned.
+	// lists the users that the previous text mentioned. For a posted Reply, it holds the author of the
+	// thread root.
 	Subjects []topology.UserID
 	Target   *Target // see Kind.Amends and Broadcast; shared between copies, so never modified
 	Emoji    string  // Reacted, Unreacted: the canonical name, without colons
-	Count    uint64  // Reacted, Unreacted: the number of users with this reaction after the change
+	// Count is a total that includes this change. For Reacted and Unreacted, it counts the users with
+	// this reaction. For the deletion of a reply, it counts the thread's deleted replies. For an
+	// imported post, it counts the imported revs that are not posts.
+	Count uint64
 
 	// Confirmed is the channel's confirmed head when this change was written. A reader that
 	// bypasses the shard owner may expose changes up to the highest Confirmed it sees.
 	Confirmed topology.Rev
 	// HeadSeq is the number of top-level messages up to and including this change.
 	HeadSeq topology.Seq
+}
+
+// TextOf returns the rev of the message whose text c carries, or 0 if c carries no message text.
+func (c Change) TextOf() topology.Rev {
+	switch {
+	case c.Kind.IsPost():
+		return c.Rev
+	case c.Kind == Edited && c.Target != nil:
+		return c.Target.Rev
+	default:
+		return 0
+	}
+}
+
+// WithoutText returns the form that a post or an edit has after its message was deleted.
+func (c Change) WithoutText() Change {
+	c.Text, c.Mentions = "", nil
+	c.Flags |= Redacted
+	return c
 }
 
 // MentionAll in Mentions stands for everyone in the channel (@channel, @here).

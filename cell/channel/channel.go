@@ -24,17 +24,41 @@ type Post struct {
 	Text    string
 	Key     string        // client_msg_id; empty only for requests from inside the cell
 	Trace   *tracing.Span // nil if the request is not traced
+
+	Broadcast bool // also show the reply in the channel
+}
+
+// Amendment is a request to edit, delete, react to or pin a message or reply.
+type Amendment struct {
+	Channel topology.ChannelRef
+	Kind    change.Kind // a kind for which Amends is true
+	Message topology.MessageID
+	User    topology.UserID // empty only for a deletion with a service token
+	// Admin allows deleting any message without being a member. The caller must have checked that
+	// the admin may read the channel.
+	Admin   bool
+	Text    string       // Edited
+	Version topology.Rev // Edited: the expected version (Conflict on mismatch); 0 skips the check
+	Emoji   string       // Reacted, Unreacted: a name or an alias
+	Key     string       // idempotency key; may be empty
+}
+
+// Amended is the result of an Amendment.
+type Amended struct {
+	Rev     topology.Rev // rev of the change, or a rev at which the message was already in that state
+	Changed bool
 }
 
 // Member is a request to log a membership change, which the directory has already applied, or a
 // channel deletion, which the directory applies afterwards.
 type Member struct {
 	Channel  topology.ChannelRef
-	Kind     change.Kind // Created, Joined, Left or Deleted
+	Kind     change.Kind // Created, Joined, Left, Updated or Deleted
 	Author   topology.UserID
 	Subjects []topology.UserID
 	Key      string       // idempotency key: the ID of the outbox entry
 	AtRev    topology.Rev // for a deletion, the expected head (Conflict on mismatch); 0 skips the check
+	Text     string       // Updated: the settings as JSON
 }
 
 // Imported is one message of an import. Root is the seq of its thread root, or 0 for a top-level
@@ -44,6 +68,11 @@ type Imported struct {
 	TS     int64 // µs
 	Text   string
 	Root   topology.Seq
+
+	EditedTS  int64 // µs; 0 if the message was not edited
+	PinnedBy  topology.UserID
+	Broadcast bool
+	Reactions []history.Reaction
 }
 
 // Import is a batch of messages to import into a channel. From is the number of messages imported
@@ -59,19 +88,23 @@ type Import struct {
 
 // Head is the position of a channel's latest confirmed change.
 type Head struct {
-	Rev topology.Rev
-	Seq topology.Seq
-	TS  int64
+	Rev     topology.Rev
+	Seq     topology.Seq
+	TS      int64
+	Deleted uint64 // number of deleted top-level messages; they still count in Seq
 }
 
 // Servers routes requests from the rest of the cell to the channel server that owns a channel. It
 // finds the owner, waits until ctx is done if there is none, and retries idempotent requests.
 // Errors have the kinds Invalid, Denied, NotFound, Conflict, Full, Unavailable (not applied) and
 // Unknown.
-type Servers interface {
+type Servers interface { //nolint:interfacebloat // one method per request type
 	// Post commits a message. A retry with the same key, author and channel returns the original
 	// message, or Conflict if the body differs.
 	Post(ctx context.Context, p Post) (change.Change, error)
+	// Amend commits an amendment, unless the message is already in the requested state. A retry with
+	// the same key, user and channel returns the original result.
+	Amend(ctx context.Context, a Amendment) (Amended, error)
 	// Member commits a membership change. It is idempotent for a given key.
 	Member(ctx context.Context, m Member) (change.Change, error)
 	// Import commits a batch and returns the number of changes in the channel, excluding its
@@ -84,10 +117,15 @@ type Servers interface {
 	// result means that after is the head. If after is above the head or no longer in the log,
 	// Changes returns Conflict and the caller must reload the channel.
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error)
-	// Page, Thread and Get read history up to the confirmed head.
+	// Page, Thread and Get read history up to the confirmed head. Get also finds replies.
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
+	// Pins returns the pinned messages and replies, most recently pinned first.
+	Pins(ctx context.Context, ch topology.ChannelRef) ([]history.Message, error)
+	// DeletedSeqs returns the seqs of the deleted top-level messages with seq > after, in ascending
+	// order. It returns at most limit seqs, and at most 10,000.
+	DeletedSeqs(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]topology.Seq, error)
 }
 
 // Event is a confirmed change with its encoded client event.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/internal/problem"
@@ -27,7 +28,8 @@ type ClusterConfig struct {
 // Cluster implements Servers on top of all channel servers in a cell. Its table of shard owners is
 // only a hint: a server that receives a misrouted request returns NotOwner.
 type Cluster struct {
-	log *slog.Logger
+	log      *slog.Logger
+	outdated atomic.Int64 // open connections to or from processes of an earlier release
 
 	mu      sync.Mutex
 	servers map[topology.ServerID]Peer

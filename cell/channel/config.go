@@ -59,6 +59,10 @@ type Config struct {
 	// count.
 	PostsPerS  float64
 	PostsBurst int
+	// AmendsPerS and AmendsBurst set the per-user rate limit for edits, deletions, reactions and pins
+	// on this server (0 means unlimited). Amendments also count toward PostsPerS.
+	AmendsPerS  float64
+	AmendsBurst int
 }
 
 // Default returns a Config suitable for a cell of any size. The caller must set the IDs.
@@ -68,6 +72,7 @@ func Default() Config {
 		QueueMax: 4096, BatchMax: 1024, LagMax: 64 << 10,
 		CacheBytes: 64 << 20, ChannelsMax: 8192,
 		CommitMax: 10 * time.Second, BeaconEvery: time.Second,
+		AmendsPerS: 20, AmendsBurst: 200,
 	}
 }
 
@@ -91,6 +96,7 @@ func (c Config) Validate() error {
 	check(c.BeaconEvery >= time.Millisecond && c.BeaconEvery <= 5*time.Second, "beacon_every: must be between 1 ms and 5 s")
 	check(c.PostsPerS >= 0 && c.PostsPerS <= 1_000_000, "posts_per_s: must be between 0 and 1000000")
 	check(c.PostsPerS == 0 || c.PostsBurst >= 1 && c.PostsBurst <= 10_000_000, "posts_burst: must be between 1 and 10000000")
+	check(c.AmendsPerS == 0 || c.AmendsPerS > 0 && c.AmendsBurst >= 1, "amends_per_s: must be 0, or positive with a burst of at least 1")
 	return errors.Join(errs...)
 }
 

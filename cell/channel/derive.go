@@ -133,8 +133,9 @@ type budget struct{ changes, bytes int }
 
 // deriveBatch holds the changes of one channel that a round applies to the history store.
 type deriveBatch struct {
-	channel *openChannel
-	changes []change.Change // the first rev is at most applied+1
+	channel    *openChannel
+	changes    []change.Change // the first rev is at most applied+1
+	tombstones []history.Part
 }
 
 // deriveRound applies pending changes of the given channels to the history store.
@@ -145,7 +146,7 @@ func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 	}
 	batches := make([]history.Batch, 0, len(todo))
 	for _, b := range todo {
-		batches = append(batches, history.Batch{Channel: b.channel.ref, Changes: b.changes})
+		batches = append(batches, history.Batch{Channel: b.channel.ref, Changes: b.changes, Tombstones: b.tombstones})
 	}
 	if err := cp.s.deps.History.Apply(cp.ctx, batches); err != nil {
 		if problem.Is(err, problem.Conflict) {
@@ -161,8 +162,8 @@ func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 	return err
 }
 
-// gather collects the channels' unapplied changes, up to the budget of one round. A read error in
-// one channel does not block the others.
+// gather collects the channels' unapplied changes, up to the budget of one round, and redacts the
+// messages that they delete in the log. An error in one channel does not block the others.
 func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, err error) {
 	todo = make([]deriveBatch, 0, len(channels))
 	left := budget{changes: deriveChanges, bytes: deriveBytes}
@@ -174,10 +175,14 @@ func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, e
 			continue // shard lost; the next owner applies these changes
 		}
 		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left)
+		var tombstones []history.Part
+		if e == nil {
+			tombstones, e = c.redactLog(cp.ctx, cs)
+		}
 		if e != nil {
 			err = e
 		} else if len(cs) > 0 {
-			todo = append(todo, deriveBatch{c, cs})
+			todo = append(todo, deriveBatch{c, cs, tombstones})
 		}
 	}
 	return todo, err

@@ -60,7 +60,7 @@ func (e *eventBacklog) addSummaries(cs []change.Change) {
 }
 
 func summarize(c *change.Change) eventSummary {
-	return eventSummary{kind: c.Kind, plain: len(c.Mentions) == 0}
+	return eventSummary{kind: c.Kind, plain: len(c.Mentions) == 0 && len(c.Subjects) == 0}
 }
 
 // scheduleEmit queues the revs (above, upTo] of a channel for emitLoop. cs holds any of those

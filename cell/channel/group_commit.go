@@ -110,8 +110,9 @@ type draft struct {
 	entries      []entry
 	keys         map[keyID]int // index in entries
 	threads      map[topology.Seq]topology.Seq
-	publishAfter topology.Rev // changes up to this rev were imported or copied and are not published
-	deleted      bool         // the channel's last change is its deletion
+	states       map[topology.MessageID]*messageState // the messages that the draft amends
+	publishAfter topology.Rev                         // changes up to this rev were imported or copied and are not published
+	deleted      bool                                 // the channel's last change is its deletion
 }
 
 func newDraft(c *openChannel, now time.Time) *draft {
@@ -325,6 +326,7 @@ func (sh *shard) appendToTail(d *draft) {
 	for _, e := range d.entries {
 		c.tail.add(e)
 	}
+	c.tail.redact(d.baseRev)
 	sh.lagBytes.Add(c.tail.rangeBytes(d.baseRev, c.tail.head.Rev))
 }
 

@@ -120,6 +120,7 @@ func (sh *shard) open(c *openChannel) {
 	for _, ch := range changes {
 		t.add(entry{Change: ch})
 	}
+	t.redact(checkpoint.Applied)
 	c.tail, c.topic = t, topicOf(c.ref)
 	sh.mu.Lock()
 	_, wasDirty := sh.dirty[c.ref]
@@ -178,7 +179,7 @@ func (sh *shard) view(ctx context.Context, ref topology.ChannelRef) (view, error
 		if err != nil {
 			return view{}, err
 		}
-		return newTailView(Head{Rev: checkpoint.Applied, Seq: checkpoint.Seq, TS: checkpoint.TS}), nil
+		return newTailView(headAt(checkpoint)), nil
 	}
 	c, err := sh.acquire(ctx, ref)
 	if err != nil {
@@ -341,7 +342,7 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 				continue
 			}
 			c.mu.Lock()
-			n, derived := c.tail.bytes+c.tail.past.bytes+entryBytes, c.tail.applied == c.tail.head.Rev
+			n, derived := c.tail.memory()+entryBytes, c.tail.applied == c.tail.head.Rev
 			c.mu.Unlock()
 			bytes += n
 			if c.refs == 0 && !c.deriveQueued && derived {
@@ -357,9 +358,9 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 func (c *openChannel) shrink() (bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was := c.tail.bytes + c.tail.past.bytes
+	was := c.tail.memory()
 	c.tail.shrink()
-	return was - c.tail.bytes - c.tail.past.bytes
+	return was - c.tail.memory()
 }
 
 // closeIfIdle closes a channel if it is still idle.

@@ -11,12 +11,24 @@ import (
 func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Channel) }
 
 // payloadOf returns the encoded client event for a change. It is deterministic, so an event
-// replayed from the log has the same bytes as the live event.
+// replayed from the log has the same bytes as the live event, unless its message was deleted since.
 func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	switch c.Kind {
 	case change.Message, change.Reply:
 		m := history.ToWire(ch, &history.Message{Change: *c})
 		return chat.Encode(chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: m})
+	case change.Edited:
+		return amendmentPayload(ch, c, chat.TypeMessageEdited)
+	case change.MessageDeleted:
+		return amendmentPayload(ch, c, chat.TypeMessageDeleted)
+	case change.Reacted:
+		return amendmentPayload(ch, c, chat.TypeReactionAdded)
+	case change.Unreacted:
+		return amendmentPayload(ch, c, chat.TypeReactionRemoved)
+	case change.Pinned:
+		return amendmentPayload(ch, c, chat.TypePinAdded)
+	case change.Unpinned:
+		return amendmentPayload(ch, c, chat.TypePinRemoved)
 	case change.Created:
 		return memberPayload(ch, c, chat.ChannelCreated)
 	case change.Joined:
@@ -35,4 +47,17 @@ func memberPayload(ch topology.ChannelID, c *change.Change, what string) []byte 
 	return chat.Encode(chat.ChannelEvent{
 		Type: chat.TypeChannel, Event: what, ChannelID: ch, Rev: c.Rev, UserIDs: c.Subjects, By: c.Author, TS: &ts,
 	})
+}
+
+func amendmentPayload(ch topology.ChannelID, c *change.Change, eventType string) []byte {
+	e := chat.AmendmentEvent{Type: eventType, ChannelID: ch, Rev: c.Rev, By: c.Author, TS: chat.Timestamp(c.TS), Text: c.Text, Name: c.Emoji}
+	if t := c.Target; t != nil {
+		e.MessageID, e.ThreadRoot, e.Seq = t.ID, t.Root, t.Seq
+	}
+	if c.Kind == change.MessageDeleted {
+		e.DeletedReplyCount = c.Count
+	} else {
+		e.Count = c.Count
+	}
+	return chat.Encode(e)
 }

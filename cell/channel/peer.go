@@ -13,7 +13,7 @@ import (
 //
 //  1. NotOwner means that the request was not applied and should be retried on another server, or
 //     on the same one later. An unreachable peer also returns NotOwner.
-//  2. Unknown, from Post, Member or Import, means that the request may have been applied. It is
+//  2. Unknown, from Post, Amend, Member or Import, means that the request may have been applied. It is
 //     returned if the connection breaks or ctx is done after the request was sent.
 //  3. Every method except Wake and Free returns when ctx is done.
 //  4. Unsupported means that the server's version does not support the request.
@@ -25,6 +25,7 @@ type Peer interface { //nolint:interfacebloat // one method per request type
 	Free(ctx context.Context, shards map[topology.Shard]topology.Token)
 
 	Post(ctx context.Context, p Post) (change.Change, error)
+	Amend(ctx context.Context, a Amendment) (Amended, error)
 	Member(ctx context.Context, m Member) (change.Change, error)
 	Import(ctx context.Context, im Import) (uint64, error)
 	Adopt(ctx context.Context, c Copied) (Head, error)
@@ -34,6 +35,8 @@ type Peer interface { //nolint:interfacebloat // one method per request type
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
+	Pins(ctx context.Context, ch topology.ChannelRef) ([]history.Message, error)
+	DeletedSeqs(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]topology.Seq, error)
 }
 
 // Holdings maps each channel server in this process to the shards it owns and their fencing tokens.

@@ -1,6 +1,7 @@
 package channel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -8,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/change"
-	"parley/cell/history"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -36,13 +36,7 @@ func (s *Server) countError(err error) {
 }
 
 func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
-	if err := checkText("text", p.Text); err != nil {
-		return change.Change{}, err
-	}
-	if markup.IsBlank(p.Text) { // importers filter out blank messages themselves
-		return change.Change{}, problem.Field("text", "must contain visible text, not only whitespace or invisible characters")
-	}
-	if err := checkKey(p.Key); err != nil {
+	if err := s.checkPost(p); err != nil {
 		return change.Change{}, err
 	}
 	sh, err := s.ownedShard(p.Channel)
@@ -66,11 +60,11 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 		return change.Change{}, err
 	}
 	defer sh.release(c)
-	op := &postOp{Post: p, info: info, removals: removals, mentions: mentions, key: keyID{p.Author, p.Key}, hash: history.HashBody(p.Root, p.Text)}
+	op := &postOp{Post: p, info: info, removals: removals, mentions: mentions, key: keyID{p.Author, p.Key}}
 	if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
 		return change.Change{}, err
 	}
-	if op.lookup.change != nil {
+	if op.lookup.change != nil && !lacksBroadcastCopy(op.lookup.change, c.head()) {
 		return op.checkDuplicate(*op.lookup.change)
 	}
 	if err := s.quotas.consume(p.Channel.Workspace, time.Now()); err != nil {
@@ -87,6 +81,29 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	}
 	res, err := sh.submit(ctx, q)
 	return res.change, err
+}
+
+// checkPost runs the validations that do not depend on the channel's state.
+func (s *Server) checkPost(p Post) error {
+	if err := cmp.Or(checkVisibleText(p.Text), checkKey(p.Key)); err != nil || !p.Broadcast {
+		return err
+	}
+	if p.Root == "" {
+		return problem.Field("broadcast", "applies only to a reply; set thread_root")
+	}
+	return s.checkUpgraded()
+}
+
+// checkVisibleText validates the text of a post or an edit. Importers filter out blank messages
+// themselves.
+func checkVisibleText(text string) error {
+	if err := checkText("text", text); err != nil {
+		return err
+	}
+	if markup.IsBlank(text) {
+		return problem.Field("text", "must contain visible text, not only whitespace or invisible characters")
+	}
+	return nil
 }
 
 func checkText(field, text string) error {
@@ -152,7 +169,6 @@ type postOp struct {
 	removals uint64 // the shard's member removal count at admission
 	mentions []topology.UserID
 	key      keyID
-	hash     [16]byte
 	lookup   keyLookup
 	root     threadRoot
 }
@@ -167,16 +183,17 @@ type keyLookup struct {
 // threadRoot is the top-level message that a reply belongs to. count includes at least its replies
 // up to rev asOf.
 type threadRoot struct {
-	asOf  topology.Rev
-	id    topology.MessageID
-	seq   topology.Seq
-	count topology.Seq
+	asOf   topology.Rev
+	id     topology.MessageID
+	seq    topology.Seq
+	count  topology.Seq
+	author topology.UserID
 }
 
 // checkDuplicate returns the original change c for a retried post, or Conflict if the bodies
-// differ.
+// differ. A deleted message has no text to compare, so it matches any text.
 func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
-	if (c.Kind != change.Message && c.Kind != change.Reply) || history.HashBody(c.Root, c.Text) != op.hash {
+	if !c.Kind.IsPost() || c.Root != op.Root || c.Flags&change.Redacted == 0 && c.Text != op.Text {
 		return change.Change{}, errKeyReused()
 	}
 	return c, nil
@@ -196,9 +213,10 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 		if err != nil {
 			return result{}, false, err
 		}
-		if c != nil {
+		if c = cmp.Or(c, op.lookup.change); c != nil {
 			first, err := op.checkDuplicate(*c)
-			return result{change: first}, pending, err
+			repaired := d.completeBroadcast(&first, op.info.Number)
+			return result{change: first}, pending || repaired, err
 		}
 	}
 	if err := d.channel.sh.checkStillMember(op.Channel, op.info, op.Author, op.removals); err != nil {
@@ -211,10 +229,34 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 		if n, err = d.replyCount(ctx, op.root, op.info.Number); err != nil {
 			return result{}, false, err
 		}
-		c.Kind, c.Root = change.Reply, op.Root
+		c.Kind, c.Root, c.Subjects = change.Reply, op.Root, []topology.UserID{op.root.author}
 		n++
 	}
-	return result{change: d.add(c, 0, op.info.Number, op.root.seq, n)}, true, nil
+	if op.Broadcast {
+		c.Flags = change.Broadcast
+	}
+	c = d.add(c, 0, op.info.Number, op.root.seq, n)
+	d.completeBroadcast(&c, op.info.Number)
+	return result{change: c}, true, nil
+}
+
+// lacksBroadcastCopy reports whether the log ends with the broadcast reply c. That is so while the
+// reply is being staged, or if an owner crashed after writing only the first part of a commit.
+func lacksBroadcastCopy(c *change.Change, head Head) bool {
+	return c.Kind == change.Reply && c.Flags == change.Broadcast && c.Rev == head.Rev
+}
+
+// completeBroadcast adds the top-level copy of a broadcast reply if it is due, and reports whether
+// it did. The copy has a key because messages without one count as imported.
+func (d *draft) completeBroadcast(reply *change.Change, number uint64) bool {
+	if !lacksBroadcastCopy(reply, d.head) {
+		return false
+	}
+	d.add(change.Change{
+		Kind: change.Message, Flags: change.Broadcast, Author: reply.Author, ClientMsgID: "broadcast:" + string(reply.ID),
+		Text: reply.Text, Target: reply.AsTarget(),
+	}, 0, number, 0, 0)
+	return true
 }
 
 // findByKey returns the change with idempotency key k, if any. It searches the draft (in which case
@@ -312,7 +354,7 @@ func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, numbe
 	if m.ID != id {
 		return threadRoot{}, bad
 	}
-	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount)}, nil
+	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount), author: m.Author}, nil
 }
 
 // replyCount returns the number of replies in a thread, including those in the draft.

@@ -138,7 +138,7 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	if slices.ContainsFunc(es, func(e entry) bool { return e.Kind == change.Forgotten }) {
 		return nil, errLogTruncated(after + 1)
 	}
-	return toEvents(ch.Channel, es), nil
+	return toEvents(ch.Channel, withoutDeletedText(es, v.entries)), nil
 }
 
 // errLogTruncated returns the error for a read of changes that the log no longer retains.
@@ -237,10 +237,12 @@ func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.Pag
 	if q.Limit = min(q.Limit, maxPageSize); q.Limit <= 0 {
 		return nil, nil
 	}
+	read := v.backward
 	if q.Forward {
-		return v.forward(ctx, s.deps.History, ch, q)
+		read = v.forward
 	}
-	return v.backward(ctx, s.deps.History, ch, q)
+	ms, err := read(ctx, s.deps.History, ch, q)
+	return v.overlay(ms...), err
 }
 
 // backward returns a page of messages with seq < Before, newest first. It reads from memory first
@@ -295,17 +297,18 @@ func (v *view) forward(ctx context.Context, h history.Store, ch topology.Channel
 	return out, nil
 }
 
-// Get returns a top-level message.
+// Get returns a message or a reply.
 func (s *Server) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	_, v, err := s.readView(ctx, ch)
+	sh, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return history.Message{}, err
 	}
-	return v.get(ctx, s.deps.History, ch, id)
+	return sh.find(ctx, &v, ch, id)
 }
 
+// get returns a top-level message, without the amendments in memory.
 func (v *view) get(ctx context.Context, h history.Store, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	notFound := problem.New(problem.NotFound, "the channel has no such message")
+	notFound := errNoSuchMessage()
 	p, err := change.ParseID(id)
 	if err != nil || p.ReplyRev != 0 || p.Seq > v.head.Seq {
 		return history.Message{}, notFound
@@ -354,5 +357,5 @@ func (s *Server) Thread(ctx context.Context, ch topology.ChannelRef, id topology
 			out = append(out, r)
 		}
 	}
-	return out, nil
+	return v.overlay(out...), nil
 }

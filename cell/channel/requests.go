@@ -2,6 +2,7 @@ package channel
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -17,7 +18,20 @@ var _ Servers = (*Cluster)(nil)
 // Post implements Servers. A post with an idempotency key is retried after an unknown outcome, and
 // the channel's owner deduplicates it.
 func (c *Cluster) Post(ctx context.Context, p Post) (change.Change, error) {
+	if p.Broadcast { // an outdated owner would ignore the flag
+		if err := c.CheckUpgraded(); err != nil {
+			return change.Change{}, err
+		}
+	}
 	return callOwner(ctx, c, p.Channel, p.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Post(ctx, p) })
+}
+
+// Amend implements Servers. An amendment sets a state, so it is safe to retry even without a key.
+func (c *Cluster) Amend(ctx context.Context, a Amendment) (Amended, error) {
+	if err := c.CheckUpgraded(); err != nil {
+		return Amended{}, err
+	}
+	return callOwner(ctx, c, a.Channel, true, func(ctx context.Context, s Peer) (Amended, error) { return s.Amend(ctx, a) })
 }
 
 // Member implements Servers.
@@ -28,11 +42,19 @@ func (c *Cluster) Member(ctx context.Context, m Member) (change.Change, error) {
 // Import implements Servers. It does not retry after an unknown outcome, because that would turn a
 // success into a Conflict. The caller must check how many messages were imported.
 func (c *Cluster) Import(ctx context.Context, im Import) (uint64, error) {
+	if err := c.CheckUpgraded(); err != nil && slices.ContainsFunc(im.Messages, func(m Imported) bool {
+		return m.EditedTS != 0 || m.PinnedBy != "" || m.Broadcast || len(m.Reactions) > 0 // an outdated owner would drop these
+	}) {
+		return 0, err
+	}
 	return callOwner(ctx, c, im.Channel, false, func(ctx context.Context, s Peer) (uint64, error) { return s.Import(ctx, im) })
 }
 
 // Adopt commits changes that were copied from another cell, and returns the channel's head.
 func (c *Cluster) Adopt(ctx context.Context, in Copied) (Head, error) {
+	if err := c.CheckUpgraded(); err != nil && slices.ContainsFunc(in.Changes, change.Change.IsTagged) {
+		return Head{}, err
+	}
 	return callOwner(ctx, c, in.Channel, true, func(ctx context.Context, s Peer) (Head, error) { return s.Adopt(ctx, in) })
 }
 
@@ -138,4 +160,14 @@ func (c *Cluster) Thread(ctx context.Context, ch topology.ChannelRef, root topol
 // Get implements Servers.
 func (c *Cluster) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
 	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) (history.Message, error) { return s.Get(ctx, ch, id) })
+}
+
+// Pins implements Servers.
+func (c *Cluster) Pins(ctx context.Context, ch topology.ChannelRef) ([]history.Message, error) {
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) { return s.Pins(ctx, ch) })
+}
+
+// DeletedSeqs implements Servers.
+func (c *Cluster) DeletedSeqs(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]topology.Seq, error) {
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]topology.Seq, error) { return s.DeletedSeqs(ctx, ch, after, limit) })
 }

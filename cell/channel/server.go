@@ -26,7 +26,8 @@ type Server struct {
 	now       func() time.Time
 	log       *slog.Logger
 	admission *admissionCache
-	quotas    *quotas
+	quotas    *quotas[topology.WorkspaceID]
+	amends    *quotas[workspaceUser]
 	metrics   *metrics
 	activity  activityCounter
 	peers     atomic.Pointer[Cluster]
@@ -93,7 +94,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
 		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
-		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
+		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst),
+		wake:   make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
 	if deps.Peers != nil {

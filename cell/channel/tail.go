@@ -26,10 +26,11 @@ const (
 type entry struct {
 	change.Change
 	payload []byte
+	erased  int // bytes removed by redaction; still counted, so that the size of an entry is constant
 }
 
 func (e *entry) bytes() int {
-	return entryBytes + len(e.Text) + len(e.payload) + 32*(len(e.Subjects)+len(e.Mentions))
+	return entryBytes + e.erased + len(e.Text) + len(e.payload) + 32*(len(e.Subjects)+len(e.Mentions))
 }
 
 // keyID is an idempotency key, scoped to its author.
@@ -50,7 +51,8 @@ type thread struct {
 //   - from <= applied+1, so older changes are in the history store, unless it lost its latest
 //     writes.
 //   - keys and threads index exactly the changes in entries.
-//   - Entries are immutable, so a view may share them.
+//   - Entries are immutable, so a view may share them. Redaction replaces the whole slice.
+//   - No entry holds the text of a deleted message.
 type tail struct {
 	head    Head
 	from    topology.Rev
@@ -59,13 +61,18 @@ type tail struct {
 	keys    map[keyID]topology.Rev
 	threads map[topology.Seq]thread
 	past    pastKeys
+	states  map[topology.MessageID]*cachedState
 	bytes   int  // total size of entries
 	deleted bool // the head is the channel's deletion
 }
 
+func headAt(m history.Checkpoint) Head {
+	return Head{Rev: m.Applied, Seq: m.Seq, TS: m.TS, Deleted: m.Deleted}
+}
+
 func newTail(m history.Checkpoint) *tail {
 	return &tail{
-		head: Head{Rev: m.Applied, Seq: m.Seq, TS: m.TS}, from: m.Applied + 1,
+		head: headAt(m), from: m.Applied + 1,
 		applied: m.Applied,
 		keys:    map[keyID]topology.Rev{}, threads: map[topology.Seq]thread{},
 		past: newPastKeys(m),
@@ -83,7 +90,13 @@ func (t *tail) grow(n int) {
 // add appends the next confirmed change.
 func (t *tail) add(e entry) {
 	t.entries = append(t.entries, e)
-	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS}
+	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS, Deleted: t.head.Deleted}
+	if history.DeletesTopLevel(&e.Change) {
+		t.head.Deleted++
+	}
+	if e.Kind.Amends() && e.Target != nil {
+		t.updateStates(&t.entries[len(t.entries)-1].Change)
+	}
 	t.bytes += e.bytes()
 	t.deleted = e.Kind == change.Deleted
 	if e.ClientMsgID != "" {
@@ -92,6 +105,15 @@ func (t *tail) add(e entry) {
 	if e.Kind == change.Reply {
 		t.threads[rootSeq(e.Root)] = thread{count: e.Seq, lastTS: e.TS, last: e.Rev}
 	}
+}
+
+// memory returns the approximate memory usage of the tail and its caches.
+func (t *tail) memory() int {
+	n := t.bytes + t.past.bytes
+	for _, s := range t.states {
+		n += s.bytes()
+	}
+	return n
 }
 
 // at returns the entry for rev, or nil if it is not in memory.
@@ -140,6 +162,7 @@ func (t *tail) trim(keep int) {
 // shrink trims the tail to tailKeepMin entries. It copies the remaining entries and maps so that
 // the old allocations can be freed.
 func (t *tail) shrink() {
+	t.dropIdleStates()
 	from := t.from
 	if t.trim(tailKeepMin); t.from == from {
 		return
@@ -251,4 +274,16 @@ func (v *view) message(seq topology.Seq) (history.Message, bool) {
 		return history.Message{}, false
 	}
 	return v.withThread(history.Message{Change: v.entries[i].Change}), true
+}
+
+// overlay applies the amendments in memory to ms, and returns ms.
+func (v *view) overlay(ms ...history.Message) []history.Message {
+	o := history.Overlay{}
+	for i := range v.entries {
+		o.Add(&v.entries[i].Change)
+	}
+	for i := 0; i < len(ms) && len(o) > 0; i++ {
+		o.Apply(&ms[i])
+	}
+	return ms
 }

@@ -50,7 +50,7 @@ func (p *process) connect(ctx context.Context) (c *connection, streams [2]*strea
 // open opens a stream and exchanges Hello and Welcome.
 func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 	s := p.client.Serve(ctx)
-	hello := &cellv1.Hello{Version: p.version(), Cell: []byte(p.peers.cfg.Cell), Process: []byte(p.peers.cfg.Process), Holdings: first}
+	hello := &cellv1.Hello{Version: p.version(), Level: p.peers.level, Cell: []byte(p.peers.cfg.Cell), Process: []byte(p.peers.cfg.Process), Holdings: first}
 	if err := s.Send(&cellv1.ServeRequest{Hello: hello}); err != nil {
 		if _, cause := s.Receive(); cause != nil { // Receive returns the server's reason for closing the stream
 			err = cause
@@ -71,6 +71,9 @@ func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 			w.GetProcess(), p.addr, w.GetVersion(), p.version())
 	case string(w.GetProcess()) == p.peers.cfg.Process:
 		return nil, problem.New(problem.Conflict, "the process at %s has the same name as this one (%s): give each process in a cell a unique name", p.addr, w.GetProcess())
+	}
+	if w.GetLevel() < p.peers.level {
+		context.AfterFunc(ctx, p.peers.cluster.TrackOutdated()) // ctx ends with the connection
 	}
 	return s, nil
 }

@@ -39,6 +39,8 @@ func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.An
 		return &cellv1.Answer{}, err
 	case *cellv1.Call_Post:
 		return v.post(ctx, s, ask.Post)
+	case *cellv1.Call_Amend:
+		return v.amend(ctx, s, ask.Amend)
 	case *cellv1.Call_Member:
 		return v.member(ctx, s, ask.Member)
 	case *cellv1.Call_Import:
@@ -126,6 +128,10 @@ func (v *serverStream) read(ctx context.Context, s *channel.Server, c *cellv1.Ca
 		}
 		ms, err := s.Thread(ctx, ref, topology.MessageID(ask.Thread.GetRoot()), topology.Seq(ask.Thread.GetAfter()), int(ask.Thread.GetLimit()))
 		return messagesResponse(ms...), err
+	case *cellv1.Call_Pins:
+		return v.pins(ctx, s, ask.Pins)
+	case *cellv1.Call_DeletedSeqs:
+		return v.deletedSeqs(ctx, s, ask.DeletedSeqs)
 	case *cellv1.Call_Get:
 		ref, err := v.checkReadable(ctx, ask.Get.GetChannel())
 		if err != nil {

@@ -35,6 +35,10 @@ import (
 // version take over the shards that the others release.
 const Version = 1
 
+// featureLevel identifies the change kinds that this release reads. Peers with a lower level may
+// connect, but the cell writes no version 2 changes while they do (channel.Cluster.CheckUpgraded).
+const featureLevel = 1
+
 // Limits of a connection.
 const (
 	// maxRequestBytes limits a batch of requests. It must fit the largest request: an 8 MiB import,

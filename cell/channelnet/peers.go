@@ -51,6 +51,7 @@ type Peers struct {
 	metrics   *metrics
 	keepalive keepaliveConfig
 	version   uint32
+	level     uint32
 
 	processes map[string]*process // accessed only by Run
 	running   sync.WaitGroup
@@ -74,7 +75,7 @@ func NewPeers(cfg PeersConfig, c *channel.Cluster, r Registry) (*Peers, error) {
 	return &Peers{
 		cfg: cfg, tls: restrictToCell(cfg.Identity.Client(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()), cluster: c, registry: r,
 		log: cfg.Log, metrics: newMetrics(cfg.Metrics), keepalive: keepaliveConfig{pingInterval, keepaliveTimeout}, version: Version,
-		processes: map[string]*process{},
+		level: featureLevel, processes: map[string]*process{},
 	}, nil
 }
 

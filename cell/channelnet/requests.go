@@ -51,7 +51,7 @@ func encodeRefs(refs []topology.ChannelRef) []*cellv1.Channel {
 func postRequest(p channel.Post) *cellv1.Call {
 	return &cellv1.Call{Ask: &cellv1.Call_Post{Post: &cellv1.Post{
 		Channel: encodeRef(p.Channel), Author: []byte(p.Author), Root: []byte(p.Root), Text: []byte(p.Text), Key: []byte(p.Key),
-		Trace: []byte(p.Trace.Parent()),
+		Trace: []byte(p.Trace.Parent()), Broadcast: p.Broadcast,
 	}}}
 }
 
@@ -59,11 +59,12 @@ func decodePost(p *cellv1.Post) (channel.Post, error) {
 	ref, err := decodeRef(p.GetChannel())
 	return channel.Post{
 		Channel: ref, Author: topology.UserID(p.GetAuthor()), Root: topology.MessageID(p.GetRoot()), Text: string(p.GetText()), Key: string(p.GetKey()),
+		Broadcast: p.GetBroadcast(),
 	}, err
 }
 
 func memberRequest(m channel.Member) *cellv1.Call {
-	out := &cellv1.Member{Channel: encodeRef(m.Channel), Kind: uint32(m.Kind), Author: []byte(m.Author), Key: []byte(m.Key), AtRev: uint64(m.AtRev)}
+	out := &cellv1.Member{Channel: encodeRef(m.Channel), Kind: uint32(m.Kind), Author: []byte(m.Author), Key: []byte(m.Key), AtRev: uint64(m.AtRev), Text: []byte(m.Text)}
 	for _, u := range m.Subjects {
 		out.Subjects = append(out.Subjects, []byte(u))
 	}
@@ -77,7 +78,7 @@ func decodeMember(m *cellv1.Member) (channel.Member, error) {
 	}
 	out := channel.Member{
 		Channel: ref, Kind: change.Kind(m.GetKind()), Author: topology.UserID(m.GetAuthor()), Key: string(m.GetKey()), //nolint:gosec // range checked above
-		AtRev: topology.Rev(m.GetAtRev()),
+		AtRev: topology.Rev(m.GetAtRev()), Text: string(m.GetText()),
 	}
 	for _, u := range m.GetSubjects() {
 		out.Subjects = append(out.Subjects, topology.UserID(u))
@@ -88,7 +89,10 @@ func decodeMember(m *cellv1.Member) (channel.Member, error) {
 func importRequest(im channel.Import) *cellv1.Call {
 	out := &cellv1.Import{Channel: encodeRef(im.Channel), From: im.From, AtRev: uint64(im.AtRev), Messages: make([]*cellv1.Imported, len(im.Messages))}
 	for i, m := range im.Messages {
-		out.Messages[i] = &cellv1.Imported{Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root)}
+		out.Messages[i] = &cellv1.Imported{
+			Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root),
+			EditedTs: m.EditedTS, PinnedBy: []byte(m.PinnedBy), Broadcast: m.Broadcast, Reactions: encodeReactions(m.Reactions),
+		}
 	}
 	return &cellv1.Call{Ask: &cellv1.Call_Import{Import: out}}
 }
@@ -97,9 +101,34 @@ func decodeImport(im *cellv1.Import) (channel.Import, error) {
 	ref, err := decodeRef(im.GetChannel())
 	out := channel.Import{Channel: ref, From: im.GetFrom(), AtRev: topology.Rev(im.GetAtRev()), Messages: make([]channel.Imported, len(im.GetMessages()))}
 	for i, m := range im.GetMessages() {
-		out.Messages[i] = channel.Imported{Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot())}
+		out.Messages[i] = channel.Imported{
+			Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot()),
+			EditedTS: m.GetEditedTs(), PinnedBy: topology.UserID(m.GetPinnedBy()), Broadcast: m.GetBroadcast(), Reactions: decodeReactions(m.GetReactions()),
+		}
 	}
 	return out, err
+}
+
+func encodeReactions(rs []history.Reaction) (out []*cellv1.ImportedReaction) {
+	for _, r := range rs {
+		m := &cellv1.ImportedReaction{Emoji: []byte(r.Emoji)}
+		for _, u := range r.Users {
+			m.Users = append(m.Users, []byte(u))
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+func decodeReactions(ms []*cellv1.ImportedReaction) (out []history.Reaction) {
+	for _, m := range ms {
+		r := history.Reaction{Emoji: string(m.GetEmoji())}
+		for _, u := range m.GetUsers() {
+			r.Users = append(r.Users, topology.UserID(u))
+		}
+		out = append(out, r)
+	}
+	return out
 }
 
 func adoptRequest(c channel.Copied) *cellv1.Call {

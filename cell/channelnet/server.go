@@ -44,6 +44,7 @@ type Server struct {
 	log        *slog.Logger
 	workspaces *workspaceCache
 	version    uint32
+	level      uint32
 }
 
 // NewServer validates its arguments and returns a Server. It performs no I/O.
@@ -69,7 +70,7 @@ func NewServer(cfg ServerConfig, c *channel.Cluster) (*Server, error) {
 	}
 	return &Server{
 		cfg: cfg, tls: restrictToCell(cfg.Identity.Server(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()),
-		cluster: c, log: cfg.Log, workspaces: newWorkspaceCache(cfg.Known), version: Version,
+		cluster: c, log: cfg.Log, workspaces: newWorkspaceCache(cfg.Known), version: Version, level: featureLevel,
 	}, nil
 }
 
@@ -131,7 +132,11 @@ func (s *service) Serve(ctx context.Context, st *connect.BidiStream[cellv1.Serve
 		s.log.Warn("rejected connection from peer process", "process", string(m.GetHello().GetProcess()), "err", err)
 		return st.Send(&cellv1.ServeResponse{Refused: encodeError(err)})
 	}
-	if err := st.Send(&cellv1.ServeResponse{Welcome: &cellv1.Welcome{Version: s.version, Process: []byte(s.cfg.Process)}}); err != nil {
+	if m.GetHello().GetLevel() < s.level {
+		s.log.Warn("peer process runs an earlier release; new features are disabled until it is upgraded", "process", string(m.GetHello().GetProcess()))
+		defer s.cluster.TrackOutdated()()
+	}
+	if err := st.Send(&cellv1.ServeResponse{Welcome: &cellv1.Welcome{Version: s.version, Level: s.level, Process: []byte(s.cfg.Process)}}); err != nil {
 		return err
 	}
 	return newServerStream(s.Server, role, m.GetHello().GetHoldings()).run(ctx, st)

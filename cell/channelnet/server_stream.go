@@ -153,7 +153,7 @@ func errorResponse(err error) *cellv1.Answer { return &cellv1.Answer{Problem: en
 
 func isLarge(c *cellv1.Call) bool {
 	switch c.GetAsk().(type) {
-	case *cellv1.Call_Changes, *cellv1.Call_Page, *cellv1.Call_Thread, *cellv1.Call_Import, *cellv1.Call_Adopt:
+	case *cellv1.Call_Changes, *cellv1.Call_Page, *cellv1.Call_Thread, *cellv1.Call_Pins, *cellv1.Call_Import, *cellv1.Call_Adopt:
 		return true
 	default:
 		return false

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -72,6 +73,19 @@ func (e *event) removesUser(u topology.UserID) bool {
 	return slices.Contains(e.left, u) || slices.Contains(e.left, change.MentionAll)
 }
 
+// deletesMessage reports whether the event is the deletion of a message. Router events do not carry
+// the change kind, but the type is always the first field of the payload.
+func (e *event) deletesMessage() bool {
+	return bytes.HasPrefix(e.payload, []byte(`{"type":"`+chat.TypeMessageDeleted+`"`))
+}
+
+// dropCached discards the events that are kept for catch-up. The follower calls it when a message
+// was deleted, or when it has missed events that may include a deletion. The caller must hold f.mu.
+func (f *follower) dropCached() {
+	f.recent, f.bytes = nil, 0
+	f.g.pages.evict(f.ref)
+}
+
 // Limits of a follower's buffer of recent events, sized to cover the events that arrive during one
 // log read.
 const (
@@ -105,6 +119,7 @@ func (f *follower) updateHead(rev topology.Rev) {
 	f.mu.Lock()
 	if !f.started {
 		f.rev, f.started = rev, true
+		f.dropCached()
 		close(f.ready)
 	}
 	f.mu.Unlock()
@@ -130,6 +145,9 @@ func (f *follower) handleEvent(e router.Event) {
 func (f *follower) emit(e event) {
 	from := f.rev + 1
 	f.advanceTo(e.rev)
+	if e.deletesMessage() {
+		f.dropCached()
+	}
 	f.recent = append(f.recent, e)
 	f.bytes += len(e.payload)
 	for len(f.recent) > recentMax || f.bytes > recentBytesMax {
@@ -254,6 +272,9 @@ func (f *follower) repair(target topology.Rev) {
 	f.head = max(f.head, target)
 	run := f.started && !f.repairing && f.head > f.rev
 	f.repairing = f.repairing || run
+	if run {
+		f.dropCached()
+	}
 	f.mu.Unlock()
 	if run {
 		f.g.metrics.repairs.Inc()
@@ -321,7 +342,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 			})
 		}
 	}
-	f.recent, f.bytes = nil, 0
+	f.dropCached()
 	f.advanceTo(heads[0].Rev)
 	return nil
 }

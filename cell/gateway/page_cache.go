@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"parley/internal/topology"
@@ -32,14 +33,15 @@ func (g *Gateway) readLog(ctx context.Context, ref topology.ChannelRef, after to
 }
 
 // pageCache caches log reads. Sessions that fail over from a crashed gateway mostly have the same
-// cursors and so read the same pages. Confirmed changes are immutable, so entries never go stale.
+// cursors and so read the same pages. A page goes stale only when a message is deleted.
 type pageCache struct {
 	bytesMax int
 
-	mu      sync.Mutex
-	entries map[pageKey]*page
-	order   []pageKey // loaded pages in eviction order, oldest first
-	bytes   int
+	mu         sync.Mutex
+	entries    map[pageKey]*page
+	perChannel map[topology.ChannelRef]int // number of entries
+	order      []pageKey                   // loaded pages in eviction order, oldest first
+	bytes      int
 }
 
 type pageKey struct {
@@ -57,6 +59,7 @@ type page struct {
 func (p *pageCache) init(bytesMax int) {
 	p.bytesMax = bytesMax
 	p.entries = map[pageKey]*page{}
+	p.perChannel = map[topology.ChannelRef]int{}
 }
 
 // cachedPage returns a page of events after the given rev. Concurrent and recent requests for the
@@ -69,6 +72,7 @@ func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after
 	if pg == nil {
 		pg = &page{done: make(chan struct{})}
 		ps.entries[key] = pg
+		ps.perChannel[ref]++
 		g.spawn(func(ctx context.Context) {
 			pg.events, pg.err = g.readLog(ctx, ref, after)
 			ps.add(key, pg)
@@ -89,8 +93,11 @@ func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after
 func (p *pageCache) add(key pageKey, pg *page) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.entries[key] != pg { // evicted during the read
+		return
+	}
 	if pg.err != nil || len(pg.events) == 0 {
-		delete(p.entries, key)
+		p.remove(key)
 		return
 	}
 	const overhead = 200 // bytes per event, excluding its payload
@@ -102,7 +109,31 @@ func (p *pageCache) add(key pageKey, pg *page) {
 	for p.bytes > p.bytesMax && len(p.order) > 0 {
 		old := p.order[0]
 		p.order = p.order[1:]
-		p.bytes -= p.entries[old].bytes
-		delete(p.entries, old)
+		p.remove(old)
 	}
+}
+
+// remove deletes an entry. The caller must hold mu.
+func (p *pageCache) remove(key pageKey) {
+	p.bytes -= p.entries[key].bytes
+	delete(p.entries, key)
+	if p.perChannel[key.ref]--; p.perChannel[key.ref] == 0 {
+		delete(p.perChannel, key.ref)
+	}
+}
+
+// evict removes a channel's pages, including those that are being read, because they may hold the
+// text of a deleted message.
+func (p *pageCache) evict(ref topology.ChannelRef) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.perChannel[ref] == 0 {
+		return
+	}
+	for key := range p.entries {
+		if key.ref == ref {
+			p.remove(key)
+		}
+	}
+	p.order = slices.DeleteFunc(p.order, func(key pageKey) bool { return key.ref == ref })
 }

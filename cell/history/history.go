@@ -18,6 +18,7 @@ type Checkpoint struct {
 	Emitted topology.Rev // the event log has all changes up to this rev
 	Seq     topology.Seq // number of top-level messages up to Applied
 	TS      int64        // timestamp of the change at Applied, in µs
+	Deleted uint64       // number of top-level messages deleted up to Applied
 }
 
 // Message is the current state of a message. Change is the Message or Reply that created it, with
@@ -30,10 +31,14 @@ type Message struct {
 	EditedRev  topology.Rev // rev of the latest edit; 0 if there is none
 	EditedTS   int64
 	DeletedRev topology.Rev    // rev of the deletion; 0 if the message is not deleted
-	AmendedRev topology.Rev    // rev of the latest edit, deletion, reaction or pin change; 0 if there is none
+	AmendedRev topology.Rev    // rev of the latest edit, deletion, reaction, pin change or reply deletion; 0 if there is none
 	PinnedBy   topology.UserID // empty if the message is not pinned
 	PinnedTS   int64
 	Reactions  []Reaction // oldest first
+
+	DeletedReplies uint64 // included in ReplyCount
+	// Amendments holds the stored parts from which the fields above were computed, in rev order.
+	Amendments []Amendment
 }
 
 // IsDeleted reports whether the message was deleted.
@@ -50,6 +55,8 @@ type Reaction struct {
 type Batch struct {
 	Channel topology.ChannelRef
 	Changes []change.Change
+	// Tombstones replace the bodies of the messages that Changes deletes. See PlanErasure.
+	Tombstones []Part
 }
 
 // Store is a history store. Package historytest tests each clause of the contract:
@@ -71,6 +78,9 @@ type Batch struct {
 //  7. Deduped finds the author's idempotency key in the channel if its change is less than Window
 //     old at now. Older keys are not found and may be deleted. Any kind of change may have a key; a
 //     change without one is not indexed.
+//  8. A store keeps parts of any name, and reads assemble each message from all of its parts.
+//  9. Index returns up to limit entries of a channel's index with Number > after, in ascending order.
+//  10. A batch's tombstones overwrite the stored bodies before the checkpoint passes the batch.
 type Store interface {
 	Apply(ctx context.Context, batches []Batch) error
 	Mark(ctx context.Context, ch topology.ChannelRef) (Checkpoint, error)
@@ -79,6 +89,7 @@ type Store interface {
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.Seq, after topology.Seq, limit int) ([]Message, error)
 	Get(ctx context.Context, ch topology.ChannelRef, seq topology.Seq) (Message, error)
 	Deduped(ctx context.Context, ch topology.ChannelRef, author topology.UserID, key string, now time.Time) (Deduped, bool, error)
+	Index(ctx context.Context, ch topology.ChannelRef, index Index, after uint64, limit int) ([]IndexEntry, error)
 }
 
 // PageQuery selects a page of top-level messages. At most one of Before and

@@ -49,9 +49,8 @@ func DecodeKey(b []byte) (Deduped, error) {
 	return Deduped{Rev: topology.Rev(rev), TS: ts}, nil
 }
 
-// HashBody returns the first 128 bits of the SHA-256 of a thread root and a text. It detects reuse
-// of a client_msg_id for a different message. The root is length-prefixed, so that different pairs
-// never produce the same input.
+// HashBody returns the first 128 bits of the SHA-256 of a thread root and a text. The root is
+// length-prefixed, so that different pairs never produce the same input.
 func HashBody(root topology.MessageID, text string) [16]byte {
 	b := make([]byte, 0, binary.MaxVarintLen64+len(root)+len(text))
 	b = binary.AppendUvarint(b, uint64(len(root)))

@@ -25,11 +25,18 @@ type Part struct {
 const (
 	Body   = ""  // the change that created the message
 	Thread = "t" // reply count and last reply time of a top-level message
+
+	partText         = "e" // the latest edit or the deletion, which thereby overwrites the edited text
+	partVersion      = "v" // plus a rev: an edit without its text, so that a deletion can find it in the log
+	partPin          = "p" // the latest pin change
+	partReaction     = "r" // plus emoji and user: the user's latest change to that reaction
+	partDeletedReply = "x" // plus the seq of a deleted reply; belongs to the thread root
 )
 
 // Reading holds the data that a store must write for one change.
 type Reading struct {
 	Parts []Part
+	Index []IndexUpdate
 	Key   []byte // deduplication record (see DecodeKey); nil without a client_msg_id
 }
 
@@ -43,7 +50,19 @@ type Reader struct {
 // Read returns the parts and the deduplication record for c.
 func (r *Reader) Read(c *change.Change) (Reading, error) {
 	r.parts, r.buf = r.parts[:0], r.buf[:0]
-	switch c.Kind { //nolint:exhaustive // other kinds produce no parts
+	var index []IndexUpdate
+	switch c.Kind {
+	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated:
+	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
+		if c.Target == nil {
+			return Reading{}, problem.New(problem.Internal, "rev %d amends a message but has no target", c.Rev)
+		}
+		eachAmendment(c, func(at Position, a Amendment) {
+			from := len(r.buf)
+			r.buf = a.Append(r.buf)
+			r.addPart(from, Part{Root: at.Root, Seq: at.Seq, Name: a.Name, Rev: c.Rev})
+		})
+		index = IndexUpdates(c)
 	case change.Message:
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
@@ -57,13 +76,15 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 		from := len(r.buf) // reply seqs have no gaps, so c.Seq is the reply count
 		r.buf = binary.AppendVarint(binary.AppendUvarint(r.buf, uint64(c.Seq)), c.TS)
 		r.addPart(from, Part{Seq: root.Seq, Name: Thread, Rev: c.Rev})
+	default:
+		return Reading{}, problem.New(problem.Unsupported, "rev %d has unknown kind %d; upgrade this process", c.Rev, c.Kind)
 	}
 	if c.ClientMsgID == "" {
-		return Reading{Parts: r.parts}, nil
+		return Reading{Parts: r.parts, Index: index}, nil
 	}
 	from := len(r.buf)
 	r.buf = appendKey(r.buf, c)
-	return Reading{Parts: r.parts, Key: r.buf[from:len(r.buf):len(r.buf)]}, nil
+	return Reading{Parts: r.parts, Index: index, Key: r.buf[from:len(r.buf):len(r.buf)]}, nil
 }
 
 // addPart adds a part whose value is buf[from:]. The value remains valid if buf grows.
@@ -75,8 +96,9 @@ func (r *Reader) addPart(from int, p Part) {
 // Draft assembles a message from its parts. Parts may be added in any order and may include
 // outdated versions.
 type Draft struct {
-	m       Message
-	hasBody bool
+	m          Message
+	hasBody    bool
+	amendments []Amendment
 }
 
 // Add merges a part into the message. It does not retain value.
@@ -94,12 +116,22 @@ func (d *Draft) Add(name string, value []byte) (err error) {
 		if count > d.m.ReplyCount {
 			d.m.ReplyCount, d.m.LastReplyTS = count, last
 		}
+	default:
+		c, err := change.Decode(value)
+		if err != nil {
+			return err
+		}
+		d.amendments = append(d.amendments, Amendment{name, c})
 	}
-	return nil // unknown parts from newer releases are ignored
+	return nil
 }
 
 // Message returns the assembled message and reports whether its body was added.
-func (d *Draft) Message() (Message, bool) { return d.m, d.hasBody }
+func (d *Draft) Message() (Message, bool) {
+	m := d.m
+	m.Amend(d.amendments)
+	return m, d.hasBody
+}
 
 // decodeThread decodes a Thread part from the start of b. n is the number of bytes read, or 0 if b
 // is invalid.
@@ -136,6 +168,9 @@ func (m Checkpoint) Next(changes []change.Change) ([]change.Change, Checkpoint, 
 		m.Applied, m.TS = c.Rev, c.TS
 		if c.Kind == change.Message {
 			m.Seq = c.Seq
+		}
+		if DeletesTopLevel(c) {
+			m.Deleted++
 		}
 	}
 	return changes, m, nil

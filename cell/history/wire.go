@@ -1,16 +1,25 @@
 package history
 
 import (
+	"slices"
+
+	"parley/cell/change"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
 // ToWire converts a message to the client API format, which is used in history pages and (without a
 // thread summary) in live events.
-func ToWire(ch topology.ChannelID, m *Message) chat.Message {
+func ToWire(ch topology.ChannelID, m *Message) chat.Message { return ToWireFor(ch, m, "") }
+
+// ToWireFor is like ToWire, but also lists viewer in each reaction that viewer added, even if the
+// list of users is truncated.
+func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.Message {
 	out := chat.Message{
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
+		Rev: m.AmendedRev, Version: m.Version(), Deleted: m.IsDeleted(), PinnedBy: m.PinnedBy, DeletedReplyCount: m.DeletedReplies,
+		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0,
 	}
 	if m.Root != "" {
 		root := m.Root
@@ -19,6 +28,21 @@ func ToWire(ch topology.ChannelID, m *Message) chat.Message {
 	if m.LastReplyTS != 0 {
 		ts := chat.Timestamp(m.LastReplyTS)
 		out.LastReplyTS = &ts
+	}
+	if m.EditedRev != 0 {
+		ts := chat.Timestamp(m.EditedTS)
+		out.EditedTS = &ts
+	}
+	if t := m.Target; t != nil {
+		out.BroadcastOf = &chat.MessageRef{MessageID: t.ID, ThreadRoot: t.Root}
+	}
+	for _, r := range m.Reactions {
+		n := min(len(r.Users), chat.ReactionUsersMax)
+		users := r.Users[:n:n]
+		if slices.Contains(r.Users[n:], viewer) {
+			users = append(users, viewer)
+		}
+		out.Reactions = append(out.Reactions, chat.Reaction{Name: r.Emoji, Count: uint64(len(r.Users)), UserIDs: users})
 	}
 	return out
 }

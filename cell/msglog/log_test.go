@@ -571,3 +571,7 @@ func TestDrop_EndsTheHold(t *testing.T) {
 	h.Drop()
 	wantLost(t, h, problem.NotOwner)
 }
+
+func (d *double) Redact(context.Context, topology.ChannelRef, topology.Rev, []byte) error {
+	return problem.New(problem.Unsupported, "this test store does not support redaction")
+}

@@ -217,3 +217,7 @@ func (s *modelStore) Dirty(context.Context, topology.Shard) ([]topology.ChannelR
 func (s *modelStore) Clean(context.Context, topology.Shard, topology.Token, topology.ChannelRef, topology.Rev) error {
 	return problem.New(problem.Unsupported, "not in the model")
 }
+
+func (s *modelStore) Redact(context.Context, topology.ChannelRef, topology.Rev, []byte) error {
+	return problem.New(problem.Unsupported, "this test store does not support redaction")
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"parley/cell/change"
 	"parley/cell/history"
 	"parley/internal/topology"
 )
@@ -127,20 +128,15 @@ func (h *historyStore) stageBatch(b *pebble.Batch, batch *history.Batch) error {
 		return err
 	}
 	for i := range changes {
-		c := &changes[i]
-		r, err := h.reader.Read(c)
-		if err != nil {
+		if err := h.stageChange(b, batch.Channel, &changes[i]); err != nil {
 			return err
 		}
-		for j := range r.Parts {
-			if err := h.stagePart(b, batch.Channel, &r.Parts[j]); err != nil {
-				return err
-			}
+	}
+	for i := range batch.Tombstones {
+		if err := h.stagePart(b, batch.Channel, &batch.Tombstones[i]); err != nil {
+			return err
 		}
-		if r.Key == nil {
-			continue
-		}
-		if err := h.stageKey(b, batch.Channel, c, r.Key); err != nil {
+		if err := h.db.eraser.stage(b, h.key); err != nil { // the body's key is a prefix of the keys of all parts
 			return err
 		}
 	}
@@ -148,6 +144,28 @@ func (h *historyStore) stageBatch(b *pebble.Batch, batch *history.Batch) error {
 	return nil
 }
 
+func (h *historyStore) stageChange(b *pebble.Batch, ch topology.ChannelRef, c *change.Change) error {
+	r, err := h.reader.Read(c)
+	if err != nil {
+		return err
+	}
+	for i := range r.Parts {
+		if err := h.stagePart(b, ch, &r.Parts[i]); err != nil {
+			return err
+		}
+	}
+	for _, u := range r.Index {
+		if err := stageIndexUpdate(b, ch, u); err != nil {
+			return err
+		}
+	}
+	if r.Key == nil {
+		return nil
+	}
+	return h.stageKey(b, ch, c, r.Key)
+}
+
+// stagePart adds a part to b and leaves its key in h.key.
 func (h *historyStore) stagePart(b *pebble.Batch, ch topology.ChannelRef, p *history.Part) error {
 	value := p.Value
 	if p.Root > 0 {
@@ -227,6 +245,9 @@ func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Checkpo
 	}
 	f := decoder{rest: v}
 	m := history.Checkpoint{Applied: topology.Rev(f.uvarint()), Emitted: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
+	if len(f.rest) > 0 { // absent in checkpoints of earlier releases
+		m.Deleted = f.uvarint()
+	}
 	return m, f.err("checkpoint")
 }
 
@@ -235,7 +256,7 @@ func encodeCheckpoint(m history.Checkpoint) []byte {
 	b = binary.AppendUvarint(b, uint64(m.Applied))
 	b = binary.AppendUvarint(b, uint64(m.Emitted))
 	b = binary.AppendUvarint(b, uint64(m.Seq))
-	return binary.AppendVarint(b, m.TS)
+	return binary.AppendUvarint(binary.AppendVarint(b, m.TS), m.Deleted)
 }
 
 // Mark implements history.Store.

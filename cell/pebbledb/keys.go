@@ -14,9 +14,11 @@ import (
 //	f  fences          shard                           → token, owner
 //	l  log rows        channel, rev                    → write time, change
 //	d  dirty channels  shard, channel                  → empty
-//	m  checkpoints     channel                         → applied, emitted, seq, ts (history)
+//	m  checkpoints     channel                         → applied, emitted, seq, ts, deleted (history)
 //	h  messages        channel, seq, name              → message part (history)
 //	t  threads         channel, root seq, number, name → reply part (history)
+//	i  indexes         channel, index, number          → root seq, seq (history)
+//	z  erasures        key prefix to compact           → empty
 //	u  dedupe keys     hour, channel, author, client_msg_id → dedupe record (history)
 //	k  dedupe keys     channel, author, client_msg_id  → dedupe record (legacy)
 //	x  dedupe times    ts, dedupe key                  → empty (legacy)
@@ -31,6 +33,8 @@ const (
 	prefixCheckpoint byte = 'm'
 	prefixMessage    byte = 'h'
 	prefixThread     byte = 't'
+	prefixIndex      byte = 'i'
+	prefixErasure    byte = 'z'
 	prefixHourKey    byte = 'u'
 	prefixDedupe     byte = 'k'
 	prefixDedupeTS   byte = 'x'

@@ -72,6 +72,7 @@ type DB struct {
 
 	retrier   *disk.Retrier
 	space     *spaceMonitor
+	eraser    *eraser
 	logStore  *logStore
 	history   *historyStore
 	events    *eventLog
@@ -96,8 +97,9 @@ func Open(cfg Config) (*DB, error) {
 	d.readState = &readStateStore{db: d, seed: maphash.MakeSeed()}
 	d.retrier = disk.NewRetrier(cfg.Log.With("dir", cfg.Dir))
 	d.space = newSpaceMonitor(cfg.FS, filepath.Clean(cfg.Dir), d.retrier)
+	d.eraser = newEraser(d, retryFS{cfg.FS, d.retrier}, filepath.Clean(cfg.Dir))
 	opts := &pebble.Options{
-		FS:                 retryFS{cfg.FS, d.retrier},
+		FS:                 d.eraser.fs,
 		Logger:             pebbleLogger{d},
 		FormatMajorVersion: pebble.FormatNewest,
 		MemTableSize:       memTableBytes,
@@ -122,6 +124,7 @@ func Open(cfg Config) (*DB, error) {
 		_ = p.Close() // report the original error
 		return nil, err
 	}
+	d.eraser.resume()
 	return d, nil
 }
 
@@ -137,6 +140,7 @@ func openKind(err error) problem.Kind {
 // and the directory stays locked until the process exits. The same can happen on a full disk,
 // because Close aborts writes that are waiting for space.
 func (d *DB) Close() error {
+	d.eraser.stop()
 	d.retrier.End()
 	d.mu.Lock()
 	defer d.mu.Unlock()

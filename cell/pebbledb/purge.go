@@ -69,7 +69,8 @@ func (h *historyStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef
 	h.writeMu.Lock()
 	defer h.writeMu.Unlock()
 	b := h.db.pebble.NewBatch()
-	if err := errors.Join(h.dropKeys(b, ch), deletePrefix(b, refKey(prefixMessage, ch)), deletePrefix(b, refKey(prefixThread, ch)), deletePrefix(b, refKey(prefixCheckpoint, ch))); err != nil {
+	if err := errors.Join(h.dropKeys(b, ch), deletePrefix(b, refKey(prefixMessage, ch)), deletePrefix(b, refKey(prefixThread, ch)),
+		deletePrefix(b, refKey(prefixIndex, ch)), deletePrefix(b, refKey(prefixCheckpoint, ch))); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	if p := h.checkpoints[ch]; p != nil { // its checkpoint may still be queued for writing
@@ -101,7 +102,7 @@ func (h *historyStore) dropKeys(b *pebble.Batch, ch topology.ChannelRef) error {
 
 // EachChannel implements purge.Channels.
 func (h *historyStore) EachChannel(ctx context.Context, found func(topology.ChannelRef) error) error {
-	for _, prefix := range []byte{prefixCheckpoint, prefixMessage, prefixThread, prefixDedupe} {
+	for _, prefix := range []byte{prefixCheckpoint, prefixMessage, prefixThread, prefixIndex, prefixDedupe} {
 		if err := h.db.eachRef(ctx, prefix, cutRef, found); err != nil {
 			return err
 		}

@@ -14,14 +14,16 @@ import (
 )
 
 // A log may lack its oldest entries: Cassandra expires changes 30 days after they are written to
-// history. For a copy, those changes are reconstructed from history, which stores messages and
-// replies as their original changes. Every other change is replaced with an empty placeholder.
+// history. For a copy, those changes are reconstructed from history. Each message and reply gets its
+// current text and mentions, and the edit, deletion, reactions and pin change that are still in
+// effect keep their revs. Every other change is replaced with an empty placeholder. The target cell
+// derives the same state, because it also receives the change that superseded an omitted one.
 
 // maxCachedReaders is the number of idle readers to keep: one per concurrent batch, plus spares.
 const maxCachedReaders = 16
 
-// historyReaderTTL is how long a reader may be reused. A reader misses replies posted after it read
-// their thread, but the log retains those for much longer than this.
+// historyReaderTTL is how long a reader may be reused. A reader misses changes made after it read
+// their message or thread, but the log retains those for much longer than this.
 const historyReaderTTL = 24 * time.Hour
 
 // readerCache holds recently used history readers, newest last. Without it, a request that starts
@@ -66,6 +68,9 @@ type historyReader struct {
 	top     []history.Message // buffered top-level messages, oldest first
 	seq     topology.Seq      // seq of the last top-level message fetched
 	threads threadHeap
+	amended amendmentHeap
+
+	exhausted bool // all top-level messages have been fetched
 }
 
 // canResumeAt reports whether rev is in the last page or directly follows it.
@@ -94,7 +99,7 @@ func (o *historyReader) rows(ctx context.Context, from topology.Rev, limit int) 
 
 // next advances by one change.
 func (o *historyReader) next(ctx context.Context) error {
-	if len(o.top) == 0 {
+	if len(o.top) == 0 && !o.exhausted {
 		if err := o.read(ctx); err != nil {
 			return err
 		}
@@ -102,21 +107,47 @@ func (o *historyReader) next(ctx context.Context) error {
 	rev, seq, ts := o.current.Rev+1, o.current.HeadSeq, o.current.TS
 	switch {
 	case len(o.top) > 0 && o.top[0].Rev == rev:
-		o.current = o.top[0].Change
+		o.emit(&o.top[0])
 		o.top = o.top[1:]
 	case len(o.threads) > 0 && o.threads[0].next() == rev:
-		o.current = o.threads[0].replies[0].Change
+		o.emit(&o.threads[0].replies[0])
 		return o.threads.advance(ctx, o)
+	case len(o.amended) > 0 && o.amended[0].Rev == rev:
+		o.current = *o.amended[0]
+		heap.Pop(&o.amended)
 	default:
 		o.current = change.Change{Rev: rev, Kind: change.Forgotten, TS: ts, Confirmed: o.current.Rev, HeadSeq: seq}
 	}
 	return nil
 }
 
+// emit makes m the current change and queues its amendments.
+func (o *historyReader) emit(m *history.Message) {
+	o.current = m.Change
+	for _, c := range m.CurrentChanges() {
+		heap.Push(&o.amended, &c)
+	}
+}
+
+// amendmentHeap is a min-heap of changes, ordered by rev.
+type amendmentHeap []*change.Change
+
+func (h *amendmentHeap) Len() int           { return len(*h) }
+func (h *amendmentHeap) Less(i, j int) bool { return (*h)[i].Rev < (*h)[j].Rev }
+func (h *amendmentHeap) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *amendmentHeap) Push(c any)         { *h = append(*h, c.(*change.Change)) } //nolint:forcetypeassert // only changes are pushed
+func (h *amendmentHeap) Pop() any {
+	last := len(*h) - 1
+	c := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return c
+}
+
 // read fetches the next page of top-level messages and the first page of each of their threads.
 func (o *historyReader) read(ctx context.Context) (err error) {
 	o.top, err = o.history.Page(ctx, o.ref, history.PageQuery{Forward: true, After: o.seq, Limit: logPage})
 	if err != nil || len(o.top) == 0 {
+		o.exhausted = err == nil
 		return err
 	}
 	o.seq = o.top[len(o.top)-1].Seq

@@ -2,6 +2,15 @@ package chat
 
 import "parley/internal/topology"
 
+// Limits on edits, reactions and pins.
+const (
+	EditsMax         = 1000   // edits of one message
+	PinsMax          = 100    // pinned messages in a channel
+	ReactionNamesMax = 50     // distinct emoji on one message
+	ReactionsMax     = 20_000 // distinct pairs of user and emoji on one message, including removed ones
+	ReactionUsersMax = 50     // users listed per emoji, in addition to the caller
+)
+
 // Message is a chat message. History, threads and live events all use this form.
 type Message struct {
 	MessageID   topology.MessageID  `json:"message_id"`
@@ -16,7 +25,7 @@ type Message struct {
 	ClientMsgID string              `json:"client_msg_id"`
 	Imported    bool                `json:"imported,omitempty" doc:"true if the message was imported rather than posted in Parley"`
 
-	Rev         topology.Rev    `json:"rev,omitempty" doc:"revision of the latest change to the message's text, reactions or pin; ignore amendment events up to it"`
+	Rev         topology.Rev    `json:"rev,omitempty" doc:"revision of the latest edit, deletion, reaction, pin change or reply deletion; ignore amendment events up to it"`
 	Version     topology.Rev    `json:"version,omitempty" doc:"revision at which the text was posted or last edited"`
 	EditedTS    *Timestamp      `json:"edited_ts,omitempty" format:"date-time"`
 	Deleted     bool            `json:"deleted,omitempty" doc:"true for a tombstone, which keeps its seq and thread but has no text"`
@@ -24,6 +33,8 @@ type Message struct {
 	PinnedBy    topology.UserID `json:"pinned_by,omitempty"`
 	Broadcast   bool            `json:"broadcast,omitempty" doc:"true for a reply that was also sent to the channel"`
 	BroadcastOf *MessageRef     `json:"broadcast_of,omitempty" doc:"the reply that this top-level message shows in the channel"`
+
+	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"number of deleted replies, which reply_count includes"`
 }
 
 // PostRequest is the body of POST /api/v1/channels/{id}/messages.
@@ -85,6 +96,8 @@ type AmendmentEvent struct {
 	Text  string          `json:"text,omitempty" doc:"the new text after an edit; omitted if the message has since been deleted"`
 	Name  string          `json:"name,omitempty" doc:"the reaction's emoji name"`
 	Count uint64          `json:"count,omitempty" doc:"number of users with this reaction after the change; omitted if zero"`
+
+	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"after the deletion of a reply, the number of deleted replies in its thread"`
 }
 
 // MessageEvent delivers a new message. Clients use Rev to detect gaps.

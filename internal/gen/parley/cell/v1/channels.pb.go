@@ -165,7 +165,9 @@ type Hello struct {
 	Cell    []byte                 `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
 	Process []byte                 `protobuf:"bytes,3,opt,name=process,proto3" json:"process,omitempty"`
 	// Subscribes this stream to shard ownership updates.
-	Holdings      bool `protobuf:"varint,4,opt,name=holdings,proto3" json:"holdings,omitempty"`
+	Holdings bool `protobuf:"varint,4,opt,name=holdings,proto3" json:"holdings,omitempty"`
+	// The feature level of the client; 0 for a release that reads only version 1 changes.
+	Level         uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,10 +230,19 @@ func (x *Hello) GetHoldings() bool {
 	return false
 }
 
+func (x *Hello) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 type Welcome struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Process       []byte                 `protobuf:"bytes,2,opt,name=process,proto3" json:"process,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Process []byte                 `protobuf:"bytes,2,opt,name=process,proto3" json:"process,omitempty"`
+	// The feature level of the server.
+	Level         uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,6 +289,13 @@ func (x *Welcome) GetProcess() []byte {
 		return x.Process
 	}
 	return nil
+}
+
+func (x *Welcome) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 // Holdings lists the channel servers of a process and the shards that each owns.
@@ -408,6 +426,10 @@ type Call struct {
 	//	*Call_Get
 	//	*Call_Adopt
 	//	*Call_Shut
+	//	*Call_Amend
+	//	*Call_Pins
+	//	*Call_DeletedSeqs
+	//	*Call_Changed
 	Ask           isCall_Ask `protobuf_oneof:"ask"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -588,6 +610,42 @@ func (x *Call) GetShut() *Heads {
 	return nil
 }
 
+func (x *Call) GetAmend() *Amend {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_Amend); ok {
+			return x.Amend
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetPins() *Channel {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_Pins); ok {
+			return x.Pins
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetDeletedSeqs() *DeletedSeqs {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_DeletedSeqs); ok {
+			return x.DeletedSeqs
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetChanged() *Changed {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_Changed); ok {
+			return x.Changed
+		}
+	}
+	return nil
+}
+
 type isCall_Ask interface {
 	isCall_Ask()
 }
@@ -648,6 +706,22 @@ type Call_Shut struct {
 	Shut *Heads `protobuf:"bytes,16,opt,name=shut,proto3,oneof"`
 }
 
+type Call_Amend struct {
+	Amend *Amend `protobuf:"bytes,17,opt,name=amend,proto3,oneof"`
+}
+
+type Call_Pins struct {
+	Pins *Channel `protobuf:"bytes,18,opt,name=pins,proto3,oneof"`
+}
+
+type Call_DeletedSeqs struct {
+	DeletedSeqs *DeletedSeqs `protobuf:"bytes,19,opt,name=deleted_seqs,json=deletedSeqs,proto3,oneof"`
+}
+
+type Call_Changed struct {
+	Changed *Changed `protobuf:"bytes,30,opt,name=changed,proto3,oneof"`
+}
+
 func (*Call_Ping) isCall_Ask() {}
 
 func (*Call_Wake) isCall_Ask() {}
@@ -673,6 +747,14 @@ func (*Call_Get) isCall_Ask() {}
 func (*Call_Adopt) isCall_Ask() {}
 
 func (*Call_Shut) isCall_Ask() {}
+
+func (*Call_Amend) isCall_Ask() {}
+
+func (*Call_Pins) isCall_Ask() {}
+
+func (*Call_DeletedSeqs) isCall_Ask() {}
+
+func (*Call_Changed) isCall_Ask() {}
 
 type Ping struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -868,6 +950,7 @@ type Post struct {
 	Key     []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	// A W3C traceparent, if the post is traced.
 	Trace         []byte `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
+	Broadcast     bool   `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -944,6 +1027,387 @@ func (x *Post) GetTrace() []byte {
 	return nil
 }
 
+func (x *Post) GetBroadcast() bool {
+	if x != nil {
+		return x.Broadcast
+	}
+	return false
+}
+
+// Amend edits, deletes, reacts to or pins a message.
+type Amend struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
+	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Message       []byte                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	User          []byte                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	Admin         bool                   `protobuf:"varint,5,opt,name=admin,proto3" json:"admin,omitempty"`
+	Text          []byte                 `protobuf:"bytes,6,opt,name=text,proto3" json:"text,omitempty"`
+	Version       uint64                 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
+	Emoji         []byte                 `protobuf:"bytes,8,opt,name=emoji,proto3" json:"emoji,omitempty"`
+	Key           []byte                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Amend) Reset() {
+	*x = Amend{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Amend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Amend) ProtoMessage() {}
+
+func (x *Amend) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Amend.ProtoReflect.Descriptor instead.
+func (*Amend) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Amend) GetChannel() *Channel {
+	if x != nil {
+		return x.Channel
+	}
+	return nil
+}
+
+func (x *Amend) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Amend) GetMessage() []byte {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *Amend) GetUser() []byte {
+	if x != nil {
+		return x.User
+	}
+	return nil
+}
+
+func (x *Amend) GetAdmin() bool {
+	if x != nil {
+		return x.Admin
+	}
+	return false
+}
+
+func (x *Amend) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *Amend) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Amend) GetEmoji() []byte {
+	if x != nil {
+		return x.Emoji
+	}
+	return nil
+}
+
+func (x *Amend) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type DeletedSeqs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletedSeqs) Reset() {
+	*x = DeletedSeqs{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletedSeqs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletedSeqs) ProtoMessage() {}
+
+func (x *DeletedSeqs) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletedSeqs.ProtoReflect.Descriptor instead.
+func (*DeletedSeqs) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *DeletedSeqs) GetChannel() *Channel {
+	if x != nil {
+		return x.Channel
+	}
+	return nil
+}
+
+func (x *DeletedSeqs) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *DeletedSeqs) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// Changed requests the channels of a workspace that changed after a cursor, for a move.
+type Changed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     []byte                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Final         bool                   `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
+	Shards        []*ShardChanges        `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Changed) Reset() {
+	*x = Changed{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Changed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Changed) ProtoMessage() {}
+
+func (x *Changed) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Changed.ProtoReflect.Descriptor instead.
+func (*Changed) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Changed) GetWorkspace() []byte {
+	if x != nil {
+		return x.Workspace
+	}
+	return nil
+}
+
+func (x *Changed) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Changed) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *Changed) GetShards() []*ShardChanges {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+type ShardChanges struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Tracker       uint64                 `protobuf:"varint,2,opt,name=tracker,proto3" json:"tracker,omitempty"`
+	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	ResetCursor   bool                   `protobuf:"varint,4,opt,name=reset_cursor,json=resetCursor,proto3" json:"reset_cursor,omitempty"`
+	Ranges        []*RevRange            `protobuf:"bytes,5,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardChanges) Reset() {
+	*x = ShardChanges{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardChanges) ProtoMessage() {}
+
+func (x *ShardChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardChanges.ProtoReflect.Descriptor instead.
+func (*ShardChanges) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ShardChanges) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ShardChanges) GetTracker() uint64 {
+	if x != nil {
+		return x.Tracker
+	}
+	return 0
+}
+
+func (x *ShardChanges) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ShardChanges) GetResetCursor() bool {
+	if x != nil {
+		return x.ResetCursor
+	}
+	return false
+}
+
+func (x *ShardChanges) GetRanges() []*RevRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+type RevRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Channel       []byte                 `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
+	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
+	UpTo          uint64                 `protobuf:"varint,3,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevRange) Reset() {
+	*x = RevRange{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevRange) ProtoMessage() {}
+
+func (x *RevRange) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevRange.ProtoReflect.Descriptor instead.
+func (*RevRange) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RevRange) GetChannel() []byte {
+	if x != nil {
+		return x.Channel
+	}
+	return nil
+}
+
+func (x *RevRange) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *RevRange) GetUpTo() uint64 {
+	if x != nil {
+		return x.UpTo
+	}
+	return 0
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
@@ -952,13 +1416,14 @@ type Member struct {
 	Subjects      [][]byte               `protobuf:"bytes,4,rep,name=subjects,proto3" json:"subjects,omitempty"`
 	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	AtRev         uint64                 `protobuf:"varint,6,opt,name=at_rev,json=atRev,proto3" json:"at_rev,omitempty"`
+	Text          []byte                 `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1435,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1448,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{12}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Member) GetChannel() *Channel {
@@ -1028,6 +1493,13 @@ func (x *Member) GetAtRev() uint64 {
 	return 0
 }
 
+func (x *Member) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
 type Import struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
@@ -1040,7 +1512,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1524,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1537,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{13}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Import) GetChannel() *Channel {
@@ -1102,13 +1574,17 @@ type Imported struct {
 	Ts            int64                  `protobuf:"varint,2,opt,name=ts,proto3" json:"ts,omitempty"`
 	Text          []byte                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Root          uint64                 `protobuf:"varint,4,opt,name=root,proto3" json:"root,omitempty"`
+	EditedTs      int64                  `protobuf:"varint,5,opt,name=edited_ts,json=editedTs,proto3" json:"edited_ts,omitempty"`
+	PinnedBy      []byte                 `protobuf:"bytes,6,opt,name=pinned_by,json=pinnedBy,proto3" json:"pinned_by,omitempty"`
+	Broadcast     bool                   `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
+	Reactions     []*ImportedReaction    `protobuf:"bytes,8,rep,name=reactions,proto3" json:"reactions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Imported) Reset() {
 	*x = Imported{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1596,7 @@ func (x *Imported) String() string {
 func (*Imported) ProtoMessage() {}
 
 func (x *Imported) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1609,7 @@ func (x *Imported) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Imported.ProtoReflect.Descriptor instead.
 func (*Imported) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{14}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Imported) GetAuthor() []byte {
@@ -1164,6 +1640,86 @@ func (x *Imported) GetRoot() uint64 {
 	return 0
 }
 
+func (x *Imported) GetEditedTs() int64 {
+	if x != nil {
+		return x.EditedTs
+	}
+	return 0
+}
+
+func (x *Imported) GetPinnedBy() []byte {
+	if x != nil {
+		return x.PinnedBy
+	}
+	return nil
+}
+
+func (x *Imported) GetBroadcast() bool {
+	if x != nil {
+		return x.Broadcast
+	}
+	return false
+}
+
+func (x *Imported) GetReactions() []*ImportedReaction {
+	if x != nil {
+		return x.Reactions
+	}
+	return nil
+}
+
+type ImportedReaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Emoji         []byte                 `protobuf:"bytes,1,opt,name=emoji,proto3" json:"emoji,omitempty"`
+	Users         [][]byte               `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportedReaction) Reset() {
+	*x = ImportedReaction{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportedReaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportedReaction) ProtoMessage() {}
+
+func (x *ImportedReaction) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportedReaction.ProtoReflect.Descriptor instead.
+func (*ImportedReaction) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ImportedReaction) GetEmoji() []byte {
+	if x != nil {
+		return x.Emoji
+	}
+	return nil
+}
+
+func (x *ImportedReaction) GetUsers() [][]byte {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
 type Heads struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Channels      []*Channel             `protobuf:"bytes,1,rep,name=channels,proto3" json:"channels,omitempty"`
@@ -1173,7 +1729,7 @@ type Heads struct {
 
 func (x *Heads) Reset() {
 	*x = Heads{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1741,7 @@ func (x *Heads) String() string {
 func (*Heads) ProtoMessage() {}
 
 func (x *Heads) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1754,7 @@ func (x *Heads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heads.ProtoReflect.Descriptor instead.
 func (*Heads) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{15}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Heads) GetChannels() []*Channel {
@@ -1219,7 +1775,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1787,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1800,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{16}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Changes) GetChannel() *Channel {
@@ -1281,7 +1837,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1849,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1862,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{17}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Page) GetChannel() *Channel {
@@ -1356,7 +1912,7 @@ type Thread struct {
 
 func (x *Thread) Reset() {
 	*x = Thread{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1924,7 @@ func (x *Thread) String() string {
 func (*Thread) ProtoMessage() {}
 
 func (x *Thread) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1937,7 @@ func (x *Thread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Thread.ProtoReflect.Descriptor instead.
 func (*Thread) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{18}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Thread) GetChannel() *Channel {
@@ -1422,7 +1978,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1990,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +2003,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Get) GetChannel() *Channel {
@@ -1477,7 +2033,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +2045,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +2058,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Adopt) GetChannel() *Channel {
@@ -1541,15 +2097,22 @@ type Answer struct {
 	Heads []*Head `protobuf:"bytes,6,rep,name=heads,proto3" json:"heads,omitempty"`
 	// Response to changes.
 	Events []*Event `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
-	// Response to page, thread and get.
-	Messages      []*Message `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"`
+	// Response to page, thread, get and pins.
+	Messages []*Message `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"`
+	// Response to amend.
+	Rev     uint64 `protobuf:"varint,9,opt,name=rev,proto3" json:"rev,omitempty"`
+	Amended bool   `protobuf:"varint,10,opt,name=amended,proto3" json:"amended,omitempty"`
+	// Response to deleted_seqs.
+	Seqs []uint64 `protobuf:"varint,11,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	// Response to changed.
+	Shards        []*ShardChanges `protobuf:"bytes,30,rep,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +2124,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +2137,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Answer) GetNumber() uint64 {
@@ -1633,19 +2196,48 @@ func (x *Answer) GetMessages() []*Message {
 	return nil
 }
 
+func (x *Answer) GetRev() uint64 {
+	if x != nil {
+		return x.Rev
+	}
+	return 0
+}
+
+func (x *Answer) GetAmended() bool {
+	if x != nil {
+		return x.Amended
+	}
+	return false
+}
+
+func (x *Answer) GetSeqs() []uint64 {
+	if x != nil {
+		return x.Seqs
+	}
+	return nil
+}
+
+func (x *Answer) GetShards() []*ShardChanges {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
 type Head struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owned         bool                   `protobuf:"varint,1,opt,name=owned,proto3" json:"owned,omitempty"`
 	Rev           uint64                 `protobuf:"varint,2,opt,name=rev,proto3" json:"rev,omitempty"`
 	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	Ts            int64                  `protobuf:"varint,4,opt,name=ts,proto3" json:"ts,omitempty"`
+	Deleted       uint64                 `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Head) Reset() {
 	*x = Head{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +2249,7 @@ func (x *Head) String() string {
 func (*Head) ProtoMessage() {}
 
 func (x *Head) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +2262,7 @@ func (x *Head) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Head.ProtoReflect.Descriptor instead.
 func (*Head) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Head) GetOwned() bool {
@@ -1701,6 +2293,13 @@ func (x *Head) GetTs() int64 {
 	return 0
 }
 
+func (x *Head) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Change        []byte                 `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
@@ -1711,7 +2310,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +2322,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +2335,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Event) GetChange() []byte {
@@ -1758,13 +2357,14 @@ type Message struct {
 	Change        []byte                 `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
 	ReplyCount    uint64                 `protobuf:"varint,2,opt,name=reply_count,json=replyCount,proto3" json:"reply_count,omitempty"`
 	LastReplyTs   int64                  `protobuf:"varint,3,opt,name=last_reply_ts,json=lastReplyTs,proto3" json:"last_reply_ts,omitempty"`
+	Parts         []*Part                `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +2376,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +2389,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Message) GetChange() []byte {
@@ -1813,6 +2413,66 @@ func (x *Message) GetLastReplyTs() int64 {
 	return 0
 }
 
+func (x *Message) GetParts() []*Part {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+// Part is a stored edit, deletion, reaction or pin of a message.
+type Part struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Change        []byte                 `protobuf:"bytes,2,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Part) Reset() {
+	*x = Part{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Part) ProtoMessage() {}
+
+func (x *Part) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Part.ProtoReflect.Descriptor instead.
+func (*Part) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *Part) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *Part) GetChange() []byte {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
 type Problem struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Kind         []byte                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -1827,7 +2487,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +2499,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +2512,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Problem) GetKind() []byte {
@@ -1903,21 +2563,23 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\awelcome\x18\x01 \x01(\v2\x17.parley.cell.v1.WelcomeR\awelcome\x121\n" +
 	"\arefused\x18\x02 \x01(\v2\x17.parley.cell.v1.ProblemR\arefused\x120\n" +
 	"\aanswers\x18\x03 \x03(\v2\x16.parley.cell.v1.AnswerR\aanswers\x124\n" +
-	"\bholdings\x18\x04 \x01(\v2\x18.parley.cell.v1.HoldingsR\bholdings\"k\n" +
+	"\bholdings\x18\x04 \x01(\v2\x18.parley.cell.v1.HoldingsR\bholdings\"\x81\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\fR\x04cell\x12\x18\n" +
 	"\aprocess\x18\x03 \x01(\fR\aprocess\x12\x1a\n" +
-	"\bholdings\x18\x04 \x01(\bR\bholdings\"=\n" +
+	"\bholdings\x18\x04 \x01(\bR\bholdings\x12\x14\n" +
+	"\x05level\x18\x05 \x01(\rR\x05level\"S\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
-	"\aprocess\x18\x02 \x01(\fR\aprocess\":\n" +
+	"\aprocess\x18\x02 \x01(\fR\aprocess\x12\x14\n" +
+	"\x05level\x18\x03 \x01(\rR\x05level\":\n" +
 	"\bHoldings\x12.\n" +
 	"\aservers\x18\x01 \x03(\v2\x14.parley.cell.v1.HeldR\aservers\"N\n" +
 	"\x04Held\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\fR\x06server\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x16\n" +
-	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\xb1\x05\n" +
+	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\x86\a\n" +
 	"\x04Call\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\fR\x06server\x12\x17\n" +
@@ -1935,7 +2597,11 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x06thread\x18\r \x01(\v2\x16.parley.cell.v1.ThreadH\x00R\x06thread\x12'\n" +
 	"\x03get\x18\x0e \x01(\v2\x13.parley.cell.v1.GetH\x00R\x03get\x12-\n" +
 	"\x05adopt\x18\x0f \x01(\v2\x15.parley.cell.v1.AdoptH\x00R\x05adopt\x12+\n" +
-	"\x04shut\x18\x10 \x01(\v2\x15.parley.cell.v1.HeadsH\x00R\x04shutB\x05\n" +
+	"\x04shut\x18\x10 \x01(\v2\x15.parley.cell.v1.HeadsH\x00R\x04shut\x12-\n" +
+	"\x05amend\x18\x11 \x01(\v2\x15.parley.cell.v1.AmendH\x00R\x05amend\x12-\n" +
+	"\x04pins\x18\x12 \x01(\v2\x17.parley.cell.v1.ChannelH\x00R\x04pins\x12@\n" +
+	"\fdeleted_seqs\x18\x13 \x01(\v2\x1b.parley.cell.v1.DeletedSeqsH\x00R\vdeletedSeqs\x123\n" +
+	"\achanged\x18\x1e \x01(\v2\x17.parley.cell.v1.ChangedH\x00R\achangedB\x05\n" +
 	"\x03ask\"\x06\n" +
 	"\x04Ping\"\x06\n" +
 	"\x04Wake\"6\n" +
@@ -1947,31 +2613,71 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
-	"\achannel\x18\x03 \x01(\fR\achannel\"\xa1\x01\n" +
+	"\achannel\x18\x03 \x01(\fR\achannel\"\xbf\x01\n" +
 	"\x04Post\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\fR\x06author\x12\x12\n" +
 	"\x04root\x18\x03 \x01(\fR\x04root\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\fR\x04text\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x14\n" +
-	"\x05trace\x18\x06 \x01(\fR\x05trace\"\xac\x01\n" +
+	"\x05trace\x18\x06 \x01(\fR\x05trace\x12\x1c\n" +
+	"\tbroadcast\x18\a \x01(\bR\tbroadcast\"\xe8\x01\n" +
+	"\x05Amend\x121\n" +
+	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\fR\amessage\x12\x12\n" +
+	"\x04user\x18\x04 \x01(\fR\x04user\x12\x14\n" +
+	"\x05admin\x18\x05 \x01(\bR\x05admin\x12\x12\n" +
+	"\x04text\x18\x06 \x01(\fR\x04text\x12\x18\n" +
+	"\aversion\x18\a \x01(\x04R\aversion\x12\x14\n" +
+	"\x05emoji\x18\b \x01(\fR\x05emoji\x12\x10\n" +
+	"\x03key\x18\t \x01(\fR\x03key\"l\n" +
+	"\vDeletedSeqs\x121\n" +
+	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\x93\x01\n" +
+	"\aChanged\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\fR\tworkspace\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05final\x18\x03 \x01(\bR\x05final\x124\n" +
+	"\x06shards\x18\x04 \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"\xab\x01\n" +
+	"\fShardChanges\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
+	"\atracker\x18\x02 \x01(\x04R\atracker\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12!\n" +
+	"\freset_cursor\x18\x04 \x01(\bR\vresetCursor\x120\n" +
+	"\x06ranges\x18\x05 \x03(\v2\x18.parley.cell.v1.RevRangeR\x06ranges\"O\n" +
+	"\bRevRange\x12\x18\n" +
+	"\achannel\x18\x01 \x01(\fR\achannel\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x13\n" +
+	"\x05up_to\x18\x03 \x01(\x04R\x04upTo\"\xc0\x01\n" +
 	"\x06Member\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\fR\x06author\x12\x1a\n" +
 	"\bsubjects\x18\x04 \x03(\fR\bsubjects\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x15\n" +
-	"\x06at_rev\x18\x06 \x01(\x04R\x05atRev\"\x9c\x01\n" +
+	"\x06at_rev\x18\x06 \x01(\x04R\x05atRev\x12\x12\n" +
+	"\x04text\x18\a \x01(\fR\x04text\"\x9c\x01\n" +
 	"\x06Import\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x124\n" +
 	"\bmessages\x18\x03 \x03(\v2\x18.parley.cell.v1.ImportedR\bmessages\x12\x15\n" +
-	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"Z\n" +
+	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"\xf2\x01\n" +
 	"\bImported\x12\x16\n" +
 	"\x06author\x18\x01 \x01(\fR\x06author\x12\x0e\n" +
 	"\x02ts\x18\x02 \x01(\x03R\x02ts\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\fR\x04text\x12\x12\n" +
-	"\x04root\x18\x04 \x01(\x04R\x04root\"<\n" +
+	"\x04root\x18\x04 \x01(\x04R\x04root\x12\x1b\n" +
+	"\tedited_ts\x18\x05 \x01(\x03R\beditedTs\x12\x1b\n" +
+	"\tpinned_by\x18\x06 \x01(\fR\bpinnedBy\x12\x1c\n" +
+	"\tbroadcast\x18\a \x01(\bR\tbroadcast\x12>\n" +
+	"\treactions\x18\b \x03(\v2 .parley.cell.v1.ImportedReactionR\treactions\">\n" +
+	"\x10ImportedReaction\x12\x14\n" +
+	"\x05emoji\x18\x01 \x01(\fR\x05emoji\x12\x14\n" +
+	"\x05users\x18\x02 \x03(\fR\x05users\"<\n" +
 	"\x05Heads\x123\n" +
 	"\bchannels\x18\x01 \x03(\v2\x17.parley.cell.v1.ChannelR\bchannels\"h\n" +
 	"\aChanges\x121\n" +
@@ -1995,7 +2701,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05Adopt\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\fR\achanges\x12\x16\n" +
-	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xad\x02\n" +
+	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xa3\x03\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\aproblem\x18\x02 \x01(\v2\x17.parley.cell.v1.ProblemR\aproblem\x12\x1a\n" +
@@ -2004,20 +2710,30 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\x04R\x05count\x12*\n" +
 	"\x05heads\x18\x06 \x03(\v2\x14.parley.cell.v1.HeadR\x05heads\x12-\n" +
 	"\x06events\x18\a \x03(\v2\x15.parley.cell.v1.EventR\x06events\x123\n" +
-	"\bmessages\x18\b \x03(\v2\x17.parley.cell.v1.MessageR\bmessages\"P\n" +
+	"\bmessages\x18\b \x03(\v2\x17.parley.cell.v1.MessageR\bmessages\x12\x10\n" +
+	"\x03rev\x18\t \x01(\x04R\x03rev\x12\x18\n" +
+	"\aamended\x18\n" +
+	" \x01(\bR\aamended\x12\x12\n" +
+	"\x04seqs\x18\v \x03(\x04R\x04seqs\x124\n" +
+	"\x06shards\x18\x1e \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"j\n" +
 	"\x04Head\x12\x14\n" +
 	"\x05owned\x18\x01 \x01(\bR\x05owned\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x0e\n" +
-	"\x02ts\x18\x04 \x01(\x03R\x02ts\"9\n" +
+	"\x02ts\x18\x04 \x01(\x03R\x02ts\x12\x18\n" +
+	"\adeleted\x18\x05 \x01(\x04R\adeleted\"9\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"f\n" +
+	"\apayload\x18\x02 \x01(\fR\apayload\"\x92\x01\n" +
 	"\aMessage\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x1f\n" +
 	"\vreply_count\x18\x02 \x01(\x04R\n" +
 	"replyCount\x12\"\n" +
-	"\rlast_reply_ts\x18\x03 \x01(\x03R\vlastReplyTs\"\x83\x01\n" +
+	"\rlast_reply_ts\x18\x03 \x01(\x03R\vlastReplyTs\x12*\n" +
+	"\x05parts\x18\x04 \x03(\v2\x14.parley.cell.v1.PartR\x05parts\"2\n" +
+	"\x04Part\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
+	"\x06change\x18\x02 \x01(\fR\x06change\"\x83\x01\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\fR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x14\n" +
@@ -2039,77 +2755,95 @@ func file_parley_cell_v1_channels_proto_rawDescGZIP() []byte {
 	return file_parley_cell_v1_channels_proto_rawDescData
 }
 
-var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_parley_cell_v1_channels_proto_goTypes = []any{
-	(*ServeRequest)(nil),  // 0: parley.cell.v1.ServeRequest
-	(*ServeResponse)(nil), // 1: parley.cell.v1.ServeResponse
-	(*Hello)(nil),         // 2: parley.cell.v1.Hello
-	(*Welcome)(nil),       // 3: parley.cell.v1.Welcome
-	(*Holdings)(nil),      // 4: parley.cell.v1.Holdings
-	(*Held)(nil),          // 5: parley.cell.v1.Held
-	(*Call)(nil),          // 6: parley.cell.v1.Call
-	(*Ping)(nil),          // 7: parley.cell.v1.Ping
-	(*Wake)(nil),          // 8: parley.cell.v1.Wake
-	(*Free)(nil),          // 9: parley.cell.v1.Free
-	(*Channel)(nil),       // 10: parley.cell.v1.Channel
-	(*Post)(nil),          // 11: parley.cell.v1.Post
-	(*Member)(nil),        // 12: parley.cell.v1.Member
-	(*Import)(nil),        // 13: parley.cell.v1.Import
-	(*Imported)(nil),      // 14: parley.cell.v1.Imported
-	(*Heads)(nil),         // 15: parley.cell.v1.Heads
-	(*Changes)(nil),       // 16: parley.cell.v1.Changes
-	(*Page)(nil),          // 17: parley.cell.v1.Page
-	(*Thread)(nil),        // 18: parley.cell.v1.Thread
-	(*Get)(nil),           // 19: parley.cell.v1.Get
-	(*Adopt)(nil),         // 20: parley.cell.v1.Adopt
-	(*Answer)(nil),        // 21: parley.cell.v1.Answer
-	(*Head)(nil),          // 22: parley.cell.v1.Head
-	(*Event)(nil),         // 23: parley.cell.v1.Event
-	(*Message)(nil),       // 24: parley.cell.v1.Message
-	(*Problem)(nil),       // 25: parley.cell.v1.Problem
+	(*ServeRequest)(nil),     // 0: parley.cell.v1.ServeRequest
+	(*ServeResponse)(nil),    // 1: parley.cell.v1.ServeResponse
+	(*Hello)(nil),            // 2: parley.cell.v1.Hello
+	(*Welcome)(nil),          // 3: parley.cell.v1.Welcome
+	(*Holdings)(nil),         // 4: parley.cell.v1.Holdings
+	(*Held)(nil),             // 5: parley.cell.v1.Held
+	(*Call)(nil),             // 6: parley.cell.v1.Call
+	(*Ping)(nil),             // 7: parley.cell.v1.Ping
+	(*Wake)(nil),             // 8: parley.cell.v1.Wake
+	(*Free)(nil),             // 9: parley.cell.v1.Free
+	(*Channel)(nil),          // 10: parley.cell.v1.Channel
+	(*Post)(nil),             // 11: parley.cell.v1.Post
+	(*Amend)(nil),            // 12: parley.cell.v1.Amend
+	(*DeletedSeqs)(nil),      // 13: parley.cell.v1.DeletedSeqs
+	(*Changed)(nil),          // 14: parley.cell.v1.Changed
+	(*ShardChanges)(nil),     // 15: parley.cell.v1.ShardChanges
+	(*RevRange)(nil),         // 16: parley.cell.v1.RevRange
+	(*Member)(nil),           // 17: parley.cell.v1.Member
+	(*Import)(nil),           // 18: parley.cell.v1.Import
+	(*Imported)(nil),         // 19: parley.cell.v1.Imported
+	(*ImportedReaction)(nil), // 20: parley.cell.v1.ImportedReaction
+	(*Heads)(nil),            // 21: parley.cell.v1.Heads
+	(*Changes)(nil),          // 22: parley.cell.v1.Changes
+	(*Page)(nil),             // 23: parley.cell.v1.Page
+	(*Thread)(nil),           // 24: parley.cell.v1.Thread
+	(*Get)(nil),              // 25: parley.cell.v1.Get
+	(*Adopt)(nil),            // 26: parley.cell.v1.Adopt
+	(*Answer)(nil),           // 27: parley.cell.v1.Answer
+	(*Head)(nil),             // 28: parley.cell.v1.Head
+	(*Event)(nil),            // 29: parley.cell.v1.Event
+	(*Message)(nil),          // 30: parley.cell.v1.Message
+	(*Part)(nil),             // 31: parley.cell.v1.Part
+	(*Problem)(nil),          // 32: parley.cell.v1.Problem
 }
 var file_parley_cell_v1_channels_proto_depIdxs = []int32{
 	2,  // 0: parley.cell.v1.ServeRequest.hello:type_name -> parley.cell.v1.Hello
 	6,  // 1: parley.cell.v1.ServeRequest.calls:type_name -> parley.cell.v1.Call
 	3,  // 2: parley.cell.v1.ServeResponse.welcome:type_name -> parley.cell.v1.Welcome
-	25, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
-	21, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
+	32, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
+	27, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
 	4,  // 5: parley.cell.v1.ServeResponse.holdings:type_name -> parley.cell.v1.Holdings
 	5,  // 6: parley.cell.v1.Holdings.servers:type_name -> parley.cell.v1.Held
 	7,  // 7: parley.cell.v1.Call.ping:type_name -> parley.cell.v1.Ping
 	8,  // 8: parley.cell.v1.Call.wake:type_name -> parley.cell.v1.Wake
 	9,  // 9: parley.cell.v1.Call.free:type_name -> parley.cell.v1.Free
 	11, // 10: parley.cell.v1.Call.post:type_name -> parley.cell.v1.Post
-	12, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
-	13, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
-	15, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
-	16, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
-	17, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
-	18, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
-	19, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
-	20, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
-	15, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
-	10, // 20: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
-	10, // 21: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
-	10, // 22: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
-	14, // 23: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
-	10, // 24: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
-	10, // 25: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
-	10, // 26: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
-	10, // 27: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
-	10, // 28: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
-	10, // 29: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
-	25, // 30: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
-	22, // 31: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
-	23, // 32: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
-	24, // 33: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
-	0,  // 34: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
-	1,  // 35: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
-	35, // [35:36] is the sub-list for method output_type
-	34, // [34:35] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	17, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
+	18, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
+	21, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
+	22, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
+	23, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
+	24, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
+	25, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
+	26, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
+	21, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
+	12, // 20: parley.cell.v1.Call.amend:type_name -> parley.cell.v1.Amend
+	10, // 21: parley.cell.v1.Call.pins:type_name -> parley.cell.v1.Channel
+	13, // 22: parley.cell.v1.Call.deleted_seqs:type_name -> parley.cell.v1.DeletedSeqs
+	14, // 23: parley.cell.v1.Call.changed:type_name -> parley.cell.v1.Changed
+	10, // 24: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
+	10, // 25: parley.cell.v1.Amend.channel:type_name -> parley.cell.v1.Channel
+	10, // 26: parley.cell.v1.DeletedSeqs.channel:type_name -> parley.cell.v1.Channel
+	15, // 27: parley.cell.v1.Changed.shards:type_name -> parley.cell.v1.ShardChanges
+	16, // 28: parley.cell.v1.ShardChanges.ranges:type_name -> parley.cell.v1.RevRange
+	10, // 29: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
+	10, // 30: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
+	19, // 31: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
+	20, // 32: parley.cell.v1.Imported.reactions:type_name -> parley.cell.v1.ImportedReaction
+	10, // 33: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
+	10, // 34: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
+	10, // 35: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
+	10, // 36: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
+	10, // 37: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
+	10, // 38: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
+	32, // 39: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
+	28, // 40: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
+	29, // 41: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
+	30, // 42: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
+	15, // 43: parley.cell.v1.Answer.shards:type_name -> parley.cell.v1.ShardChanges
+	31, // 44: parley.cell.v1.Message.parts:type_name -> parley.cell.v1.Part
+	0,  // 45: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
+	1,  // 46: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
+	46, // [46:47] is the sub-list for method output_type
+	45, // [45:46] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_parley_cell_v1_channels_proto_init() }
@@ -2131,6 +2865,10 @@ func file_parley_cell_v1_channels_proto_init() {
 		(*Call_Get)(nil),
 		(*Call_Adopt)(nil),
 		(*Call_Shut)(nil),
+		(*Call_Amend)(nil),
+		(*Call_Pins)(nil),
+		(*Call_DeletedSeqs)(nil),
+		(*Call_Changed)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2138,7 +2876,7 @@ func file_parley_cell_v1_channels_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_cell_v1_channels_proto_rawDesc), len(file_parley_cell_v1_channels_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

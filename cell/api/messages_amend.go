@@ -1,0 +1,92 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"parley/cell/change"
+	"parley/cell/channel"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+type amendIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Message topology.MessageID `path:"message_id"`
+	Key     string             `header:"Idempotency-Key" maxLength:"128" doc:"makes the request safe to retry for 24 h"`
+}
+
+type editIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Message topology.MessageID `path:"message_id"`
+	Key     string             `header:"Idempotency-Key" maxLength:"128" doc:"makes the request safe to retry for 24 h"`
+	Body    chat.EditRequest
+}
+
+type reactionIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Message topology.MessageID `path:"message_id"`
+	Name    string             `path:"name" doc:"emoji name or alias, such as thumbsup or wave::skin-tone-3"`
+	Key     string             `header:"Idempotency-Key" maxLength:"128" doc:"makes the request safe to retry for 24 h"`
+}
+
+func (a *API) registerAmendments(doc huma.API) {
+	const base = "/api/v1/channels/{channel_id}/messages/{message_id}"
+	route(a, doc, http.MethodPatch, base, "edit-message", "Edit a message or a reply", http.StatusOK, chat.BodyBytesMax, a.editMessage)
+	route(a, doc, http.MethodDelete, base, "delete-message", "Delete a message or a reply", http.StatusOK, 0, a.amendHandler(change.MessageDeleted))
+	route(a, doc, http.MethodPut, base+"/reactions/{name}", "add-reaction", "Add the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Reacted))
+	route(a, doc, http.MethodDelete, base+"/reactions/{name}", "remove-reaction", "Remove the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Unreacted))
+	route(a, doc, http.MethodPut, base+"/pin", "pin-message", "Pin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Pinned))
+	route(a, doc, http.MethodDelete, base+"/pin", "unpin-message", "Unpin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Unpinned))
+	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/pins", "list-pins", "List a channel's pinned messages", http.StatusOK, 0, a.listPins)
+}
+
+func (a *API) editMessage(ctx context.Context, in *editIn) (*body[chat.Amended], error) {
+	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: in.Body.Text, Version: in.Body.Version})
+}
+
+func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*body[chat.Amended], error) {
+	return func(ctx context.Context, in *amendIn) (*body[chat.Amended], error) {
+		return a.amend(ctx, in.Channel, channel.Amendment{Kind: kind, Message: in.Message, Key: in.Key})
+	}
+}
+
+func (a *API) reactionHandler(kind change.Kind) func(context.Context, *reactionIn) (*body[chat.Amended], error) {
+	return func(ctx context.Context, in *reactionIn) (*body[chat.Amended], error) {
+		return a.amend(ctx, in.Channel, channel.Amendment{Kind: kind, Message: in.Message, Key: in.Key, Emoji: in.Name})
+	}
+}
+
+// amend sends an amendment on behalf of the caller. The channel server checks membership and
+// authorship.
+func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amendment) (*body[chat.Amended], error) {
+	c := callerOf(ctx)
+	req.Channel, req.User = topology.ChannelRef{Place: c.Place, Channel: ch}, c.User
+	if req.Admin = c.Admin && req.Kind == change.MessageDeleted; req.Admin {
+		if _, err := a.readableChannel(ctx, c, ch); err != nil {
+			return nil, err
+		}
+	}
+	done, err := a.channels.Amend(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
+}
+
+func (a *API) listPins(ctx context.Context, in *struct {
+	Channel topology.ChannelID `path:"channel_id"`
+},
+) (*body[chat.MessagePage], error) {
+	c := callerOf(ctx)
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+		return nil, err
+	}
+	ms, err := a.channels.Pins(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel})
+	if err != nil {
+		return nil, err
+	}
+	return respond(messagePage(in.Channel, ms, len(ms), c.User)), nil
+}

@@ -1,0 +1,44 @@
+package pebbledb
+
+import (
+	"context"
+	"errors"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"parley/cell/msglog"
+	"parley/internal/topology"
+)
+
+// Redact implements msglog.Store (clause 8).
+func (l *logStore) Redact(ctx context.Context, ch topology.ChannelRef, rev topology.Rev, blob []byte) error {
+	if err := checkRef(ch); err != nil {
+		return err
+	}
+	if err := l.db.begin(ctx); err != nil {
+		return err
+	}
+	defer l.db.end()
+	b := l.db.pebble.NewBatch()
+	applied, err := l.replaceRow(b, ch, rev, blob)
+	if err != nil || !applied {
+		return err
+	}
+	return l.db.waitSync(b)
+}
+
+// replaceRow overwrites a row if it exists. The shard's lock orders it with takeovers and purges.
+func (l *logStore) replaceRow(b *pebble.Batch, ch topology.ChannelRef, rev topology.Rev, blob []byte) (applied bool, err error) {
+	st := &l.shards[ch.Shard()]
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	key := appendUint64(refKey(prefixLog, ch), rev)
+	if old, err := l.db.get(key); err != nil || old == nil {
+		return false, errors.Join(err, b.Close())
+	}
+	value := append(appendUint64(nil, uint64(msglog.RedactedTime)), blob...)
+	if err := errors.Join(b.Set(key, value, nil), l.db.eraser.stage(b, key)); err != nil {
+		return false, errors.Join(err, b.Close())
+	}
+	return true, l.db.apply(b)
+}
