@@ -26,6 +26,8 @@ import (
 //	o  offsets         consumer group, partition       → offset (event log)
 //	r  read state      user, channel                   → read position (read state)
 //	n  mentions        user, channel, seq, rev         → author (read state)
+//	s  user records    user, kind, item                → channel, version, value (read state)
+//	c  channel records "*", channel, kind, item        → channel, version, value (read state)
 const (
 	prefixFence      byte = 'f'
 	prefixLog        byte = 'l'
@@ -42,6 +44,9 @@ const (
 	prefixOffset     byte = 'o'
 	prefixRead       byte = 'r'
 	prefixMention    byte = 'n'
+
+	prefixUserRecord    byte = 's'
+	prefixChannelRecord byte = 'c'
 )
 
 // maxNameLen limits a name in a key, because its length prefix is one byte.
