@@ -1,9 +1,14 @@
 package directory
 
 import (
+	"context"
+	"errors"
 	"time"
 
 	"parley/cell/dnd"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // Profile holds the fields, other than the display name, that users set for themselves.
@@ -28,4 +33,80 @@ func (s CustomStatus) At(now time.Time) CustomStatus {
 		return CustomStatus{}
 	}
 	return s
+}
+
+// Wire returns the user as any member of the workspace may see it at now.
+func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
+	status := u.Profile.Status.At(now)
+	out := chat.User{
+		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Inactive: u.Inactive,
+		Title: u.Profile.Title, TimeZone: u.Profile.TimeZone, StatusText: status.Text, StatusEmoji: status.Emoji, ProfileVersion: u.Profile.Version,
+	}
+	if status.Expires != 0 {
+		out.StatusExpiresTS = new(chat.Timestamp(status.Expires))
+	}
+	return out
+}
+
+const profileColumns = `profile_version, title, time_zone, status_text, status_emoji, status_expires, away, snooze_until, dnd_days, dnd_start, dnd_end`
+
+// UpdateProfile atomically applies edit to a user and returns the result. It stores only changes to
+// DisplayName and Profile; if there are none, the version stays the same. edit may be called more
+// than once.
+func (d *Directory) UpdateProfile(ctx context.Context, p topology.Place, id topology.UserID, edit func(*User)) (user User, err error) {
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		rows, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id)
+		if err != nil {
+			return err
+		}
+		if len(rows) == 0 {
+			return problem.New(problem.NotFound, "no such user")
+		}
+		old := rows[0]
+		user = old
+		if edit(&user); user == old {
+			return nil
+		}
+		user.Profile.Version = old.Profile.Version + 1
+		return storeProfile(ctx, tx, p, old, user)
+	})
+	return user, err
+}
+
+func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) error {
+	f := u.Profile
+	err := errors.Join(validateText("display_name", u.DisplayName), validateText("title", f.Title), validateText("time_zone", f.TimeZone),
+		validateText("status_text", f.Status.Text), validateText("status_emoji", f.Status.Emoji))
+	if err != nil {
+		return err
+	}
+	if u.DisplayName != old.DisplayName {
+		if err := deletePrefixes(ctx, tx, p, userNames{old.Name, old.DisplayName}); err != nil {
+			return err
+		}
+		if err := insertPrefixes(ctx, tx, p, []userNames{{old.Name, u.DisplayName}}); err != nil {
+			return err
+		}
+	}
+	entry, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return err
+	}
+	args := []any{p.Workspace, p.Generation, old.ID}
+	values := placeholders(&args, []any{
+		clampInt64(entry), u.DisplayName, f.Version, f.Title, f.TimeZone, f.Status.Text, f.Status.Emoji, f.Status.Expires,
+		boolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End,
+	})
+	_, err = tx.ExecContext(ctx, `UPDATE users SET (entry, display_name, `+profileColumns+`) = (`+values+`) WHERE workspace = $1 AND generation = $2 AND id = $3`, args...)
+	return err
+}
+
+// UpdateProfile changes a user's profile and notifies the OnStanding callbacks.
+func (c *Cache) UpdateProfile(ctx context.Context, p topology.Place, id topology.UserID, edit func(*User)) (User, error) {
+	user, err := c.Directory.UpdateProfile(ctx, p, id, edit)
+	c.invalidateAfter(err, userChanged(p, id))
+	return user, err
 }

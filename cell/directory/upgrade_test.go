@@ -91,6 +91,9 @@ func opensOld(t *testing.T, open func() (*directory.Directory, error)) {
 	if d := cmp.Diff(want, us); d != "" {
 		t.Error(d)
 	}
+	if found, err := d.FindUsers(ctx, place, "ås ør", 10); err != nil || len(found) != 1 || found[0].ID != "U4" {
+		t.Errorf("FindUsers after the upgrade = %v, %v; want U4", found, err)
+	}
 	means := map[string]topology.UserID{"Ann": "U1", "foo": "U2", "Foo": "U3", "FOO": "", "ørjan ås": "U4", "жанна": "U5", "U1": "U1", "Zo\u00eb": "U7"}
 	for name, id := range means {
 		if got, err := d.UsersByName(ctx, place, []string{name}); err != nil || got[name] != id {

@@ -2,6 +2,8 @@ package directory
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,10 +12,13 @@ import (
 )
 
 const userColumns = `id, name, display_name, admin, inactive, signed_out, COALESCE((SELECT string_agg(s.id, ' ') FROM signins s
-	WHERE s.workspace = users.workspace AND s.generation = users.generation AND s.person = users.id AND s.ended > 0), '')`
+	WHERE s.workspace = users.workspace AND s.generation = users.generation AND s.person = users.id AND s.ended > 0), ''), ` + profileColumns
 
 func scanUser(s scanner) (u User, err error) {
-	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Inactive, &u.SignedOut, &u.Ended)
+	p := &u.Profile
+	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Inactive, &u.SignedOut, &u.Ended,
+		&p.Version, &p.Title, &p.TimeZone, &p.Status.Text, &p.Status.Emoji, &p.Status.Expires,
+		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End)
 	return u, err
 }
 
@@ -33,7 +38,20 @@ func (d *Directory) User(ctx context.Context, p topology.Place, u topology.UserI
 	return user, err
 }
 
-// loadUsers returns the rows of the given users, omitting unknown users.
+// UsersByID returns the given users, omitting unknown ones. It is never served from a cache.
+func (d *Directory) UsersByID(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
+	out := make(map[topology.UserID]User, len(us))
+	for part := range slices.Chunk(us, maxBatchSize) {
+		rows, err := d.loadUsers(ctx, p, part)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(out, rows)
+	}
+	return out, nil
+}
+
+// loadUsers is like UsersByID, for as many users as fit in one query.
 func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
 	us = filterStorable(us)
 	out := make(map[topology.UserID]User, len(us))
