@@ -104,13 +104,15 @@ func (s *session) dispatch(f chat.ClientFrame, now time.Time) error {
 		return s.handleMarkRead(f, now)
 	case chat.TypeTypingStart:
 		return s.handleTyping(f)
+	case chat.TypePresenceSubscribe:
+		return s.handlePresenceSubscribe(f)
 	case chat.TypePing:
 		s.handlePing(f)
 		return nil
 	case "":
 		return problem.Field("type", "is missing")
 	default:
-		return problem.Field("type", "is not one of resume, post, mark_read, typing_start, ping")
+		return problem.Field("type", "is not one of resume, post, mark_read, typing_start, presence_subscribe, ping")
 	}
 }
 

@@ -331,6 +331,11 @@ func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
 	}
 	a.opened = true
 	s.detachedSince, s.refusals = time.Time{}, 0
+	if s.helloAt.IsZero() {
+		s.sendSubscription()
+	} else {
+		s.restoreSubscription()
+	}
 	if s.helloAt.IsZero() && s.sendHello(hello, now) {
 		batch.wake = append(batch.wake, s)
 	}

@@ -63,6 +63,7 @@ type session struct {
 	lastEventAt   time.Time                       // latest event in the session's channels, as of the last detach
 	awaiting      map[topology.ChannelID]struct{} // resume cursors that are not yet live or rejected
 	pending       []*pendingRequest               // requests awaiting a response, sent or not, in request order
+	presence      *presenceSubscription           // nil until the client subscribes
 	pendingBytes  int
 	nextReq       uint64
 	repairs       int

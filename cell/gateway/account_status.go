@@ -22,16 +22,18 @@ func (s *session) checkAccountStatus(ctx context.Context) error {
 	case account.Inactive:
 		return account.Admits(s.g.deps.Now())
 	}
+	s.setAway(account.Profile)
 	s.mu.Lock()
 	s.signedOutAt, s.revokedSignIns = account.SignedOut, account.Ended
 	s.mu.Unlock()
 	return nil
 }
 
-// onAccountStatusChange closes the user's sessions that are no longer authorized. An empty id means
-// that any user's status may have changed.
+// onAccountStatusChange closes the user's sessions that are no longer authorized, and applies
+// profile changes. An empty id means that any user may have changed.
 func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 	g.statusVersion.Add(1)
+	g.watcher.invalidate(userKey{p, id}, staleProfile)
 	if id == "" {
 		g.spawn(g.recheckAccounts)
 		return
@@ -41,7 +43,7 @@ func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 			for {
 				account, err := g.loadAccount(ctx, u)
 				if err == nil {
-					u.closeRevoked(account)
+					u.applyAccount(account)
 				}
 				if err == nil || problem.Is(err, problem.NotFound) || !g.waitToRetry(ctx, "check account status", err) {
 					return
@@ -83,9 +85,17 @@ func (g *Gateway) recheckAccounts(ctx context.Context) {
 		}
 		for _, account := range all {
 			if u := g.user(userKey{p, account.ID}); u != nil {
-				u.closeRevoked(account)
+				u.applyAccount(account)
 			}
 		}
+	}
+}
+
+// applyAccount updates the user's sessions after a change to the account status or profile.
+func (u *user) applyAccount(account directory.User) {
+	u.closeRevoked(account)
+	for _, s := range u.allSessions() {
+		s.setAway(account.Profile)
 	}
 }
 

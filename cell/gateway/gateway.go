@@ -113,6 +113,7 @@ type Directory interface { //nolint:interfacebloat // lists exactly the methods 
 	Serving(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Settled(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
+	UsersByID(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]directory.User, error)
 	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error)
@@ -181,6 +182,7 @@ type Gateway struct {
 	pages         pageCache
 	beacons       beaconTracker
 	presence      presenceState
+	watcher       *presenceWatcher
 	comparing     atomic.Bool
 	statusVersion atomic.Uint64 // incremented on every account status change
 	postsInFlight atomic.Int64  // total over all links
@@ -216,6 +218,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g.pages.init(cfg.CatchUpBytes)
 	g.presence.init()
+	g.watcher = newPresenceWatcher(g)
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.links, err = link.NewServer(link.ServerConfig{
@@ -241,6 +244,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
 	g.spawn(g.maintenanceLoop)
 	g.spawn(g.presenceLoop)
+	g.spawn(g.watcher.run)
 	err := g.links.Run(ctx, ready)
 	g.mu.Lock()
 	g.stopped = true

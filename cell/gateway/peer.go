@@ -186,6 +186,10 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 		if s := p.find(f.Session); s != nil {
 			s.setActive(f.Active)
 		}
+	case frame.PresenceSubscribe:
+		if s := p.find(f.Session); s != nil {
+			s.subscribePresence(f.Users)
+		}
 	case frame.Post:
 		if s := p.find(f.Session); s != nil {
 			s.post(f)

@@ -38,8 +38,8 @@ const (
 	snapshotQueueMax      = 1_000                  // queued snapshots; further sessions get only updates
 	// presenceFanoutMax is the largest number of sessions in a channel for which presence is
 	// pushed. When n users connect they cause n² notifications, and a list of hundreds is of little
-	// use. In larger channels, clients are expected to request presence for the users that they
-	// display.
+	// use. In larger channels, clients subscribe to the users that they display; see
+	// presenceWatcher.
 	presenceFanoutMax = 200
 )
 
@@ -71,7 +71,7 @@ func (g *Gateway) statusOf(key userKey) presence.Status {
 	status := presence.Offline
 	for _, s := range u.allSessions() {
 		s.mu.Lock()
-		if s.idle {
+		if s.idle || s.away {
 			status = max(status, presence.Away)
 		} else {
 			status = presence.Online
@@ -200,6 +200,7 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 	for ws, hasUsers := range followed { // outside the lock, because the router may be slow
 		if hasUsers {
 			g.bus.Follow(router.PresenceTopic(ws))
+			g.watcher.invalidate(userKey{Place: byWorkspace[ws][0].Place}, staleStatus) // changes before Follow were missed
 		} else {
 			g.bus.Unfollow(router.PresenceTopic(ws))
 		}
@@ -241,6 +242,7 @@ func (g *Gateway) handlePresence(payload []byte) error {
 	p := &g.presence
 	for _, c := range cs {
 		p.queueUpdate(userKey{c.Place, c.User})
+		g.watcher.invalidate(userKey{c.Place, c.User}, staleStatus)
 	}
 	return nil
 }
@@ -319,10 +321,20 @@ func (g *Gateway) sendUserPresence(ctx context.Context, key userKey, status pres
 	}
 	recipients = slices.Clip(recipients[:min(len(recipients), presenceRecipientsMax)])
 	for _, s := range recipients {
-		s.send(frame.SessionFrame{Payload: payload})
+		s.sendPresenceEvent(payload)
 		if snapshot := g.presence.snapshots[s]; snapshot != nil { // update only after choosing recipients, because sessions share snapshots
 			snapshot.statuses[key.id] = status
 		}
 	}
 	return nil
+}
+
+// sendPresenceEvent sends a single-user presence event unless the client has subscribed to batches.
+// The lock keeps the event from following the first batch.
+func (s *session) sendPresenceEvent(payload []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.batchedPresence.Load() {
+		s.send(frame.SessionFrame{Payload: payload})
+	}
 }

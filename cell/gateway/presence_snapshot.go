@@ -9,7 +9,6 @@ import (
 	"parley/cell/presence"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
-	"parley/internal/wire/frame"
 )
 
 // storeHealth tracks the availability of the presence store. It is guarded by presenceState.mu.
@@ -48,6 +47,12 @@ func (p *presenceState) recordResult(ctx context.Context, now time.Time, err err
 	}
 }
 
+func (p *presenceState) storeUnavailable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.store.unavailable
+}
+
 // checkPresenceStore notifies sessions that presence is unknown when the store has a sustained
 // outage. After the store recovers, it resyncs sessions a few workspaces at a time: it first marks
 // all users offline and then sends the status of each connected user.
@@ -68,6 +73,9 @@ func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 		batch, h.toResync = nil, nil
 	}
 	g.presence.mu.Unlock()
+	if wentDown || recovered {
+		g.watcher.invalidate(userKey{}, staleStatus)
+	}
 	switch {
 	case wentDown:
 		g.log.Warn("presence store is unavailable; reporting presence as unknown")
@@ -108,7 +116,7 @@ func (g *Gateway) resetPresence(ss []*session, status presence.Status) {
 	payload := chat.Encode(chat.PresenceEvent{Type: chat.TypePresence, Status: status.String()})
 	for _, s := range ss {
 		delete(g.presence.snapshots, s)
-		s.send(frame.SessionFrame{Payload: payload})
+		s.sendPresenceEvent(payload)
 	}
 }
 
@@ -156,6 +164,9 @@ func (p *presenceState) queueSnapshot(s *session) {
 // shouldNotify reports whether s needs an update of a user's status. It does not if the user is its
 // own, or if a recent or pending snapshot covers the status.
 func (p *presenceState) shouldNotify(s *session, key userKey, status presence.Status) bool {
+	if s.batchedPresence.Load() {
+		return false
+	}
 	p.mu.Lock()
 	_, pending := p.needSnapshot[s]
 	p.mu.Unlock()
@@ -174,6 +185,7 @@ func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 	pending, unavailable := slices.Collect(maps.Keys(p.needSnapshot)), p.store.unavailable
 	clear(p.needSnapshot)
 	p.mu.Unlock()
+	pending = slices.DeleteFunc(pending, func(s *session) bool { return s.batchedPresence.Load() })
 	maps.DeleteFunc(p.snapshots, func(_ *session, snapshot *presenceSnapshot) bool {
 		return g.deps.Now().Sub(snapshot.at) >= presenceSnapshotTTL
 	})
@@ -227,7 +239,7 @@ func (g *Gateway) sendPresenceSnapshot(ctx context.Context, place topology.Place
 			for _, u := range byChannel[ch] {
 				if !sent[u] {
 					sent[u] = true
-					s.send(frame.SessionFrame{Payload: payloads[u]})
+					s.sendPresenceEvent(payloads[u])
 				}
 			}
 		}

@@ -30,6 +30,7 @@ func (r receiver) Deliver(ms []router.Message) {
 func (r receiver) Lost() {
 	g := r.g
 	g.metrics.lost.Inc()
+	g.watcher.invalidate(userKey{}, staleStatus)
 	for i := range topology.Shards {
 		g.refreshHeads(g.followers.ofShard(topology.Shard(i))...)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -25,12 +26,16 @@ type session struct {
 	ctx    context.Context //nolint:containedctx // canceled when the session closes
 	cancel context.CancelFunc
 
+	batchedPresence atomic.Bool // the client has subscribed, so it gets no single-user presence events
+
 	mu             sync.Mutex
 	place          topology.Place // set by start, before the hello is sent
 	user           *user          // set by start, before the hello is sent
 	helloSent      bool
 	closed         bool
 	idle           bool
+	away           bool // the user's away setting as of profileVersion
+	profileVersion int64
 	cursors        map[topology.ChannelID]topology.Rev // nil once catch-up has started, or if no cursors are expected
 	cursorsDone    chan struct{}                       // closed when all cursors have arrived; nil if none are expected
 	ready          bool                                // cursorsDone is closed
@@ -101,6 +106,9 @@ func (s *session) close() {
 	}
 	s.peer.mu.Unlock()
 	g := s.g
+	if s.batchedPresence.Load() {
+		g.watcher.subscribe(s, nil)
+	}
 	g.unregisterSession(s)
 	g.metrics.sessions.Dec()
 	g.mu.Lock()
@@ -436,6 +444,20 @@ func (s *session) setActive(active bool) {
 	key, known := userKey{s.place, s.open.User}, s.user != nil
 	s.mu.Unlock()
 	if known {
+		s.g.markPresenceDirty(key)
+	}
+}
+
+// setAway records the away setting from the user's profile, unless the session has seen a newer one.
+func (s *session) setAway(p directory.Profile) {
+	s.mu.Lock()
+	was := s.away
+	if p.Version >= s.profileVersion {
+		s.away, s.profileVersion = p.Away, p.Version
+	}
+	key, changed := userKey{s.place, s.open.User}, s.away != was
+	s.mu.Unlock()
+	if changed {
 		s.g.markPresenceDirty(key)
 	}
 }

@@ -126,10 +126,10 @@ func TestVersion_OtherALPNIsRefused(t *testing.T) {
 func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
 	w := newWorld(t)
 	s := w.serve(t, serverOptions{handler: newRecorder()})
-	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() {
+	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() || !c.Presence() {
 		t.Error("two current builds did not negotiate all extensions")
 	}
-	for _, earlier := range []string{link.ALPN, "parley-link/1+traces"} {
+	for _, earlier := range []string{link.ALPN, "parley-link/1+traces", "parley-link/1+traces+moving"} {
 		q, err := w.rawDial(t, s.Addr(), earlier)
 		if err != nil {
 			t.Fatal(err)
@@ -164,8 +164,8 @@ func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
 			}
 		}
 	}()
-	if c := w.mustDial(t, old.Addr().String(), newRecorder()); c.Traces() {
-		t.Error("tracing is enabled on a link to an older gateway")
+	if c := w.mustDial(t, old.Addr().String(), newRecorder()); c.Traces() || c.Presence() {
+		t.Error("an extension is enabled on a link to an older gateway")
 	}
 }
 

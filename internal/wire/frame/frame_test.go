@@ -26,6 +26,7 @@ var zero = []frame.Frame{
 	frame.Post{},
 	frame.MarkRead{},
 	frame.Typing{},
+	frame.PresenceSubscribe{},
 	frame.Welcome{},
 	frame.Opened{},
 	frame.Refused{},
