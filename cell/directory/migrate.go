@@ -16,7 +16,7 @@ var migrations embed.FS
 
 // migrate applies pending schema migrations.
 func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS, options ...goose.ProviderOption) error {
-	sub, err := fs.Sub(from, "migrations")
+	sub, err := fs.Sub(withRowTriggers(from, dialect), "migrations")
 	if err != nil {
 		return err
 	}
