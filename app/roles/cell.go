@@ -294,7 +294,7 @@ func (w *cell) wireServices() error {
 	w.handler = api.Handler(api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread,
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
-		Moves: moves, Source: source, Tracer: w.tracer,
+		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
 	})
 	w.wireUpgrade()
 	return w.wirePurger()

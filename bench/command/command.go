@@ -42,7 +42,7 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
-	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
+	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
 	return cmd
 }
 

@@ -15,6 +15,8 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/dnd"
+	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/internal/problem"
 	"parley/internal/token"
@@ -68,6 +70,7 @@ type Deps struct {
 	Rebuild   Rebuild            // nil disables index rebuilds
 	Moves     Moves              // nil disables moves
 	Source    Source             // nil disables moves
+	Presence  presence.Store     // nil disables the presence snapshot
 	Keys      func() []token.Key // returns the signing keys from the region's registry; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
@@ -90,6 +93,9 @@ type API struct {
 	tracer    *tracing.Tracer
 	tickets   token.Tickets
 	names     nameCache
+	presence  presence.Store
+	snapshots snapshotCache
+	dnd       dnd.Evaluator
 }
 
 // requestTimeout limits a request within the cell. It matches the edge's 10 s timeout.
@@ -99,7 +105,7 @@ const requestTimeout = 10 * time.Second
 func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
-		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels,
+		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
 		unread: d.Unread, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {

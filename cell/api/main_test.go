@@ -23,6 +23,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/finder"
 	"parley/cell/pebbledb"
+	"parley/cell/presence"
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/search"
@@ -52,6 +53,7 @@ type cell struct {
 	epoch   string
 	index   *index
 	doc     *document
+	online  *presence.Memory
 }
 
 // index is a search index that can simulate an outage.
@@ -95,7 +97,7 @@ var place = topology.Place{Workspace: "W1", Generation: 1}
 // newCell serves workspace W1 at epoch 3, with ann, bob, cid and an admin, root.
 func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	t.Helper()
-	c := &cell{t: t, epoch: "3"}
+	c := &cell{t: t, epoch: "3", online: presence.NewMemory(time.Now)}
 	log := slog.New(slog.DiscardHandler)
 	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(t.TempDir(), "store")})
 	c.check(err)
@@ -125,8 +127,9 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	c.serve(api.Handler(api.Deps{
 		Cell: "eu-1", Directory: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
 		Channels: servers, Unread: unread.New(cached, servers, db.ReadState(), bus), Marks: db.ReadState(), Now: time.Now, Log: log,
-		Search:  finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
-		Rebuild: rebuild.New(cached, servers, c.index, time.Now),
+		Search:   finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
+		Presence: c.online,
+		Rebuild:  rebuild.New(cached, servers, c.index, time.Now),
 	}))
 	doc := c.ask(c.edge, "GET", "/api/v1/openapi.json", nil)
 	c.check(json.Unmarshal(doc.body, &c.doc))
