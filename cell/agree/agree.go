@@ -20,7 +20,7 @@ import (
 // Directory is the subset of the cell's directory that the check uses.
 type Directory interface {
 	Workspaces(ctx context.Context, after topology.WorkspaceID, limit int) ([]directory.Workspace, error)
-	ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]directory.Channel, error)
+	AllChannels(ctx context.Context, p topology.Place, after string, limit int) ([]directory.Channel, error)
 	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
 	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	ChannelIDs(ctx context.Context, p topology.Place, after topology.ChannelID, limit int) ([]topology.ChannelID, error)
@@ -155,7 +155,7 @@ func (c *checker) checkWorkspace(ctx context.Context, p topology.Place) error {
 	}
 	m := workspaceMentions{}
 	for after := ""; ; {
-		chs, err := c.Directory.ListChannels(ctx, p, "", true, after, pageSize)
+		chs, err := c.Directory.AllChannels(ctx, p, after, pageSize)
 		if err != nil {
 			return err
 		}

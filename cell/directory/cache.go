@@ -66,7 +66,6 @@ type Cache struct {
 
 	prefetched      prefetchCache
 	subscribers     subscribers
-	statusListeners statusListeners
 	workspaceReads  coalescer[Workspace]
 	writeCountReads coalescer[uint64]
 	moveWaiters     moveWaiters
@@ -128,11 +127,6 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
 	c.warmLists, c.warmChannels = make(chan userKey, warmQueueSize), make(chan channelKey, warmQueueSize)
 	d.watcher.listen(c.Invalidate)
-	d.watcher.listen(func(inv Invalidation) {
-		for _, k := range inv.Users {
-			c.notifyStatusChange(userKey{k.Place, k.User})
-		}
-	})
 	d.watcher.spawn(c.warmLoop)
 	return c
 }
@@ -459,7 +453,7 @@ func (c *Cache) RemoveMember(ctx context.Context, p topology.Place, ch topology.
 // OutboxDone removes a completed entry from the outbox.
 func (c *Cache) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
 	err := c.Directory.OutboxDone(ctx, e, rev, seq)
-	if e.Kind == change.Deleted {
+	if e.Kind == change.Deleted || e.Blocks {
 		c.invalidateAfter(err, channelChanged(e.Place, e.Channel))
 	}
 	c.invalidateAfter(err, membersChanged(e.Place, e.Channel, e.Subjects)) // their join positions are now set

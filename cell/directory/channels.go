@@ -7,16 +7,50 @@ import (
 	"errors"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"parley/cell/change"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
-const channelColumns = `id, number, name, topic, private, importing, import_digest, origin, created_by, created_ts`
+const channelColumns = `id, number, name, topic, private, importing, import_digest, origin, created_by, created_ts,
+	participants, archived, is_default, announcement, posters`
 
 func scanChannel(s scanner) (c Channel, err error) {
-	err = s.Scan(&c.ID, &c.Number, &c.Name, &c.Topic, &c.Private, &c.Importing, &c.ImportDigest, &c.Origin, &c.CreatedBy, &c.CreatedTS)
+	err = s.Scan(&c.ID, &c.Number, &c.Name, &c.Topic, &c.Private, &c.Importing, &c.ImportDigest, &c.Origin, &c.CreatedBy, &c.CreatedTS,
+		&c.Participants, &c.Archived, &c.Default, &c.Announcement, &c.Posters)
 	return c, err
+}
+
+// isBlocked is a SQL expression for Channel.Blocked.
+const isBlocked = `EXISTS (SELECT 1 FROM outbox o WHERE o.workspace = c.workspace AND o.generation = c.generation AND o.channel = c.id AND o.blocks = 1)`
+
+// selectWithPending selects channels together with the state of their pending outbox entries.
+const selectWithPending = `SELECT ` + channelColumns + `, ` + isDeleting + `, ` + isBlocked + ` FROM channels c WHERE workspace = $1 AND generation = $2`
+
+func scanWithPending(s scanner) (Channel, error) {
+	var blocked bool
+	c, err := scanDeleting(extraScanner{s, []any{&blocked}})
+	c.Blocked = blocked
+	return c, err
+}
+
+// ToWire returns the channel in the form that clients receive.
+func (c Channel) ToWire(isMember bool, members int) chat.Channel {
+	out := chat.Channel{
+		ID: c.ID, Name: c.Name, Topic: c.Topic, Private: c.Private, CreatedBy: c.CreatedBy, CreatedTS: chat.Timestamp(c.CreatedTS),
+		IsMember: isMember, MemberCount: members, UserIDs: c.Participants.IDs(),
+		Archived: c.Archived, Default: c.Default, Announcement: c.Announcement, Posters: c.Posters.IDs(),
+	}
+	switch {
+	case len(out.UserIDs) > 2:
+		out.Kind = chat.KindGroupDM
+	case c.IsDirect():
+		out.Kind = chat.KindDM
+	}
+	return out
 }
 
 // numberBits is the size of a channel's number in a message id.
@@ -31,27 +65,7 @@ func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Chan
 	}
 	e := Entry{Place: p, Channel: ch.ID, Kind: change.Created, Author: ch.CreatedBy, Subjects: unique(members), At: d.now()}
 	err = d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
-			return err
-		}
-		if err := checkUsersExist(ctx, tx, p, e.Subjects); err != nil {
-			return err
-		}
-		var taken int
-		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM channels WHERE workspace = $1 AND generation = $2 AND (name = $3 OR id = $4)`,
-			p.Workspace, p.Generation, ch.Name, ch.ID).Scan(&taken)
-		if err != nil {
-			return err
-		}
-		if taken > 0 {
-			return problem.New(problem.Conflict, "the name %q is taken; choose another", ch.Name)
-		}
-		if ch.Number, err = freeNumber(ctx, tx, p); err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO channels (workspace, generation, `+channelColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
-			p.Workspace, p.Generation, ch.ID, ch.Number, ch.Name, ch.Topic, boolToInt(ch.Private), boolToInt(ch.Importing), ch.ImportDigest, ch.Origin, ch.CreatedBy, ch.CreatedTS)
-		if err != nil {
+		if err := insertChannel(ctx, tx, p, &ch, e.Subjects); err != nil {
 			return err
 		}
 		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
@@ -63,6 +77,38 @@ func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Chan
 		return Channel{}, Entry{}, err
 	}
 	return ch, e, nil
+}
+
+// insertChannel locks the workspace, validates a new channel and its members, and inserts the
+// channel's row with a new number.
+func insertChannel(ctx context.Context, tx *txn, p topology.Place, ch *Channel, members []topology.UserID) error {
+	if err := lockForWrite(ctx, tx, p); err != nil {
+		return err
+	}
+	if err := checkUsersExist(ctx, tx, p, members); err != nil {
+		return err
+	}
+	if err := checkNameFree(ctx, tx, p, *ch); err != nil {
+		return err
+	}
+	taken, err := exists(ctx, tx, `SELECT 1 FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch.ID)
+	if err != nil {
+		return err
+	}
+	if taken {
+		return errNameTaken(ch.Name)
+	}
+	if ch.Number, err = freeNumber(ctx, tx, p); err != nil {
+		return err
+	}
+	var args []any
+	values := placeholders(&args, []any{
+		p.Workspace, p.Generation, norm.NFC.String(ch.Name),
+		ch.ID, ch.Number, ch.Name, ch.Topic, boolToInt(ch.Private), boolToInt(ch.Importing), ch.ImportDigest, ch.Origin, ch.CreatedBy, ch.CreatedTS,
+		ch.Participants, boolToInt(ch.Archived), boolToInt(ch.Default), boolToInt(ch.Announcement), ch.Posters,
+	})
+	_, err = tx.ExecContext(ctx, `INSERT INTO channels (workspace, generation, normalized, `+channelColumns+`) VALUES (`+values+`)`, args...)
+	return err
 }
 
 // freeNumber returns a random number that no channel of the workspace uses. With 100,000 channels,
@@ -86,21 +132,13 @@ func freeNumber(ctx context.Context, tx *txn, p topology.Place) (uint64, error) 
 
 // Channel returns a channel's row, even while the channel is being imported.
 func (d *Directory) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
-	return queryOne(ctx, d, scanDeleting, "no such channel",
-		`SELECT `+channelColumns+`, `+isDeleting+` FROM channels c WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
+	return queryOne(ctx, d, scanWithPending, "no such channel", selectWithPending+` AND id = $3`, p.Workspace, p.Generation, ch)
 }
 
 // channelsByID returns the rows of the given channels, omitting those that do not exist.
 func (d *Directory) channelsByID(ctx context.Context, p topology.Place, ids []topology.ChannelID) ([]Channel, error) {
 	args := []any{p.Workspace, p.Generation}
-	return queryAll(ctx, d, scanDeleting,
-		`SELECT `+channelColumns+`, `+isDeleting+` FROM channels c WHERE workspace = $1 AND generation = $2 AND id IN (`+placeholders(&args, ids)+`)`, args...)
-}
-
-// ChannelByName finds a channel by its name.
-func (d *Directory) ChannelByName(ctx context.Context, p topology.Place, name string) (Channel, error) {
-	return queryOne(ctx, d, scanChannel, "no such channel",
-		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name = $3`, p.Workspace, p.Generation, name)
+	return queryAll(ctx, d, scanWithPending, selectWithPending+` AND id IN (`+placeholders(&args, ids)+`)`, args...)
 }
 
 // ChannelFilter selects the channels that FindChannels returns.
@@ -111,7 +149,8 @@ type ChannelFilter struct {
 }
 
 // ListChannels returns a page of the channels visible to a user, sorted by name: public channels
-// and the user's own, or all channels for an admin. It omits channels that are being imported.
+// and the user's own, or all channels for an admin. It omits direct conversations and channels that
+// are being imported.
 func (d *Directory) ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]Channel, error) {
 	return d.FindChannels(ctx, p, u, ChannelFilter{All: admin}, after, limit)
 }
@@ -129,11 +168,20 @@ func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topolo
 		which += ` AND ` + own
 	}
 	if f.Name != "" {
-		which += ` AND name LIKE $7 ESCAPE '!'`
-		args = append(args, "%"+likeEscaper.Replace(strings.ToLower(f.Name))+"%")
+		which += ` AND (name LIKE $7 ESCAPE '!' OR normalized LIKE $8 ESCAPE '!')`
+		pattern := "%" + likeEscaper.Replace(strings.ToLower(f.Name)) + "%"
+		args = append(args, pattern, norm.NFC.String(pattern))
 	}
 	return queryAll(ctx, d, scanChannel,
-		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
+		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND participants = '' AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
+}
+
+// AllChannels returns a page of all channels and direct conversations, sorted by name, for
+// maintenance tasks. It omits channels that are being imported.
+func (d *Directory) AllChannels(ctx context.Context, p topology.Place, after string, limit int) ([]Channel, error) {
+	return queryAll(ctx, d, scanChannel,
+		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name > $3 AND importing = 0 ORDER BY name LIMIT $4`,
+		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
 // Imports returns a page of the channels created by finished or running imports, sorted by name.

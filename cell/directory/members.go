@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -24,16 +25,19 @@ func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topolog
 	var e Entry
 	err := d.tx(ctx, func(tx *txn) error {
 		e = Entry{Place: p, Channel: ch, Kind: change.Joined, Author: by, At: now}
-		if err := lockForMembership(ctx, tx, p, ch); err != nil {
+		row, err := lockChannel(ctx, tx, p, ch, "members")
+		if err != nil {
 			return err
 		}
 		us := unique(us)
 		if err := checkUsersExist(ctx, tx, p, us); err != nil {
 			return err
 		}
-		var err error
 		if e.Subjects, err = nonMembers(ctx, tx, p, ch, us); err != nil || len(e.Subjects) == 0 {
 			return err
+		}
+		if row.Archived {
+			return problem.New(problem.Conflict, "cannot add members to an archived channel; unarchive it first")
 		}
 		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
 			return err
@@ -55,7 +59,7 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 	var e Entry
 	err := d.tx(ctx, func(tx *txn) error {
 		e = Entry{Place: p, Channel: ch, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
-		if err := lockForMembership(ctx, tx, p, ch); err != nil || !storable(string(u)) {
+		if _, err := lockChannel(ctx, tx, p, ch, "members"); err != nil || !storable(string(u)) {
 			return err
 		}
 		done, err := tx.ExecContext(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
@@ -77,25 +81,26 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 	return e, nil
 }
 
-// lockForMembership is like lockForWrite, and also checks that the channel exists and is not being
-// imported.
-func lockForMembership(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
+// lockChannel is like lockForWrite, and returns the row of a channel whose members or settings can
+// be changed. what names the one that the caller changes.
+func lockChannel(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, what string) (Channel, error) {
 	if err := lockForWrite(ctx, tx, p); err != nil {
-		return err
+		return Channel{}, err
 	}
 	if !storable(string(ch)) {
-		return problem.New(problem.NotFound, "no such channel")
+		return Channel{}, problem.New(problem.NotFound, "no such channel")
 	}
-	var importing bool
-	err := tx.QueryRowContext(ctx, `SELECT importing FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
-		p.Workspace, p.Generation, ch).Scan(&importing)
-	if errors.Is(err, sql.ErrNoRows) {
-		return problem.New(problem.NotFound, "no such channel")
+	row, err := scanChannel(tx.QueryRowContext(ctx, `SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
+		p.Workspace, p.Generation, ch))
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		err = problem.New(problem.NotFound, "no such channel")
+	case row.Importing:
+		err = problem.New(problem.Conflict, "cannot change %s while the channel is being imported; try again when the import finishes", what)
+	case row.IsDirect():
+		err = problem.New(problem.Conflict, "cannot change the %s of a direct conversation; close it, or start a new conversation or a private channel", what)
 	}
-	if importing {
-		return problem.New(problem.Conflict, "cannot change members while the channel is being imported; try again when the import finishes")
-	}
-	return err
+	return row, err
 }
 
 // nonMembers returns the given users who are not members of the channel, in input order.
@@ -150,6 +155,14 @@ func adjustMemberCount(ctx context.Context, tx *txn, p topology.Place, ch topolo
 // appendOutbox assigns e an ID, inserts it into the outbox and records the change for the affected
 // users (D2).
 func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
+	if err := insertOutbox(ctx, tx, e); err != nil {
+		return err
+	}
+	return recordUserChanges(ctx, tx, *e, kind)
+}
+
+// insertOutbox assigns e an ID and inserts it into the outbox.
+func insertOutbox(ctx context.Context, tx *txn, e *Entry) error {
 	subjects, err := json.Marshal(e.Subjects)
 	if err != nil {
 		return err
@@ -157,12 +170,9 @@ func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
 	if e.ID, err = nextChangeID(ctx, tx); err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (id, workspace, generation, channel, kind, author, subjects, at, at_rev) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev))
-	if err != nil {
-		return err
-	}
-	return recordUserChanges(ctx, tx, *e, kind)
+	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (`+entryColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
+		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev), e.Settings, boolToInt(e.Blocks))
+	return err
 }
 
 // recordUserChanges increments the urev of each user that an entry affects, and records the change
@@ -199,35 +209,45 @@ func incrementURevs(ctx context.Context, tx *txn, p topology.Place, us []topolog
 	return out, err
 }
 
-func scanMembership(s scanner) (Membership, error) {
-	var m memberRow
-	err := s.Scan(&m.channel, &m.seq, &m.rev)
-	return m.membership(), err
-}
+const memberColumns = `member, channel, joined_seq, joined_rev, direct, closed, closed_seq, closed_rev`
 
 // memberRow is a row of the members table.
 type memberRow struct {
-	user    topology.UserID
-	channel topology.ChannelID
-	seq     int64 // negative while the join is pending
-	rev     topology.Rev
+	Membership
+	user topology.UserID
 }
 
-func (m memberRow) membership() Membership {
-	out := Membership{Channel: intern(m.channel), JoinedSeq: pendingSeq, JoinedRev: m.rev}
-	if m.seq >= 0 {
-		out.JoinedSeq = topology.Seq(m.seq)
+func scanMemberRow(s scanner) (m memberRow, err error) {
+	var seq int64 // negative while the join is pending
+	err = s.Scan(&m.user, &m.Channel, &seq, &m.JoinedRev, &m.Direct, &m.Closed, &m.ClosedSeq, &m.ClosedRev)
+	m.Channel, m.JoinedSeq = intern(m.Channel), pendingSeq
+	if seq >= 0 {
+		m.JoinedSeq = topology.Seq(seq)
 	}
-	return out
+	return m, err
 }
 
-// ChannelsOf returns all of a user's memberships, sorted by channel.
+func scanMembership(s scanner) (Membership, error) {
+	m, err := scanMemberRow(s)
+	return m.Membership, err
+}
+
+// AllChannelsOf returns all of a user's memberships, including closed conversations, sorted by
+// channel.
+func (d *Directory) AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
+	// With ORDER BY channel, SQLite would scan the workspace's memberships by primary key.
+	ms, err := queryAll(ctx, d, scanMembership, `SELECT `+memberColumns+` FROM members WHERE workspace = $1 AND generation = $2 AND member = $3`, p.Workspace, p.Generation, u)
+	slices.SortFunc(ms, func(a, b Membership) int { return cmp.Compare(a.Channel, b.Channel) })
+	return ms, err
+}
+
+// ChannelsOf returns a user's memberships, except closed conversations, sorted by channel.
 func (d *Directory) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	ms, _, err := d.listBatcher.get(ctx, p, u)
 	return ms, err
 }
 
-// loadMemberships returns the memberships of the given users.
+// loadMemberships returns the memberships of the given users, except closed conversations.
 func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID][]Membership, error) {
 	us = filterStorable(us)
 	out := make(map[topology.UserID][]Membership, len(us))
@@ -236,25 +256,21 @@ func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []
 		return out, nil
 	case 1: // the common case
 		ms, err := queryAll(ctx, d, scanMembership,
-			`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND member = $3 ORDER BY channel LIMIT $4`,
-			p.Workspace, p.Generation, us[0], maxPageSize)
+			`SELECT `+memberColumns+` FROM members WHERE workspace = $1 AND generation = $2 AND member = $3 AND closed = 0 ORDER BY channel`,
+			p.Workspace, p.Generation, us[0])
 		out[us[0]] = ms
 		return out, err
 	}
-	scan := func(s scanner) (m memberRow, err error) {
-		err = s.Scan(&m.user, &m.channel, &m.seq, &m.rev)
-		return m, err
-	}
 	args := []any{p.Workspace, p.Generation}
-	rows, err := queryAll(ctx, d, scan, `SELECT member, channel, joined_seq, joined_rev`+lookupClause(&args, us, `members`, `member`)+` ORDER BY member, channel`, args...)
+	rows, err := queryAll(ctx, d, scanMemberRow, `SELECT `+memberColumns+lookupClause(&args, us, `members`, `closed = 0 AND member`)+` ORDER BY member, channel`, args...)
 	for len(rows) > 0 {
 		u, n := rows[0].user, 1
 		for n < len(rows) && rows[n].user == u {
 			n++
 		}
-		ms := make([]Membership, min(n, maxPageSize)) // allocate per user, because the cache retains each list
+		ms := make([]Membership, n) // allocate per user, because the cache retains each list
 		for i := range ms {
-			ms[i] = rows[i].membership()
+			ms[i] = rows[i].Membership
 		}
 		out[u], rows = ms, rows[n:]
 	}
@@ -264,7 +280,7 @@ func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []
 // Member returns a user's membership of a channel, or false if the user is not a member.
 func (d *Directory) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
 	m, err := queryOne(ctx, d, scanMembership, "not a member",
-		`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
+		`SELECT `+memberColumns+` FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
 		p.Workspace, p.Generation, ch, u)
 	if problem.Is(err, problem.NotFound) {
 		return Membership{}, false, nil

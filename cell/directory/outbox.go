@@ -27,12 +27,12 @@ func (d *Directory) OutboxOf(ctx context.Context, p topology.Place, ch topology.
 		p.Workspace, p.Generation, ch, clampInt64(upTo), clampLimit(limit))
 }
 
-const entryColumns = `id, workspace, generation, channel, kind, author, subjects, at, at_rev`
+const entryColumns = `id, workspace, generation, channel, kind, author, subjects, at, at_rev, settings, blocks`
 
 func scanEntry(s scanner) (e Entry, err error) {
 	var subjects string
 	var at int64
-	if err = s.Scan(&e.ID, &e.Place.Workspace, &e.Place.Generation, &e.Channel, &e.Kind, &e.Author, &subjects, &at, &e.AtRev); err != nil {
+	if err = s.Scan(&e.ID, &e.Place.Workspace, &e.Place.Generation, &e.Channel, &e.Kind, &e.Author, &subjects, &at, &e.AtRev, &e.Settings, &e.Blocks); err != nil {
 		return e, err
 	}
 	e.At = time.UnixMicro(at)
@@ -55,6 +55,11 @@ func (d *Directory) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, s
 		}
 		if e.Kind == change.Deleted {
 			return finishDeletion(ctx, tx, e, d.now())
+		}
+		if e.Blocks {
+			if err := touchChannel(ctx, tx, e.Place, e.Channel); err != nil {
+				return err
+			}
 		}
 		return setJoinPosition(ctx, tx, e, rev, seq)
 	})

@@ -14,7 +14,8 @@ type Channels interface {
 }
 
 // Readable returns a channel's row if the user may read it: the user is a member or an admin, or
-// the channel is public. Otherwise it returns NotFound, which hides the channel's existence.
+// the channel is public. Otherwise it returns NotFound, which hides the channel's existence. Only
+// its members may read a direct conversation.
 func Readable(ctx context.Context, channels Channels, p topology.Place, u topology.UserID, admin bool, ch topology.ChannelID) (Channel, error) {
 	unknown := problem.New(problem.NotFound, "no such channel")
 	row, err := channels.Channel(ctx, p, ch)
@@ -23,6 +24,10 @@ func Readable(ctx context.Context, channels Channels, p topology.Place, u topolo
 		return Channel{}, unknown
 	case err != nil:
 		return Channel{}, err
+	case row.IsDirect() && row.Participants.Has(u):
+		return row, nil
+	case row.IsDirect():
+		return Channel{}, unknown
 	case admin:
 		return row, nil
 	case row.Importing:

@@ -356,9 +356,7 @@ func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) er
 // EndSignIn revokes one of a user's sign-ins.
 func (c *Cache) EndSignIn(ctx context.Context, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	err := c.Directory.EndSignIn(ctx, p, u, id, now)
-	if mayHaveApplied(err) {
-		c.notifyStatusChange(userKey{p, u})
-	}
+	c.invalidateAfter(err, userChanged(p, u))
 	return err
 }
 
@@ -366,7 +364,7 @@ func (c *Cache) EndSignIn(ctx context.Context, p topology.Place, u topology.User
 func (c *Cache) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (SignIn, error) {
 	signIn, err := c.Directory.BeginSignIn(ctx, p, link, secret, s, now)
 	if err == nil {
-		c.notifyStatusChange(userKey{p, signIn.Person})
+		c.Invalidate(userChanged(p, signIn.Person))
 	}
 	return signIn, err
 }
