@@ -223,3 +223,10 @@ func (s slowMarks) Put(ctx context.Context, u readstate.User, ch topology.Channe
 	time.Sleep(s.takes)
 	return s.Store.Put(ctx, u, ch, m)
 }
+
+func (s *weakStore) Redact(_ context.Context, ch topology.ChannelRef, rev topology.Rev, blob []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log(ch).put([]msglog.Row{{Rev: rev, Time: msglog.RedactedTime, Blob: blob}})
+	return nil
+}
