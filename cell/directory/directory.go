@@ -226,7 +226,8 @@ type UserChange struct {
 //  18. Move applies a step only if Order.After allows it, and returns the resulting row. A replaced
 //     generation is added to Purges.
 //  19. Table pages through all data of a workspace generation, and PutTable writes the same data to
-//     a copy. Only the latest claimant of the copy may write.
+//     a copy. Only the latest claimant of the copy may write. From StepLend until the move ends,
+//     ChangedRows returns every row changed after a value of Writes.
 //  20. PutStanding revokes the tokens issued to a user so far, and deletes the user's sign-in links
 //     and sign-ins.
 //  21. A link creates exactly one sign-in, even under concurrent requests, and a prompt retry

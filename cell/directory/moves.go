@@ -157,6 +157,9 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 				return err
 			}
 		}
+		if err := clearRowChanges(ctx, tx, w); err != nil {
+			return err
+		}
 		return updateWorkspace(ctx, tx, w)
 	})
 	if err != nil {

@@ -205,6 +205,7 @@ func copies(t *testing.T, w *fixture) {
 	if want != got || !strings.Contains(got, "Ctwo") {
 		t.Errorf("the copy differs:\n%s\nfrom\n%s", got, want)
 	}
+	c.checkChangedRows()
 }
 
 // copiesAreClaimed checks that only the latest claimant can write to a copy, and only until the
@@ -261,16 +262,7 @@ func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *dire
 			if err != nil {
 				t.Fatalf("%s: %v", table, err)
 			}
-			b, err := json.Marshal(rows)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var received directory.TablePage
-			dec := json.NewDecoder(strings.NewReader(string(b)))
-			dec.UseNumber()
-			if err := dec.Decode(&received); err != nil {
-				t.Fatal(err)
-			}
+			received := throughJSON(t, rows)
 			n, err := to.PutTable(bg(), dst, claim, received)
 			if err != nil {
 				t.Fatalf("%s: %v", table, err)
@@ -283,6 +275,73 @@ func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *dire
 		}
 	}
 	return changed
+}
+
+// throughJSON returns a page as another cell receives it.
+func throughJSON(t *testing.T, page directory.TablePage) (received directory.TablePage) {
+	t.Helper()
+	b, err := json.Marshal(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dec := json.NewDecoder(strings.NewReader(string(b)))
+	dec.UseNumber()
+	if err := dec.Decode(&received); err != nil {
+		t.Fatal(err)
+	}
+	return received
+}
+
+// checkChangedRows checks that the changed rows alone keep a copy up to date, and that they are
+// recorded only during a move.
+func (c *twoCells) checkChangedRows() {
+	since, n := c.copyChanged(0)
+	if n != 0 {
+		c.t.Errorf("%d changed rows were recorded before the move", n)
+	}
+	c.move(c.d, order(directory.StepLend, 7))
+	c.complete(c.d.DeleteChannel(bg(), c.src, "Ca", 0, "U1", start))
+	_, e, err := c.d.CreateChannel(bg(), c.src, directory.Channel{ID: "Cb", Name: "one", CreatedBy: "U3"}, []topology.UserID{"U2", "U3"})
+	c.complete(e, err)
+	c.complete(c.d.RemoveMember(bg(), c.src, "Cgone", "U2", "U1", start))
+	e, err = c.d.AddMembers(bg(), c.src, "Ctwo", []topology.UserID{"U3"}, "U1", start)
+	since, _ = c.copyChanged(since)
+	c.move(c.d, order(directory.StepClosing, 7))
+	c.complete(e, err) // changes the member row again
+	if _, n = c.copyChanged(since); n != 1 {
+		c.t.Errorf("completing a join changed %d rows, want 1", n)
+	}
+	if want, got := dump(c.t, c.d, c.src), dump(c.t, c.other, c.dst); want != got {
+		c.t.Errorf("after copying the changed rows, the copy differs:\n%s\nfrom\n%s", got, want)
+	}
+	c.move(c.d, order(directory.StepReopen, 7))
+	c.complete(c.d.RemoveMember(bg(), c.src, "Ctwo", "U3", "U1", start))
+	if _, n = c.copyChanged(0); n != 0 {
+		c.t.Errorf("%d changed rows remain after the move was aborted", n)
+	}
+}
+
+// copyChanged copies the rows changed after a value of the write counter. It returns the current
+// value and the number of rows.
+func (c *twoCells) copyChanged(since uint64) (upTo uint64, rows int) {
+	upTo, err := c.d.Writes(bg(), c.src.Workspace)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for next := (&directory.RowCursor{Writes: since + 1}); next != nil; {
+		changes, err := c.d.ChangedRows(bg(), c.src, *next, upTo, 3)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for _, page := range changes.Pages {
+			if _, err := c.other.PutTable(bg(), c.dst, c.claim, throughJSON(c.t, page)); err != nil {
+				c.t.Fatal(err)
+			}
+			rows += len(page.Keys)
+		}
+		next = changes.Next
+	}
+	return upTo, rows
 }
 
 // dump returns all rows of a workspace generation as JSON.
