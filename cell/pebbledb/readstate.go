@@ -23,6 +23,8 @@ type readStateStore struct {
 	db    *DB
 	seed  maphash.Seed
 	locks [userLocks]sync.Mutex
+
+	recordsMu sync.Mutex // held from reading records until their merged values are visible
 }
 
 var _ readstate.Store = (*readStateStore)(nil)
@@ -130,6 +132,26 @@ func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topol
 	return out, nil
 }
 
+// MarksIn implements readstate.Store.
+func (s *readStateStore) MarksIn(ctx context.Context, u readstate.User, chs []topology.ChannelID) (map[topology.ChannelID]readstate.Position, error) {
+	if err := s.db.begin(ctx); err != nil {
+		return nil, err
+	}
+	defer s.db.end()
+	out := make(map[topology.ChannelID]readstate.Position, len(chs))
+	prefix := userPrefix(prefixRead, u)
+	for _, ch := range chs {
+		v, err := s.db.get(appendName(prefix, ch))
+		if v != nil {
+			out[ch], err = decodeReadPosition(v)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
 // MarksOf implements readstate.Store.
 func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) (_ []map[topology.ChannelID]readstate.Position, err error) {
 	out := make([]map[topology.ChannelID]readstate.Position, len(us))
@@ -167,28 +189,33 @@ func (s *readStateStore) AddMentions(ctx context.Context, ms []readstate.Mention
 
 // Mentions implements readstate.Store.
 func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID]uint64, error) {
+	listed, err := s.ListMentions(ctx, u, from)
+	return readstate.CountMentions(listed), err
+}
+
+// ListMentions implements readstate.Store.
+func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID][]readstate.MentionAt, error) {
 	if err := s.db.begin(ctx); err != nil {
 		return nil, err
 	}
 	defer s.db.end()
-	out := make(map[topology.ChannelID]uint64, len(from))
+	out := map[topology.ChannelID][]readstate.MentionAt{}
 	for ch, at := range from {
-		seen := make(map[topology.Rev]struct{}) // keyed by rev, so that each change counts once
+		seen := make(map[topology.Rev]readstate.MentionAt) // keyed by rev, so that each change counts once
 		for _, target := range []topology.UserID{u.ID, change.MentionAll} {
 			if err := s.collectMentions(readstate.User{Place: u.Place, ID: target}, u.ID, ch, at, seen); err != nil {
 				return nil, err
 			}
 		}
-		if len(seen) > 0 {
-			out[ch] = uint64(len(seen))
+		for _, m := range seen {
+			out[ch] = append(out[ch], m)
 		}
 	}
 	return out, nil
 }
 
-// collectMentions adds the revs of the unread mentions of target (a user or change.MentionAll) to
-// seen.
-func (s *readStateStore) collectMentions(target readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]struct{}) error {
+// collectMentions adds the unread mentions of target (a user or change.MentionAll) to seen.
+func (s *readStateStore) collectMentions(target readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]readstate.MentionAt) error {
 	if len(seen) >= readstate.MentionsMax {
 		return nil
 	}
@@ -198,7 +225,7 @@ func (s *readStateStore) collectMentions(target readstate.User, reader topology.
 		seq := topology.Seq(binary.BigEndian.Uint64(k[len(k)-16:]))
 		rev := topology.Rev(binary.BigEndian.Uint64(k[len(k)-8:]))
 		if from.Counts(seq, rev) && topology.UserID(v) != reader {
-			seen[rev&^readstate.ReplyBit] = struct{}{}
+			seen[rev&^readstate.ReplyBit] = readstate.StoredMention(seq, rev)
 		}
 		return len(seen) < readstate.MentionsMax, nil
 	})

@@ -1,5 +1,5 @@
-// Package readstate stores each user's read positions and mentions. Unread counts are computed from
-// them and never stored; see package unread.
+// Package readstate stores each user's read positions, mentions and other small records. Unread
+// counts are computed from them and never stored; see packages unread and inbox.
 package readstate
 
 import (
@@ -12,7 +12,7 @@ import (
 // and all replies written before that message. Message is its ID, or empty if the user has read
 // none. If Rev is not 0, the user has also read all replies up to Rev.
 type Position struct {
-	Version uint64 // a future "mark unread" feature will increment this
+	Version uint64 // incremented when the user marks a message as unread
 	Seq     topology.Seq
 	Rev     topology.Rev
 	Message topology.MessageID
@@ -89,17 +89,32 @@ func (f From) Counts(seq topology.Seq, stored topology.Rev) bool {
 //  1. Put atomically and durably merges m into the stored read position (Position.With) and returns the
 //     result.
 //  2. Marks returns all of a user's read positions by channel. MarksOf does the same for many users
-//     in few round trips, returning the results in the order of us.
+//     in few round trips, returning the results in the order of us. MarksIn returns only those in
+//     the given channels, at a cost that does not depend on the others.
 //  3. AddMentions is idempotent, even if the duplicate is in an older release's format.
 //  4. Mentions returns, for each given channel, the number of unread mentions by other users of
 //     this user or of the whole channel, up to MentionsMax. A change that mentions both counts
-//     once.
+//     once. ListMentions returns those mentions, in any order. Both omit channels that have none,
+//     and ignore edits and deletions; see CurrentMentions.
+//  5. PutRecords merges each record into the stored one (Record.With). Authored records are durable
+//     when it returns; the others are as durable as mentions. If a record fails Record.Check, none is
+//     stored. After any other error, some may have been.
+//  6. Records returns the result of each query, highest item first, including tombstones.
 type Store interface {
 	Put(ctx context.Context, u User, ch topology.ChannelID, m Position) (Position, error)
 	Marks(ctx context.Context, u User) (map[topology.ChannelID]Position, error)
 	MarksOf(ctx context.Context, us []User) ([]map[topology.ChannelID]Position, error)
+	MarksIn(ctx context.Context, u User, chs []topology.ChannelID) (map[topology.ChannelID]Position, error)
 	AddMentions(ctx context.Context, ms []Mention) error
 	Mentions(ctx context.Context, u User, from map[topology.ChannelID]From) (map[topology.ChannelID]uint64, error)
+	ListMentions(ctx context.Context, u User, from map[topology.ChannelID]From) (map[topology.ChannelID][]MentionAt, error)
+	RecordStore
+}
+
+// RecordStore is the part of a Store that holds records.
+type RecordStore interface {
+	PutRecords(ctx context.Context, rs []Record) error
+	Records(ctx context.Context, qs []Query) ([][]Record, error)
 }
 
 // MentionsMax caps mention counts. Badges show "99+" well below it.

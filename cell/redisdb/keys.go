@@ -121,6 +121,7 @@ func row(prefix string, seq topology.Seq, rev topology.Rev, author topology.User
 const (
 	entryMark    = 'm'
 	entryMention = 'n'
+	entryRecord  = 'r'
 )
 
 func appendName(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) } //nolint:gosec // length validated to be at most nameMax

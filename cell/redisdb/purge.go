@@ -2,6 +2,7 @@ package redisdb
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,14 +47,43 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 		if u == change.MentionAll {
 			continue
 		}
-		if err := s.queueDeletes(&d, p, u, chs); err != nil {
+		if err := errors.Join(s.queueDeletes(&d, p, u, chs), s.queueRecordDeletes(&d, p, u, chs)); err != nil {
 			return err
 		}
 	}
-	return d.flush()
+	if len(chs) == 0 {
+		bucket, feed := s.feedKey(p)
+		err = d.add(bucket, command{"unlink", feed})
+	}
+	return errors.Join(err, d.flush())
 }
 
-// command is a Redis command whose second element is the key.
+// deleteRecordsScript deletes the records in KEYS[1] whose channel is among the arguments.
+const deleteRecordsScript = `
+local channels = {}
+for _, channel in ipairs(ARGV) do channels[channel] = true end
+for _, row in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do
+  if channels[string.match(row, '%z(%Z*)')] then redis.call('ZREM', KEYS[1], row) end
+end
+return 1` //nolint:dupword // Lua source
+
+// queueRecordDeletes adds the command that deletes a user's records in chs, or all of them if chs is
+// empty.
+func (s *readStateStore) queueRecordDeletes(d *deletions, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
+	name := owner(p, string(u))
+	bucket := s.buckets.forName(name)
+	key := s.key(bucket, "u:", name)
+	if len(chs) == 0 {
+		return d.add(bucket, command{"unlink", key})
+	}
+	cmd := command{"eval", deleteRecordsScript, 1, key}
+	for _, ch := range chs {
+		cmd = append(cmd, string(ch))
+	}
+	return d.add(bucket, cmd)
+}
+
+// command is a Redis command and its arguments.
 type command []any
 
 // deletions batches delete commands by bucket and sends each batch when it is full.
@@ -89,13 +119,14 @@ func (d *deletions) flush() error {
 }
 
 // queueDeletes adds the commands that delete a user's read positions and mentions in chs, or in all
-// channels if chs is empty. For change.MentionAll, they delete the channel-wide mentions in chs.
+// channels if chs is empty. For change.MentionAll, they delete the channels' own mentions and
+// records.
 func (s *readStateStore) queueDeletes(d *deletions, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
 	if u == change.MentionAll {
 		for _, ch := range chs {
 			name := owner(p, string(ch))
 			bucket := s.buckets.forName(name)
-			if err := d.add(bucket, command{"unlink", s.key(bucket, "e:", name)}); err != nil {
+			if err := d.add(bucket, command{"unlink", s.key(bucket, "e:", name), s.key(bucket, "c:", name)}); err != nil {
 				return err
 			}
 		}
@@ -174,7 +205,12 @@ func (f *rebuilder) applyTombstones(ctx context.Context, wanted map[int]bool, es
 		return nil
 	}}
 	for _, e := range es {
-		if e.Value == nil {
+		if e.Value != nil {
+			continue
+		}
+		if bucket, key, id, ok := f.g.s.locateRecordEntry(e); ok {
+			_ = d.add(bucket, command{"zremrangebylex", key, "[" + id, "(" + id + "\x01"}) // errors are recorded in f.failed
+		} else {
 			u, ch := entryOwner(e)
 			_ = f.g.s.queueDeletes(&d, u.Place, u.ID, []topology.ChannelID{ch}) // errors are recorded in f.failed
 		}
@@ -297,7 +333,9 @@ func scanKey(ctx context.Context, c *redis.Client, key, suffix string, found fun
 		return nil
 	}
 	switch suffix[0] {
-	case 'e':
+	case 'u':
+		return scanRecords(ctx, c, key, p, found)
+	case 'e', 'c':
 		return found(topology.ChannelRef{Place: p, Channel: topology.ChannelID(id)})
 	case 'm':
 		chs, err := c.HKeys(ctx, key).Result()
@@ -315,6 +353,21 @@ func scanKey(ctx context.Context, c *redis.Client, key, suffix string, found fun
 	default:
 		return nil
 	}
+}
+
+// scanRecords calls found for the channel of each of a user's records.
+func scanRecords(ctx context.Context, c *redis.Client, key string, p topology.Place, found func(topology.ChannelRef) error) error {
+	it := c.ZScan(ctx, key, 0, "", scanCount).Iterator()
+	for it.Next(ctx) {
+		r, err := parseRecordRow(readstate.User{}, it.Val())
+		if err != nil || r.Channel == "" { // every second value is a score
+			continue
+		}
+		if err := found(topology.ChannelRef{Place: p, Channel: r.Channel}); err != nil {
+			return err
+		}
+	}
+	return unavailable(it.Err())
 }
 
 // scanMentions calls found for each channel in a user's mention set, reading one row per channel.

@@ -30,7 +30,8 @@ const (
 )
 
 // readStateStore keeps read positions in one hash per user. Mentions are in one sorted set per user
-// and, for channel-wide mentions, one per channel. The journal provides durability.
+// and, for channel-wide mentions, one per channel. Records are in one sorted set per owner. The
+// journal provides durability.
 //
 // Invariants:
 //   - R1: Requests are served only from a generation that contains the whole journal as of its
@@ -49,12 +50,17 @@ type readStateStore struct {
 	results  resultPool
 	backlog  backlog
 	keyCache keyCache
+
+	recordLocks [readBuckets]chan struct{} // semaphores; see mergeAndJournal
 }
 
 var _ readstate.Store = (*readStateStore)(nil)
 
 func newReadState(d *DB, deps Deps) *readStateStore {
 	s := &readStateStore{d: d, journal: deps.Journal, process: deps.Name, buckets: newBuckets(d.connector.KeyPrefix+":r", readBuckets)}
+	for i := range s.recordLocks {
+		s.recordLocks[i] = make(chan struct{}, 1)
+	}
 	s.gates.init(s)
 	s.queues.init(s)
 	s.backlog.init(s, d.connector.PendingMax)
@@ -78,11 +84,11 @@ func (s *readStateStore) script(ctx context.Context, to redis.Cmdable, bucket in
 
 // call runs one script operation in a bucket's current generation, retrying if the generation is
 // lost.
-func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys []string, args []any) (*redis.Cmd, error) {
+func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys []string, args []any) (bucketReply, error) {
 	for {
 		g, err := s.gates.await(ctx, bucket)
 		if err != nil {
-			return nil, err
+			return bucketReply{}, err
 		}
 		var cmd *redis.Cmd
 		err = retryWhileMigrating(ctx, func() error {
@@ -90,7 +96,7 @@ func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys [
 			return cmd.Err()
 		})
 		if !isGenerationLost(err) {
-			return cmd, err
+			return bucketReply{cmd, g}, err
 		}
 		s.gates.invalidate(bucket, g)
 	}
@@ -98,16 +104,29 @@ func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys [
 
 // Marks implements readstate.Store.
 func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Position, error) {
+	return s.readMarks(ctx, u, opMarks, nil)
+}
+
+// MarksIn implements readstate.Store.
+func (s *readStateStore) MarksIn(ctx context.Context, u readstate.User, chs []topology.ChannelID) (map[topology.ChannelID]readstate.Position, error) {
+	args := make([]any, len(chs))
+	for i, ch := range chs {
+		args[i] = string(ch)
+	}
+	return s.readMarks(ctx, u, opMarksIn, args)
+}
+
+func (s *readStateStore) readMarks(ctx context.Context, u readstate.User, op string, args []any) (map[topology.ChannelID]readstate.Position, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
 	name := owner(u.Place, string(u.ID))
 	bucket := s.buckets.forName(name)
-	cmd, err := s.call(ctx, bucket, opMarks, []string{s.key(bucket, "m:", name)}, nil)
+	cmd, err := s.call(ctx, bucket, op, []string{s.key(bucket, "m:", name)}, args)
 	if err != nil {
 		return nil, ensureKind(err, unavailable)
 	}
-	return parseMarks(cmd)
+	return parseMarks(cmd.Cmd)
 }
 
 func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Position, error) {
@@ -177,13 +196,7 @@ func (s *readStateStore) addMentionRow(to map[int]*rows, m readstate.Mention) in
 	}
 	name := owner(m.User.Place, of)
 	bucket := s.buckets.forName(name)
-	r := to[bucket]
-	if r == nil {
-		r = &rows{}
-		to[bucket] = r
-	}
-	r.keys = append(r.keys, s.key(bucket, kind, name))
-	r.args = append(r.args, row(prefix, m.Seq, m.StoredRev(), m.Author), len(prefix), keep)
+	appendRow(to, bucket, s.key(bucket, kind, name), row(prefix, m.Seq, m.StoredRev(), m.Author), len(prefix), keep)
 	return bucket
 }
 
@@ -247,10 +260,16 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 
 // Mentions implements readstate.Store.
 func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID]uint64, error) {
+	listed, err := s.ListMentions(ctx, u, from)
+	return readstate.CountMentions(listed), err
+}
+
+// ListMentions implements readstate.Store.
+func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID][]readstate.MentionAt, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
-	seen := map[topology.ChannelID]map[topology.Rev]struct{}{}
+	seen := map[topology.ChannelID]map[topology.Rev]readstate.MentionAt{}
 	queries := map[int]*rows{}
 	chans := map[int][]topology.ChannelID{}
 	addQuery := func(kind, name, prefix string, ch topology.ChannelID) {
@@ -267,7 +286,7 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	}
 	for _, ch := range slices.Sorted(maps.Keys(from)) {
 		if len(ch) <= nameMax {
-			seen[ch] = map[topology.Rev]struct{}{} // keyed by rev, so that each change counts once
+			seen[ch] = map[topology.Rev]readstate.MentionAt{} // keyed by rev, so that each change counts once
 			addQuery("n:", owner(u.Place, string(u.ID)), rowPrefix(ch), ch)
 			addQuery("e:", owner(u.Place, string(ch)), "", ch)
 		}
@@ -281,26 +300,26 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 			addRevs(seen[ch], revs[i], from[ch])
 		}
 	}
-	out := make(map[topology.ChannelID]uint64, len(seen))
+	out := map[topology.ChannelID][]readstate.MentionAt{}
 	for ch, revs := range seen {
 		if len(revs) > 0 {
-			out[ch] = min(uint64(len(revs)), readstate.MentionsMax)
+			out[ch] = slices.Collect(maps.Values(revs))[:min(len(revs), readstate.MentionsMax)]
 		}
 	}
 	return out, nil
 }
 
-// addRevs adds the revs of unread mentions to the set. revs is packed, and starts at the first row
-// that can be unread.
-func addRevs(to map[topology.Rev]struct{}, revs string, from readstate.From) {
-	for raw := []byte(revs); len(raw) >= 8; raw = raw[8:] {
-		if rev := topology.Rev(binary.BigEndian.Uint64(raw)); from.Counts(from.Seq+1, rev) {
-			to[rev&^readstate.ReplyBit] = struct{}{}
+// addRevs adds unread mentions to the set. revs holds packed pairs of seq and stored rev.
+func addRevs(to map[topology.Rev]readstate.MentionAt, revs string, from readstate.From) {
+	for raw := []byte(revs); len(raw) >= rowNumbers; raw = raw[rowNumbers:] {
+		seq, rev := topology.Seq(binary.BigEndian.Uint64(raw)), topology.Rev(binary.BigEndian.Uint64(raw[8:]))
+		if from.Counts(seq, rev) {
+			to[rev&^readstate.ReplyBit] = readstate.StoredMention(seq, rev)
 		}
 	}
 }
 
-// fetchRevs queries a bucket for mentions and returns one string of packed revs per key.
+// fetchRevs queries a bucket for mentions and returns one string of packed seqs and revs per key.
 func (s *readStateStore) fetchRevs(ctx context.Context, bucket int, r *rows) ([]string, error) {
 	cmd, err := s.call(ctx, bucket, opCount, r.keys, r.args)
 	if err != nil {

@@ -44,6 +44,7 @@ func (f *rebuilder) run(ctx context.Context, missing []int) error {
 			f.renewed = time.Now()
 		}
 		f.apply(ctx, wanted, es)
+		f.applyRecords(ctx, wanted, es)
 		f.applyTombstones(ctx, wanted, es)
 		return f.errIfAllFailed(missing)
 	})
@@ -126,13 +127,7 @@ func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readsta
 		case mark != "":
 			name := owner(u.Place, string(u.ID))
 			if bucket := s.buckets.forName(name); wanted[bucket] {
-				r := marks[bucket]
-				if r == nil {
-					r = &rows{}
-					marks[bucket] = r
-				}
-				r.keys = append(r.keys, s.key(bucket, "m:", name))
-				r.args = append(r.args, string(ch), mark)
+				appendRow(marks, bucket, s.key(bucket, "m:", name), string(ch), mark)
 				f.entries++
 				f.flush(ctx, opPut, marks, bucket, rowsMax)
 			}
@@ -149,6 +144,25 @@ func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readsta
 	for bucket := range wanted {
 		f.flush(ctx, opPut, marks, bucket, 1)
 		f.flush(ctx, opAdd, mentions, bucket, 1)
+	}
+}
+
+// applyRecords is like apply, for the entries that hold records.
+func (f *rebuilder) applyRecords(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
+	records := map[int]*rows{}
+	for _, e := range es {
+		bucket, key, _, ok := f.g.s.locateRecordEntry(e)
+		if !ok || !wanted[bucket] {
+			continue
+		}
+		if _, err := parseRecordRow(readstate.User{}, string(e.Value)); err == nil {
+			appendRow(records, bucket, key, string(e.Value))
+			f.entries++
+			f.flush(ctx, opMerge, records, bucket, rowsMax)
+		}
+	}
+	for bucket := range records {
+		f.flush(ctx, opMerge, records, bucket, 1)
 	}
 }
 

@@ -52,6 +52,16 @@ if op == 'put' then -- per key: channel, mark; what both come to stays; answers 
   return out
 elseif op == 'marks' then
   return redis.call('HGETALL', KEYS[2])
+elseif op == 'marksin' then -- channels
+  local out = {}
+  for n = 3, #ARGV do
+    local mark = redis.call('HGET', KEYS[2], ARGV[n])
+    if mark then
+      out[#out+1] = ARGV[n]
+      out[#out+1] = mark
+    end
+  end
+  return out
 elseif op == 'add' then -- per key: row, length of its channel's part, how many rows are kept
   for k = 2, #KEYS do
     if redis.call('ZADD', KEYS[k], 0, ARGV[i]) == 1 then
@@ -67,7 +77,7 @@ elseif op == 'add' then -- per key: row, length of its channel's part, how many 
     i = i + 3
   end
   return 1
-elseif op == 'count' then -- reader, limit; per key: first row, length of its channel's part; answers the revs
+elseif op == 'count' then -- reader, limit; per key: first row, length of its channel's part; returns seqs and revs
   local reader, limit, out = ARGV[3], tonumber(ARGV[4]), {}
   i = 5
   for k = 2, #KEYS do
@@ -78,7 +88,7 @@ elseif op == 'count' then -- reader, limit; per key: first row, length of its ch
       rows = redis.call('ZRANGEBYLEX', KEYS[k], low, high, 'LIMIT', 0, 500)
       for _, row in ipairs(rows) do
         if #revs < limit and string.sub(row, n + 17) ~= reader then
-          revs[#revs+1] = string.sub(row, n + 9, n + 16)
+          revs[#revs+1] = string.sub(row, n + 1, n + 16)
         end
         low = '(' .. row
       end
@@ -86,6 +96,40 @@ elseif op == 'count' then -- reader, limit; per key: first row, length of its ch
     out[k-1] = table.concat(revs)
     i = i + 2
   end
+  return out
+elseif op == 'merge' then -- per key: row; the sorted set compares bytes, whereas Lua would use the locale
+  local out = {}
+  for k = 2, #KEYS do
+    local row = ARGV[k+1]
+    local id = string.sub(row, 1, string.find(row, '\0', 1, true) - 1)
+    redis.call('ZADD', KEYS[k], 0, row)
+    local rows = redis.call('ZRANGEBYLEX', KEYS[k], '[' .. id, '(' .. id .. '\1')
+    if #rows > 1 then redis.call('ZREM', KEYS[k], rows[1]) end
+    out[k-1] = rows[#rows]
+  end
+  return out
+elseif op == 'range' then -- per key: upper bound, lower bound, limit
+  local out = {}
+  for k = 2, #KEYS do
+    out[k-1] = redis.call('ZREVRANGEBYLEX', KEYS[k], ARGV[i], ARGV[i+1], 'LIMIT', 0, ARGV[i+2])
+    i = i + 3
+  end
+  return out
+elseif op == 'feed' then -- per key: entry, maximum length
+  for k = 2, #KEYS do
+    if redis.call('RPUSHX', KEYS[k], ARGV[i]) > tonumber(ARGV[i+1]) then redis.call('DEL', KEYS[k]) end
+    i = i + 2
+  end
+elseif op == 'since' then -- token, next token, TTL
+  local at, out = redis.call('LPOS', KEYS[2], gate .. ARGV[3]), false
+  if at then
+    redis.call('LTRIM', KEYS[2], at, -1)
+    out = redis.call('LRANGE', KEYS[2], 1, -1)
+  else
+    redis.call('DEL', KEYS[2])
+  end
+  redis.call('RPUSH', KEYS[2], gate .. ARGV[4])
+  redis.call('EXPIRE', KEYS[2], ARGV[5])
   return out
 elseif op == 'open' then
   redis.call('SET', KEYS[1], ARGV[3])
@@ -99,11 +143,21 @@ const (
 	opPut = "put"
 	// opMarks returns all of a user's read positions.
 	opMarks = "marks"
+	// opMarksIn returns a user's read positions in the given channels.
+	opMarksIn = "marksin"
 	// opAdd adds one mention per key and trims that channel's oldest mentions.
 	opAdd = "add"
-	// opCount returns, per key, the revs of mentions from a given row on, except those written by
+	// opCount returns, per key, the seqs and revs of mentions from a given row on, except those written by
 	// the reader.
 	opCount = "count"
+	// opMerge merges one record per key into the stored one, and returns the results.
+	opMerge = "merge"
+	// opRange returns one range of records per key.
+	opRange = "range"
+	// opFeed appends one entry to each feed that exists.
+	opFeed = "feed"
+	// opSince returns a feed's entries after a token, or nil if it is unknown, and adds a new token.
+	opSince = "since"
 	// opOpen sets the gate to a new value.
 	opOpen = "open"
 	// opCheck only verifies the gate.

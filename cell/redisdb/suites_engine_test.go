@@ -107,3 +107,18 @@ func TestReadState(t *testing.T) {
 		})
 	})
 }
+
+func TestRecordFeed(t *testing.T) {
+	eachServer(t, func(t *testing.T, cfg Config) {
+		t.Helper()
+		cfg.KeyPrefix = testPrefix()
+		t.Cleanup(func() { wipe(t, cfg) })
+		j := &journal{}
+		writer, reader := open(t, cfg, Deps{Name: "s1", Journal: j}), open(t, cfg, Deps{Name: "s2", Journal: j})
+		feed, ok := reader.ReadState().(readstate.Feed)
+		if !ok {
+			t.Fatal("the store has no feed")
+		}
+		readstatetest.RunFeed(t, writer.ReadState(), feed)
+	})
+}

@@ -30,6 +30,7 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 					must(t, err)
 				}
 				must(t, in.Store().AddMentions(callContext(t), []readstate.Mention{{User: user, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))
+				must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Channel: ref.Channel, Kind: readstate.KindMute, Item: string(ref.Channel) + "."}}))
 			}
 		}
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs)
@@ -52,6 +53,10 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 			wantReading(t, in.Store(), ref, "anna", i > 0)
 		}
 	})
+	t.Run("1 records without a channel are deleted only with the workspace", func(t *testing.T) {
+		in, refs := filled(t)
+		purgePreference(t, in, refs[0])
+	})
 	t.Run("1 an empty list selects all channels, 2 of the given users only", func(t *testing.T) {
 		in, refs := filled(t)
 		p := refs[0].Place
@@ -66,7 +71,22 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	})
 }
 
-// wantReading checks whether a user has a read position and mentions in a channel.
+func purgePreference(t *testing.T, in readstatetest.Instance, ref topology.ChannelRef) {
+	t.Helper()
+	user := readstate.User{Place: ref.Place, ID: "ann"}
+	must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Kind: readstate.KindPreference, Item: "theme"}}))
+	for _, chs := range [][]topology.ChannelID{{ref.Channel}, nil} {
+		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), ref.Place, []topology.UserID{user.ID}, chs))
+		must(t, in.Crash())
+		rs, err := readstate.AllRecords(callContext(t), in.Store(), readstate.Query{User: user, Kind: readstate.KindPreference})
+		must(t, err)
+		if len(rs) != len(chs) {
+			t.Errorf("after purging channels %v: %d preferences, want %d", chs, len(rs), len(chs))
+		}
+	}
+}
+
+// wantReading checks whether a user has a read position, mentions and a record in a channel.
 func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u topology.UserID, present bool) {
 	t.Helper()
 	user := readstate.User{Place: ref.Place, ID: u}
@@ -74,6 +94,11 @@ func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u top
 	must(t, err)
 	if _, ok := marks[ref.Channel]; ok != present {
 		t.Errorf("%v: unexpected read position state for %s: present = %v", ref, u, ok)
+	}
+	rs, err := s.Records(callContext(t), []readstate.Query{readstate.Query{User: user, Kind: readstate.KindMute}.WithPrefix(string(ref.Channel) + ".")})
+	must(t, err)
+	if (len(rs[0]) > 0) != present {
+		t.Errorf("%v: %s has %d records", ref, u, len(rs[0]))
 	}
 	n, err := s.Mentions(callContext(t), user, map[topology.ChannelID]readstate.From{ref.Channel: {}})
 	must(t, err)

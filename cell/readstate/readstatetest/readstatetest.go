@@ -44,6 +44,7 @@ func Run(t *testing.T, h Harness) {
 		{"C1_ConcurrentPuts", concurrentPuts},
 		{"C1_ConcurrentPutsThenCrash", concurrentPutsThenCrash},
 		{"C2_MarksByChannel", marksByChannel},
+		{"C2_MarksInChannels", marksInChannels},
 		{"C2_UsersApart", usersAreIsolated},
 		{"C3_AddMentionsIsRepeatable", addMentionsIsIdempotent},
 		{"C3_AddMentionsAfterCrash", addMentionsAfterCrash},
@@ -51,6 +52,12 @@ func Run(t *testing.T, h Harness) {
 		{"C4_EverybodyAndUserIsOne", doubleMentionCountsOnce},
 		{"C4_NotOnesOwn", ownMentionsAreExcluded},
 		{"C4_AtMostMentionsMax", atMostMentionsMax},
+		{"C4_ListAndAmendMentions", listAndAmendMentions},
+		{"C5_RecordsMergeInAnyOrder", recordsMergeInAnyOrder},
+		{"C5_ConcurrentRecordsThenCrash", concurrentRecordsThenCrash},
+		{"C5_InvalidRecords", invalidRecords},
+		{"C6_RecordRanges", recordRanges},
+		{"C6_OwnersApart", recordOwnersAreIsolated},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			in, err := h()
@@ -415,4 +422,14 @@ func atMostMentionsMax(t *testing.T, in Instance) {
 	mention(t, s, ms...)
 	wantMentions(t, s, ann(), froms{"C2": {}}, counts{"C2": readstate.MentionsMax})
 	wantMentions(t, s, ann(), froms{"C2": above(readstate.MentionsMax - 1)}, counts{"C2": readstate.MentionsMax})
+}
+
+func marksInChannels(t *testing.T, in Instance) {
+	t.Helper()
+	put(t, in.Store(), ann(), "C1", position(0, 1), position(0, 1))
+	put(t, in.Store(), ann(), "C2", position(1, 2), position(1, 2))
+	got, err := in.Store().MarksIn(t.Context(), ann(), []topology.ChannelID{"C3", "C2"})
+	if err != nil || len(got) != 1 || got["C2"] != position(1, 2) {
+		t.Errorf("MarksIn = %v, %v; want only the position in C2", got, err)
+	}
 }
