@@ -40,6 +40,7 @@ type table struct {
 // list against the migrations.
 func workspaceTables() []table {
 	return []table{
+		{name: "row_changes", key: "name, row_key"},
 		{name: "members", key: "channel, member"},
 		{name: "looks", key: "channel, since, person"},
 		{name: "user_changes", key: "member, urev"},
@@ -50,6 +51,7 @@ func workspaceTables() []table {
 		{name: "links", key: "hash"},
 		{name: "signin_keys", key: "signin, hash"},
 		{name: "signins", key: "id"},
+		{name: "user_prefixes", key: "prefix, name"},
 		{name: "users", key: "id", unique: []string{"name"}},
 	}
 }
