@@ -26,7 +26,34 @@ const menu = (entry: string) => async (page: Page) => {
   await page.getByRole('menuitem', { name: entry }).click()
 }
 
+const account = (entry: string) => async (page: Page) => {
+  await button(/^Your account/)(page)
+  await page.getByRole('menuitem', { name: entry }).click()
+}
+
+const messageMenu = (text: string, entry?: string) => async (page: Page) => {
+  const row = page.getByRole('article').filter({ hasText: text })
+  await row.getByText(text).click()
+  await row.getByRole('button', { name: 'More actions' }).click()
+  if (entry) await page.getByRole('menuitem', { name: entry }).click()
+}
+
+const pick = (name: string) => async (page: Page) => {
+  await page.getByRole('combobox').fill(name)
+  await page.getByRole('option').first().click()
+}
+
+const inOrder =
+  (...steps: NonNullable<Screen['steps']>[]) =>
+  async (page: Page) => {
+    for (const step of steps) await step(page)
+  }
+
+const check = (name: string) => (page: Page) => page.getByRole('checkbox', { name }).check()
+
 const general = '/w/acme/C0000'
+/** A short channel that ends with a message in each state. */
+const samples = '/w/acme/C0001?messages=1&people=16&channels=7'
 
 /** Every screen of the chat. On a phone, a URL with a channel ID shows the channel instead of the list. */
 export const screens: readonly Screen[] = [
@@ -43,7 +70,7 @@ export const screens: readonly Screen[] = [
   },
   { name: 'channels', path: '/w/acme' },
   { name: 'channel', path: general },
-  { name: 'channel-german', path: general, german: true },
+  { name: 'channel-german', path: `${samples}&about=`, german: true },
   { name: 'channel-unread', path: '/w/acme/C0003' },
   { name: 'channel-empty', path: `${general}?messages=0` },
   { name: 'channel-error', path: '/w/acme/C0007?state=error' },
@@ -71,7 +98,38 @@ export const screens: readonly Screen[] = [
   },
   { name: 'offline', path: `${general}?state=offline` },
   { name: 'reconnecting', path: `${general}?state=reconnecting` },
-  { name: 'thread', path: general, steps: button(/^4 replies/) },
+  { name: 'thread', path: samples, steps: button(/^2 replies/) },
+  { name: 'message-states', path: samples },
+  { name: 'message-menu', path: samples, steps: messageMenu('Who can review') },
+  { name: 'message-edit', path: samples, steps: messageMenu('Who can review', 'Edit message') },
+  { name: 'message-delete', path: samples, steps: messageMenu('Who can review', 'Delete message') },
+  { name: 'reactions', path: samples, steps: messageMenu('The release checklist', 'View reactions') },
+  { name: 'non-member', path: samples, steps: inOrder(write('@priya hi'), button(/^Send$/)) },
+  { name: 'pins', path: `${samples}&pins=` },
+  { name: 'threads', path: `${samples}&view=threads` },
+  { name: 'mentions', path: `${samples}&view=mentions` },
+  { name: 'saved', path: `${samples}&view=saved` },
+  { name: 'saved-empty', path: '/w/acme?view=saved&messages=0' },
+  { name: 'direct', path: '/w/acme/DU0001?messages=1' },
+  {
+    name: 'new-message',
+    path: '/w/acme?messages=1',
+    steps: inOrder(button(/^New message/), pick('bob'), (page) => page.getByRole('combobox').fill('i')),
+  },
+  { name: 'profile-card', path: samples, steps: button(/^Bob$/) },
+  { name: 'account', path: '/w/acme?messages=1', steps: button(/^Your account/) },
+  { name: 'profile', path: '/w/acme?messages=1', steps: account('Edit profile') },
+  { name: 'status', path: '/w/acme?messages=1', steps: inOrder(account('Set a status'), button('In a meeting')) },
+  { name: 'dnd', path: '/w/acme?messages=1', steps: inOrder(account('Do not disturb'), check('Pause on a schedule')) },
+  {
+    name: 'channel-settings',
+    path: `${samples}&about=`,
+    steps: inOrder(button('Settings'), check('Announcement channel'), pick('carla')),
+  },
+  { name: 'channel-archived', path: `${general}?messages=2&state=archived` },
+  { name: 'channel-announcement', path: `${general}?messages=2&state=announcement` },
+  { name: 'channel-removed', path: `${general}?messages=2&state=removed` },
+  { name: 'search-filters', path: `${samples}&search=`, steps: button('Filters') },
   { name: 'about', path: `${general}?about=` },
   {
     name: 'search',

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { User } from './model/types'
+  import { t } from './t'
 
   /** Shows a user's initials on one of eight colors, derived from the user ID. `presence` adds a status dot. */
   let { user, size = 36, presence = false }: { user: User; size?: number; presence?: boolean } = $props()
@@ -14,13 +15,16 @@
 </script>
 
 <span
-  class={['avatar', `hue${hue}`, { small: size < 30 }]}
+  class={['avatar', `hue${hue}`, { small: size < 30, large: size > 40 }]}
   style:width="{size}px"
   style:height="{size}px"
   aria-hidden="true"
 >
   {initials}
-  {#if presence && (user.presence === 'online' || user.presence === 'away')}<i class={user.presence}></i>{/if}
+  {#if presence && user.presence !== 'unknown' && user.presence !== 'offline'}<i
+      class={user.presence}
+      title={t.presence[user.presence]}
+    ></i>{/if}
 </span>
 
 <style>
@@ -42,6 +46,11 @@
   .small {
     border-radius: 4px;
     font-size: 0.6875rem;
+  }
+
+  .large {
+    border-radius: var(--round-large);
+    font-size: var(--title);
   }
 
   .hue0 {
@@ -71,12 +80,17 @@
 
   i {
     position: absolute;
-    inset: auto -3px -3px auto;
-    width: 11px;
-    height: 11px;
+    inset: auto -4px -4px auto;
+    width: max(12px, 30%);
+    height: max(12px, 30%);
     border: 2px solid var(--under, var(--page));
     border-radius: 50%;
     background: var(--accent);
+  }
+
+  /* Each state has its own shape, so that it does not depend on color alone. */
+  .dnd {
+    background: linear-gradient(var(--page), var(--page)) center / 70% 2px no-repeat var(--warn);
   }
 
   .away {

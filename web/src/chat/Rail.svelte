@@ -22,9 +22,9 @@
       {#if ws.mentions > 0}
         <span class="badge" aria-hidden="true">{ws.mentions > 99 ? '99+' : ws.mentions}</span>
         <span class="unseen">{t.mentions(ws.mentions)}</span>
-      {:else if ws.unread > 0}
+      {:else if ws.unread + ws.unreadThreads > 0}
         <span class="dot"></span>
-        <span class="unseen">{t.unread(ws.unread)}</span>
+        <span class="unseen">{t.unreadCount(ws.unread + ws.unreadThreads)}</span>
       {/if}
     </button>
   {/each}

@@ -1,30 +1,46 @@
 <script lang="ts">
-  import { onMount } from 'svelte'
-  import ChannelPage from './ChannelPage.svelte'
+  import { onMount, untrack } from 'svelte'
+  import { toastOnError } from '../ui/toasts.svelte'
+  import { channelLabel } from './channels'
+  import ChannelPage from './channel/ChannelPage.svelte'
   import { getNavigation } from './navigation.svelte'
-  import Browse from './dialogs/Browse.svelte'
-  import NewChannel from './dialogs/NewChannel.svelte'
-  import Switcher from './dialogs/Switcher.svelte'
+  import Dialogs from './dialogs/Dialogs.svelte'
+  import ViewPage from './feeds/ViewPage.svelte'
   import { watchNotifications } from './notifications'
   import About from './panes/About.svelte'
+  import Pins from './panes/Pins.svelte'
   import Search from './panes/Search.svelte'
   import Thread from './panes/Thread.svelte'
+  import { applyPreferences } from './preferences'
   import Rail from './Rail.svelte'
   import { shortcut } from './shortcuts'
-  import Sidebar from './Sidebar.svelte'
+  import Sidebar from './sidebar/Sidebar.svelte'
   import { showBadge } from './badge'
   import { t } from './t'
 
   const nav = getNavigation()
   const ws = $derived(nav.workspace)
-  const close = () => (nav.dialog = undefined)
+  const view = $derived(nav.route.view)
+  const paneChannelId = $derived(nav.channelId || nav.route.channelId)
+  /** The pane closes when the user loses access to its channel. */
+  const pane = $derived(
+    nav.pane?.kind !== 'search' && (!paneChannelId || ws?.channel(paneChannelId)?.noAccess) ? undefined : nav.pane,
+  )
 
-  const title = $derived([nav.channel && `#${nav.channel.name}`, ws?.name, 'Parley'].filter(Boolean).join(' · '))
+  const title = $derived(
+    [view ? t.views[view] : channelLabel(nav.channel), ws?.name, 'Parley'].filter(Boolean).join(' · '),
+  )
   const mentions = $derived(nav.app.workspaces.reduce((sum, w) => sum + w.mentions, 0))
-  const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0))
+  const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0 || w.unreadThreads > 0))
 
   $effect(() => showBadge(mentions, unread))
   $effect(() => watchNotifications(nav))
+  $effect(() => {
+    if (ws) toastOnError(applyPreferences(ws.account.preferences))
+  })
+  $effect(() => {
+    if (nav.channelId && !nav.route.channelId) untrack(() => nav.keepChannel())
+  })
   onMount(() => {
     const onKeydown = (event: KeyboardEvent) => shortcut(event, nav)
     addEventListener('keydown', onKeydown)
@@ -32,14 +48,14 @@
   })
 
   /** A phone shows only one of the channel list, the channel and the side pane. */
-  const shown = $derived(nav.phone ? (nav.pane ? 'pane' : nav.channelId ? 'channel' : 'list') : 'all')
+  const shown = $derived(nav.phone ? (pane ? 'pane' : nav.channelId || view ? 'channel' : 'list') : 'all')
 </script>
 
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 
 {#if ws}
   {#if shown === 'all'}<a class="skip" href="#messages">{t.toMessages}</a>{/if}
-  <div class={['shell', { beside: nav.pane && shown === 'all' }]}>
+  <div class={['shell', { beside: pane && shown === 'all' }]}>
     {#if shown === 'all' || shown === 'list'}
       <svelte:element this={shown === 'list' ? 'main' : 'div'} class="nav">
         {#if nav.app.workspaces.length > 1}<Rail />{/if}
@@ -48,37 +64,31 @@
     {/if}
     {#if shown === 'all' || shown === 'channel'}
       <main id="messages" tabindex="-1">
-        {#key `${ws.id} ${nav.channelId}`}<ChannelPage workspace={ws} channelId={nav.channelId} />{/key}
+        {#key `${ws.id} ${view ?? nav.channelId}`}
+          {#if view}<ViewPage workspace={ws} {view} />{:else}<ChannelPage
+              workspace={ws}
+              channelId={nav.channelId}
+            />{/if}
+        {/key}
       </main>
     {/if}
-    {#if nav.pane && (shown === 'all' || shown === 'pane')}
-      {#if nav.pane.kind === 'thread'}
-        {#key `${ws.id} ${nav.pane.rootId}`}
-          <Thread workspace={ws} channelId={nav.channelId} rootId={nav.pane.rootId} replyId={nav.pane.replyId} />
-        {/key}
-      {:else if nav.pane.kind === 'search'}
-        {#key ws.id}<Search workspace={ws} query={nav.pane.query} />{/key}
-      {:else if nav.channel}
-        {#key `${ws.id} ${nav.channelId}`}<About workspace={ws} channel={nav.channel} />{/key}
-      {/if}
+    {#if pane?.kind === 'thread'}
+      {#key `${ws.id} ${paneChannelId} ${pane.rootId}`}
+        <Thread workspace={ws} channelId={paneChannelId} rootId={pane.rootId} replyId={pane.replyId} />
+      {/key}
+    {:else if pane?.kind === 'search'}
+      {#key ws.id}<Search workspace={ws} query={pane.query} />{/key}
+    {:else if pane && nav.channel}
+      {#key `${ws.id} ${nav.channelId}`}
+        {#if pane.kind === 'pins'}<Pins workspace={ws} channel={nav.channel} />{:else}<About
+            workspace={ws}
+            channel={nav.channel}
+          />{/if}
+      {/key}
     {/if}
   </div>
 
-  <!-- Dialogs with text input are not lazy-loaded, so that they catch keystrokes right after their shortcut. -->
-  {#if nav.dialog === 'create'}
-    <NewChannel workspace={ws} onclose={close} />
-  {:else if nav.dialog === 'switcher'}
-    <Switcher workspace={ws} onclose={close} />
-  {:else if nav.dialog === 'browse'}
-    <Browse workspace={ws} onclose={close} />
-  {:else if nav.dialog === 'preferences'}
-    {#await import('./dialogs/Preferences.svelte') then { default: Preferences }}<Preferences
-        workspace={ws}
-        onclose={close}
-      />{/await}
-  {:else if nav.dialog === 'keys'}
-    {#await import('./dialogs/Keys.svelte') then { default: Keys }}<Keys onclose={close} />{/await}
-  {/if}
+  {#key ws.id}<Dialogs workspace={ws} />{/key}
 {/if}
 
 <style>

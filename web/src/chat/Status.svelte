@@ -4,17 +4,18 @@
   import { toastOnError } from '../ui/toasts.svelte'
   import { getNavigation } from './navigation.svelte'
   import type { Workspace } from './model/types'
-  import { preferences } from './preferences.svelte'
+  import { declineNotifications, enableNotifications } from './notifications'
   import { t } from './t'
 
-  /** Banners for the connection status and the notification prompt. The model reports only outages longer than 3 s. */
+  /** Banners for the connection status and the notification prompt. */
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
   const waiting = $derived(workspace.unsent.length)
 
   function notify(on: boolean) {
-    nav.missed = false
-    toastOnError(preferences.notify(on))
+    if (on && nav.missed) toastOnError(enableNotifications(nav.missed.account))
+    else declineNotifications()
+    nav.missed = undefined
   }
 </script>
 

@@ -1,9 +1,28 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
-import { currentRoute, emptyRoute, formatRoute, type Pane, type Route } from './route'
-import type { App, Channel, Message, Workspace } from './model/types'
+import { currentRoute, emptyRoute, formatRoute, type Pane, type Route, type View } from './route'
+import type { EditSession } from './messages/edit.svelte'
+import type { App, Channel, Message, User, Workspace } from './model/types'
 
-export type DialogName = 'switcher' | 'browse' | 'create' | 'preferences' | 'keys'
+export type DialogName =
+  'switcher' | 'browse' | 'create' | 'preferences' | 'keys' | 'direct' | 'settings' | 'profile' | 'status' | 'dnd'
+
+/** A destructive action that waits for the user's confirmation. */
+export interface Confirmation {
+  readonly title: string
+  readonly text: string
+  /** The label of the confirm button. */
+  readonly action: string
+  /** The affected message, shown as a preview. */
+  readonly message?: Message
+  run(): Promise<unknown>
+}
+
+/** A dialog or popover about a specific object. */
+export type Overlay =
+  | ({ readonly kind: 'confirm' } & Confirmation)
+  | { readonly kind: 'reactions'; readonly message: Message }
+  | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
 
 const lastWorkspace = 'parley.workspace'
 const lastChannel = (workspaceId: string) => `parley.channel.${workspaceId}`
@@ -14,11 +33,15 @@ export class Navigation {
   /** Identifies the session. The URL is ambiguous if two users are signed in to the same workspace. */
   #workspaceId = $state('')
   dialog = $state<DialogName>()
-  /** True if the user missed a mention or reply and has not yet chosen whether to enable notifications. */
-  missed = $state(false)
+  overlay = $state.raw<Overlay>()
+  /** The edit in progress. It is stored here because the list unmounts rows that scroll out of view. */
+  editing = $state.raw<EditSession>()
+  /** The workspace in which the user missed a notification before choosing whether to enable them. */
+  missed = $state.raw<Workspace>()
   /** Incremented on each navigation, so that following the same link again scrolls to the message again. */
   visit = $state(0)
 
+  readonly #wide = new MediaQuery('min-width: 64rem')
   readonly #phone = new MediaQuery('max-width: 47.99rem')
   /** Reports whether the viewport is too narrow for both the sidebar and the messages. */
   get phone(): boolean {
@@ -35,14 +58,15 @@ export class Navigation {
     return fits.find((w) => w.id === this.#workspaceId) ?? fits[0] ?? workspaces[0]
   })
 
-  /** The channel in the URL. Except on phones, it defaults to the last opened channel or else the first one. */
+  /** The channel in the main area. Except on phones, it defaults to the last opened channel or else the first one. */
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
-    if (!ws) return ''
+    if (!ws || this.route.view) return ''
     if (this.route.channelId && ws.slug === this.route.slug) return this.route.channelId
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
-    return ws.channel(last)?.isMember ? last : (ws.channels[0]?.id ?? '')
+    const listed = [...ws.channels, ...ws.directs]
+    return (listed.find((c) => c.id === last) ?? listed[0])?.id ?? ''
   })
 
   readonly channel: Channel | undefined = $derived(this.workspace?.channel(this.channelId))
@@ -62,12 +86,13 @@ export class Navigation {
     const state = history.state as { workspaceId?: string } | null
     this.#workspaceId = state?.workspaceId ?? localStorage.getItem(lastWorkspace) ?? ''
     this.route = currentRoute()
-    this.dialog = undefined
+    this.dialog = this.overlay = undefined
     this.visit++
   }
 
   #go(workspace: Workspace, route: Omit<Route, 'slug'>, replace = false) {
     this.#workspaceId = workspace.id
+    if (this.overlay?.kind === 'user') this.overlay = undefined
     this.route = { ...route, slug: workspace.slug }
     this.visit++
     localStorage.setItem(lastWorkspace, workspace.id)
@@ -79,15 +104,58 @@ export class Navigation {
     this.#go(workspace, { channelId: '', messageId: '' })
   }
 
-  /** Opens a channel. The search pane stays open, except on phones. */
-  openChannel(channelId: string, messageId = '', workspace = this.workspace) {
-    if (!workspace) return
-    const pane = this.pane?.kind === 'search' && !this.phone ? this.pane : undefined
-    this.#go(workspace, { channelId, messageId, pane })
+  /** Puts the default channel in the URL, so that changes to the channel list do not replace it while it is open. */
+  keepChannel() {
+    if (!this.workspace || !this.channelId || this.route.channelId) return
+    if (this.route.slug && this.route.slug !== this.workspace.slug) return
+    this.#go(this.workspace, { ...this.route, channelId: this.channelId }, true)
   }
 
+  /** Opens a channel. The search or pins pane stays open if there is room for it. */
+  openChannel(channelId: string, messageId = '', workspace = this.workspace) {
+    if (!workspace) return
+    const keep = this.pane?.kind === 'search' || (this.pane?.kind === 'pins' && channelId === this.channelId)
+    this.#go(workspace, { channelId, messageId, pane: keep && this.#wide.current ? this.pane : undefined })
+  }
+
+  /** Opens the direct conversation with these users, creating it if necessary. */
+  async openDirect(userIds: readonly string[]) {
+    const workspace = this.workspace
+    if (!workspace) return
+    const others = userIds.filter((id) => id !== workspace.me.id)
+    const wanted = others.length > 0 ? others : [workspace.me.id]
+    // A conversation that is already open needs no request, so it is also available offline.
+    const open = workspace.directs.find(
+      ({ users, archived }) =>
+        !archived && users.length === wanted.length && users.every(({ id }) => wanted.includes(id)),
+    )
+    const channel = open ?? (await workspace.openDirect(others))
+    this.dialog = undefined
+    this.openChannel(channel.id, '', workspace)
+  }
+
+  async closeDirect(channelId: string) {
+    const workspace = this.workspace
+    await workspace?.closeDirect(channelId)
+    if (workspace === this.workspace && channelId === this.channelId) this.back()
+  }
+
+  openView(view: View) {
+    if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '', view })
+  }
+
+  /** Opens a thread beside the current view, or else beside its channel. */
   openThread(channelId: string, rootId: string, replyId?: string, workspace = this.workspace) {
-    if (workspace) this.#go(workspace, { channelId, messageId: '', pane: { kind: 'thread', rootId, replyId } })
+    const { view } = this.route
+    if (workspace) this.#go(workspace, { channelId, messageId: '', view, pane: { kind: 'thread', rootId, replyId } })
+  }
+
+  showUser(user: User, anchor: Element) {
+    this.overlay = { kind: 'user', user, anchor }
+  }
+
+  confirm(confirmation: Confirmation) {
+    this.overlay = { kind: 'confirm', ...confirmation }
   }
 
   /** Opens a message in its channel, or a reply in its thread. */
@@ -101,8 +169,8 @@ export class Navigation {
     if (this.workspace) this.#setPane({ kind: 'search', query }, replace)
   }
 
-  toggleDetails() {
-    this.#setPane(this.pane?.kind === 'about' ? undefined : { kind: 'about' })
+  togglePane(kind: 'about' | 'pins') {
+    this.#setPane(this.pane?.kind === kind ? undefined : { kind })
   }
 
   closePane() {
@@ -110,10 +178,11 @@ export class Navigation {
   }
 
   #setPane(pane: Pane | undefined, replace = false) {
-    if (this.workspace) this.#go(this.workspace, { channelId: this.channelId, messageId: '', pane }, replace)
+    const { view } = this.route
+    if (this.workspace) this.#go(this.workspace, { channelId: this.channelId, messageId: '', view, pane }, replace)
   }
 
-  /** Returns to the channel list on a phone. */
+  /** Returns to the channel list on a phone, and to the default channel otherwise. */
   back() {
     if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '' })
   }

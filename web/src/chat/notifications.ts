@@ -1,7 +1,7 @@
+import { channelLabel } from './channels'
 import type { Navigation } from './navigation.svelte'
-import type { Message, Notice, Workspace } from './model/types'
+import type { Account, Message, Notice, Workspace } from './model/types'
 import { plain } from './plain'
-import { preferences } from './preferences.svelte'
 import { t } from './t'
 
 /** The message that a notification opens. */
@@ -11,9 +11,21 @@ export interface NotificationTarget {
   url: string
 }
 
+const declinedKey = 'parley.notifications-declined'
+
+/** Requests the browser's permission and, if it is granted, turns notifications on for the account. */
+export async function enableNotifications(account: Account): Promise<void> {
+  if ((await Notification.requestPermission()) === 'granted') await account.setPreferences({ notices: 'mentions' })
+}
+
+/** Stops offering notifications in this browser, without turning them off on the user's other devices. */
+export function declineNotifications(): void {
+  localStorage.setItem(declinedKey, 'true')
+}
+
 /**
- * Shows browser notifications for mentions and replies while the page is hidden or unfocused. Mobile browsers require
- * the service worker to show them, and it reports clicks back. Returns a function that unsubscribes.
+ * Shows browser notifications while the page is hidden or unfocused. Mobile browsers require the service worker to show
+ * them, and it reports clicks back. Returns a function that unsubscribes.
  */
 export function watchNotifications(nav: Navigation): () => void {
   const stops = nav.app.workspaces.map((ws) => ws.onNotice((notice) => void notify(nav, ws, notice)))
@@ -31,11 +43,14 @@ export function watchNotifications(nav: Navigation): () => void {
 
 async function notify(nav: Navigation, workspace: Workspace, { kind, message, channel }: Notice) {
   if (!('Notification' in window) || (document.visibilityState === 'visible' && document.hasFocus())) return
-  if (!preferences.notices && Notification.permission !== 'denied') nav.missed = true
-  if (preferences.notices !== 'mentions' || Notification.permission !== 'granted') return
+  const { preferences, dnd } = workspace.account
+  if (channel.muted || dnd.active || preferences.notices === 'none' || Notification.permission === 'denied') return
+  if (!preferences.notices || Notification.permission !== 'granted') {
+    if (!localStorage.getItem(declinedKey)) nav.missed = workspace
+    return
+  }
   const worker = await navigator.serviceWorker?.getRegistration()
-  const author = message.author.label
-  const title = kind === 'reply' ? t.noticeReply(author, channel.name) : t.noticeMention(author, channel.name)
+  const title = titleOf({ kind, message, channel })
   const { id, channelId, threadRoot } = message
   const url = nav.linkTo(message, workspace)
   const data: NotificationTarget = { workspaceId: workspace.id, message: { id, channelId, threadRoot }, url }
@@ -43,4 +58,11 @@ async function notify(nav: Navigation, workspace: Workspace, { kind, message, ch
   await worker
     ?.showNotification(title, { body: plain(message, workspace).slice(0, 200), tag: id, icon: '/icon-192.png', data })
     .catch(() => undefined)
+}
+
+function titleOf({ kind, message, channel }: Notice): string {
+  const author = message.author.label
+  if (channel.direct)
+    return channel.users.length > 1 ? t.noticeGroup(author, channelLabel(channel)) : t.noticeDirect(author)
+  return kind === 'reply' ? t.noticeReply(author, channel.name) : t.noticeMention(author, channel.name)
 }

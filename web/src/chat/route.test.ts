@@ -16,6 +16,12 @@ test.each<[string, Route]>([
     { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'search', query: '"new deploy" from:bob' } },
   ],
   ['/w/acme/C1?about=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'about' } }],
+  ['/w/acme/C1?pins=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'pins' } }],
+  ['/w/acme?view=saved', { slug: 'acme', channelId: '', messageId: '', view: 'saved' }],
+  [
+    '/w/acme/C1?view=threads&thread=M2',
+    { slug: 'acme', channelId: 'C1', messageId: '', view: 'threads', pane: { kind: 'thread', rootId: 'M2' } },
+  ],
 ])('%s round-trips through parsing and formatting', (path, spot) => {
   expect(at(path)).toEqual(spot)
   expect(formatRoute(spot)).toBe(path)

@@ -2,7 +2,11 @@
 export type Pane =
   | { readonly kind: 'thread'; readonly rootId: string; readonly replyId?: string }
   | { readonly kind: 'search'; readonly query: string }
-  | { readonly kind: 'about' }
+  | { readonly kind: 'about' | 'pins' }
+
+/** The lists that replace the channel in the main area. */
+export const views = ['threads', 'mentions', 'saved'] as const
+export type View = (typeof views)[number]
 
 /** The navigation state encoded in the URL, used for links and browser history. */
 export interface Route {
@@ -10,6 +14,8 @@ export interface Route {
   readonly channelId: string
   /** The message to scroll to and highlight. */
   readonly messageId: string
+  /** If set, `channelId` only identifies the channel of the thread in the pane. */
+  readonly view?: View
   readonly pane?: Pane
 }
 
@@ -27,7 +33,8 @@ export function currentRoute(): Route {
 export function parseRoute(url: URL): Route {
   const [start, slug = '', channelId = '', messageId = ''] = url.pathname.split('/').slice(1).map(decoded)
   if (start !== 'w') return emptyRoute
-  return { slug, channelId, messageId, pane: paneOf(url.searchParams) }
+  const view = views.find((name) => name === url.searchParams.get('view'))
+  return { slug, channelId, messageId, view, pane: paneOf(url.searchParams) }
 }
 
 function paneOf(query: URLSearchParams): Pane | undefined {
@@ -35,19 +42,21 @@ function paneOf(query: URLSearchParams): Pane | undefined {
   if (rootId) return { kind: 'thread', rootId, replyId: query.get('reply') ?? undefined }
   const search = query.get('search')
   if (search !== null) return { kind: 'search', query: search }
+  if (query.has('pins')) return { kind: 'pins' }
   return query.has('about') ? { kind: 'about' } : undefined
 }
 
-export function formatRoute({ slug, channelId, messageId, pane }: Route): string {
+export function formatRoute({ slug, channelId, messageId, view, pane }: Route): string {
   if (!slug) return '/'
   const path = ['w', slug, channelId, messageId].filter(Boolean).map(encodeURIComponent).join('/')
   const query = new URLSearchParams()
+  if (view) query.set('view', view)
   if (pane?.kind === 'thread') {
     query.set('thread', pane.rootId)
     if (pane.replyId) query.set('reply', pane.replyId)
   }
   if (pane?.kind === 'search') query.set('search', pane.query)
-  if (pane?.kind === 'about') query.set('about', '')
+  if (pane?.kind === 'about' || pane?.kind === 'pins') query.set(pane.kind, '')
   return `/${path}${query.size ? `?${query}` : ''}`
 }
 

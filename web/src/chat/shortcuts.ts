@@ -1,3 +1,4 @@
+import { isUnread, markAllRead } from './channels'
 import { isComposing, shortcutKey } from './keyboard'
 import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
@@ -7,6 +8,16 @@ export function shortcut(event: KeyboardEvent, nav: Navigation): void {
   if (event.defaultPrevented || isComposing(event)) return
   const command = event.ctrlKey || event.metaKey
   if (run(event, command, nav)) event.preventDefault()
+}
+
+/** The shortcuts with Ctrl+Shift. Threads uses Y because browsers reserve T. */
+const withShift: Record<string, (nav: Navigation) => void> = {
+  f: (nav) => nav.search(''),
+  l: (nav) => open(nav, 'browse'),
+  k: (nav) => open(nav, 'direct'),
+  y: (nav) => nav.openView('threads'),
+  m: (nav) => nav.openView('mentions'),
+  s: (nav) => nav.openView('saved'),
 }
 
 function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
@@ -22,11 +33,15 @@ function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
       return true
     }
   }
-  if (command && event.shiftKey && key === 'f') {
-    nav.search('')
+  const shifted = command && event.shiftKey && !event.altKey ? withShift[key] : undefined
+  if (shifted) {
+    shifted(nav)
     return true
   }
-  if (command && event.shiftKey && key === 'l') return open(nav, 'browse')
+  if (key === 'escape' && event.shiftKey && !command && !nav.dialog && !nav.overlay) {
+    markAllRead(nav)
+    return true
+  }
   if (event.altKey && !command && (key === 'arrowdown' || key === 'arrowup')) {
     return toChannel(nav, key === 'arrowdown' ? 1 : -1, event.shiftKey)
   }
@@ -41,12 +56,13 @@ function open(nav: Navigation, dialog: Navigation['dialog']): boolean {
 
 /** Opens the next or previous channel, optionally skipping those without unread messages. */
 function toChannel(nav: Navigation, step: 1 | -1, unread: boolean): boolean {
-  const channels = nav.workspace?.channels ?? []
-  const at = channels.findIndex((c) => c.id === nav.channelId)
-  const fits = (c: Channel) => !unread || (c.unread > 0 && !c.muted)
-  for (let n = 1; n < channels.length; n++) {
+  const channels = nav.workspace ? [...nav.workspace.channels, ...nav.workspace.directs] : []
+  const current = channels.findIndex((c) => c.id === nav.channelId)
+  const at = current < 0 && step < 0 ? 0 : current
+  const fits = (c: Channel) => !unread || isUnread(c)
+  for (let n = 1; n <= channels.length; n++) {
     const channel = channels[(at + step * n + channels.length * n) % channels.length]
-    if (!channel || !fits(channel)) continue
+    if (!channel || channel.id === nav.channelId || !fits(channel)) continue
     nav.openChannel(channel.id)
     return true
   }

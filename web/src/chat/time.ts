@@ -82,3 +82,21 @@ export function formatShort(time: number, now = nowByDay()): string {
   if (dayOf(time) === dayOf(now)) return clock(time)
   return sameYear(time, now) ? day(time) : dayWithYear(time)
 }
+
+/** Formats the end of a snooze or status. It includes the date unless that is today. */
+export function formatDeadline(time: number): string {
+  return dayOf(time) === dayOf(nowByDay()) ? clock(time) : `${formatShort(time)}, ${clock(time)}`
+}
+
+/** Returns the current time in an IANA time zone, or '' if the browser does not know the zone. */
+export function clockIn(timeZone: string): string {
+  try {
+    return new Date(nowByMinute()).toLocaleTimeString(language.tag, { timeStyle: 'short', timeZone })
+  } catch {
+    return ''
+  }
+}
+
+export function browserTimeZone(): string {
+  return Intl.DateTimeFormat().resolvedOptions().timeZone
+}

@@ -14,6 +14,7 @@
     | 'form'
     | 'title'
     | 'tabindex'
+    | 'autofocus'
     | 'disabled'
     | 'onclick'
     | 'aria-label'
@@ -41,6 +42,7 @@
     form,
     title,
     tabindex,
+    autofocus,
     disabled,
     onclick,
     'aria-label': name,
@@ -58,11 +60,13 @@
   }: Props = $props()
 </script>
 
+<!-- svelte-ignore a11y_autofocus (used only in dialogs) -->
 <button
   bind:this={element}
   {type}
   {form}
   {tabindex}
+  {autofocus}
   {onclick}
   class={['button', kind, small && 'small', !children && 'square', className]}
   disabled={disabled || busy}

@@ -2,6 +2,7 @@
   import { X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from './Button.svelte'
+  import { modal } from './focus'
   import { uiStrings } from './i18n'
 
   interface Props {
@@ -17,17 +18,11 @@
   let { title, onclose, wide = false, children, actions }: Props = $props()
   const id = $props.id()
 
-  // The browser traps focus in a modal dialog and restores it on close.
-  function show(dialog: HTMLDialogElement) {
-    dialog.showModal()
-    return () => dialog.close()
-  }
-
   let pressedBackdrop = false
 </script>
 
 <dialog
-  {@attach show}
+  {@attach modal}
   class={{ wide }}
   aria-labelledby="{id}-title"
   oncancel={(event) => {

@@ -6,6 +6,8 @@
     icon?: IconNode
     /** Set for radio and toggle items. */
     checked?: boolean
+    /** The key that runs the same action while the menu is closed. */
+    shortcut?: string
     danger?: boolean
     disabled?: boolean
     onselect: () => void
@@ -69,13 +71,7 @@
 
 {#if open && button}
   <Popover anchor={button} {align} onclose={close}>
-    <div
-      role="menu"
-      tabindex="-1"
-      aria-label={label}
-      onkeydown={onKeydown}
-      {@attach (menu) => entries(menu)[0]?.focus()}
-    >
+    <div role="menu" tabindex="-1" aria-label={label} onkeydown={onKeydown}>
       {#each items as item, i (i)}
         {#if item === 'line'}
           <hr />
@@ -94,6 +90,7 @@
           >
             {#if item.icon}<Icon icon={item.icon} size={16} />{/if}
             <span>{item.label}</span>
+            {#if item.shortcut}<kbd aria-hidden="true">{item.shortcut}</kbd>{/if}
             {#if item.checked}<Icon icon={Check} size={16} />{/if}
           </button>
         {/if}
@@ -139,6 +136,18 @@
   button:disabled {
     color: var(--quiet);
     cursor: default;
+  }
+
+  kbd {
+    margin-inline-start: var(--s4);
+    color: var(--quiet);
+    font-size: var(--tiny);
+  }
+
+  @media (pointer: coarse) {
+    kbd {
+      display: none;
+    }
   }
 
   hr {

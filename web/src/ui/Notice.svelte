@@ -23,6 +23,8 @@
 <style>
   .notice {
     display: flex;
+    flex-wrap: wrap;
+    justify-content: flex-end;
     align-items: center;
     gap: var(--s2);
     padding: var(--s2) var(--s3);
@@ -31,7 +33,7 @@
   }
 
   div > div {
-    flex: 1;
+    flex: 1 1 12rem;
     min-width: 0;
     overflow-wrap: anywhere;
   }

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { rememberFocus } from './focus'
 
   interface Props {
     /** The element that the popover is positioned against. */
@@ -16,6 +17,7 @@
   // A native popover is in the top layer, so it is never clipped and the browser handles dismissal.
   function show(popover: HTMLElement) {
     const place = () => {
+      if (!anchor.isConnected) return
       const at = anchor.getBoundingClientRect()
       const own = popover.getBoundingClientRect()
       const gap = 4
@@ -26,23 +28,31 @@
       popover.style.top = `${Math.max(gap, Math.min(top, innerHeight - own.height - gap))}px`
       popover.style.left = `${Math.max(gap, Math.min(left, innerWidth - own.width - gap))}px`
     }
+    const restoreFocus = rememberFocus()
     popover.showPopover()
     place()
+    popover.querySelector<HTMLElement>('input, button:enabled')?.focus()
     const size = new ResizeObserver(place)
     size.observe(popover)
     addEventListener('resize', place)
     return () => {
+      restoreFocus()
       size.disconnect()
       removeEventListener('resize', place)
     }
   }
 </script>
 
+<!-- svelte-ignore a11y_no_static_element_interactions -->
 <div
   popover="auto"
   {@attach show}
+  onkeydown={(event) => {
+    // Escape closes only the popover, not the pane or editor that contains it.
+    if (event.key === 'Escape') event.stopPropagation()
+  }}
   ontoggle={(event) => {
-    if (event.newState === 'closed') onclose()
+    if (event.newState === 'closed' && event.currentTarget.isConnected) onclose()
   }}
 >
   {@render children()}

@@ -9,7 +9,7 @@
 <div class="toasts" role="status">
   {#each toasts.shown as toast (toast.id)}
     <div class={['toast', { bad: toast.bad }]}>
-      <p dir="auto">{toast.text}</p>
+      <p class={{ reason: toast.bad }} dir="auto">{toast.text}</p>
       {const action = $derived(toast.action)}
       {#if action}
         <Button
@@ -32,7 +32,8 @@
   .toasts {
     position: fixed;
     z-index: 10;
-    inset: auto 0 var(--s6);
+    /* Stay clear of the chat's composer. */
+    inset: auto 0 8rem;
     display: grid;
     justify-items: center;
     gap: var(--s2);

@@ -1,6 +1,7 @@
 import { start } from '../../ui/start'
 import App from '../App.svelte'
-import type { App as Model, Status, Timeline, Workspace } from '../model/types'
+import type { App as Model, Channel, Status, Timeline, Workspace } from '../model/types'
+import { EmojiModel } from '../model/emoji.svelte'
 import { openFakeApp } from '../model/fake.svelte'
 
 /**
@@ -16,16 +17,32 @@ const app = openFakeApp({
   messages: number('messages', 400),
 })
 
+// Screen tests change the model to simulate other users and server errors.
+Object.assign(window, { demo: app })
+
+// The fake's table lacks the emoji of the quick reactions and suggested statuses.
+const { symbol } = app.emoji
+const fullTable = new EmojiModel()
+app.emoji.symbol = (name) => name && (symbol(name) || fullTable.symbol(name))
+
 type Changeable<T> = { -readonly [K in keyof T]: T[K] }
 const workspace = app.workspaces[0] as Changeable<Workspace> | undefined
 
 const long = 'customer-success-and-onboarding-of-enterprise-accounts-in-northern-europe-and-beyond'
+
+const changeGeneral = (change: Partial<Channel>) => Object.assign(workspace?.channel('C0000') ?? {}, change)
 
 const states: Record<string, () => unknown> = {
   nobody: () => ((app as Changeable<Model>).workspaces = []),
   offline: () => workspace && (workspace.status = 'offline' satisfies Status),
   reconnecting: () => workspace && (workspace.status = 'reconnecting' satisfies Status),
   long: () => workspace?.createChannel({ name: long, topic: `${long.replaceAll('-', ' ')}. `.repeat(3) }),
+  archived: () => changeGeneral({ archived: true }),
+  removed: () => changeGeneral({ isMember: false, noAccess: true }),
+  announcement: () => {
+    Object.assign(workspace?.me ?? {}, { admin: false })
+    changeGeneral({ announcement: true, mentions: 1 })
+  },
   error: () => {
     const room = workspace?.open(workspace.channels[0]?.id ?? '') as Changeable<Timeline> | undefined
     if (room)

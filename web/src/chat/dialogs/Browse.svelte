@@ -1,12 +1,11 @@
 <script lang="ts">
-  import { Hash, Lock } from 'lucide'
+  import { Hash } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
-  import Icon from '../../ui/Icon.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { toastOnError } from '../../ui/toasts.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
@@ -61,17 +60,23 @@
     <ul aria-busy={loading}>
       {#each channels as channel (channel.id)}
         <li>
-          <Icon icon={channel.private ? Lock : Hash} />
+          <ChannelIcon {channel} />
           <div class="words">
             <button class="cut" onclick={() => open(channel)}><bdi>{channel.name}</bdi></button>
             <p class="cut">
               {t.memberCount(channel.memberCount)}{#if channel.topic}&ensp;·&ensp;<bdi>{channel.topic}</bdi>{/if}
             </p>
           </div>
-          {#if channel.isMember}
+          {#if channel.archived}
+            <span class="joined">{t.archived}</span>
+          {:else if channel.isMember}
             <span class="joined">{t.joined}</span>
           {:else}
-            <Button small aria-label={t.joinChannel(channel.name)} onclick={() => toastOnError(join(channel))}>
+            <Button
+              small
+              aria-label={t.joinChannel(channel.name)}
+              onclick={() => join(channel).catch((err: Error) => (problem = err.message))}
+            >
               {t.join}
             </Button>
           {/if}

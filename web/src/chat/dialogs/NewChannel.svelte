@@ -1,7 +1,9 @@
 <script lang="ts">
   import Button from '../../ui/Button.svelte'
+  import Checkbox from '../../ui/Checkbox.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
+  import { normalizeName } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Problem, Workspace } from '../model/types'
   import { t } from '../t'
@@ -16,8 +18,7 @@
   let busy = $state(false)
   let problem = $state.raw<Problem>()
 
-  /** The normalized channel name, in lowercase and without spaces. The hint previews it. */
-  const normalizedName = $derived(name.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-'))
+  const normalizedName = $derived(normalizeName(name))
 
   async function create(event: SubmitEvent) {
     event.preventDefault()
@@ -50,10 +51,7 @@
       hint={normalizedName && normalizedName !== name ? t.willBe(normalizedName) : undefined}
     />
     <Field label={t.topic} placeholder={t.topicHint} maxlength={250} bind:value={topic} error={errorOf('topic')} />
-    <label>
-      <input type="checkbox" bind:checked={isPrivate} />
-      <span>{t.private}<br /><small>{t.privateHint}</small></span>
-    </label>
+    <Checkbox label={t.private} hint={t.privateHint} bind:checked={isPrivate} />
   </form>
   {#snippet actions()}
     <Button onclick={onclose}>{t.cancel}</Button>
@@ -65,23 +63,5 @@
   form {
     display: grid;
     gap: var(--s4);
-  }
-
-  label {
-    display: flex;
-    align-items: start;
-    gap: var(--s3);
-    cursor: pointer;
-  }
-
-  input {
-    width: 1.1rem;
-    height: 1.1rem;
-    margin: 0.15rem 0 0;
-  }
-
-  small {
-    color: var(--quiet);
-    font-size: var(--small);
   }
 </style>

@@ -1,13 +1,12 @@
 <script lang="ts">
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
-  import { language, languages, type Language } from '../../ui/language.svelte'
+  import { language, languages } from '../../ui/language.svelte'
   import { appearance, type Theme } from '../../ui/appearance.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { toastOnError } from '../../ui/toasts.svelte'
-  import type { Device, Workspace } from '../model/types'
-  import { preferences } from '../preferences.svelte'
+  import type { Device, Preferences, Problem, Workspace } from '../model/types'
+  import { enableNotifications } from '../notifications'
   import { t } from '../t'
   import { formatShort } from '../time'
 
@@ -22,8 +21,21 @@
   const supported = 'Notification' in window
   let permission = $state(supported ? Notification.permission : 'denied')
 
-  async function notify(on: boolean) {
-    permission = await preferences.notify(on)
+  const { preferences } = $derived(workspace.account)
+  const notifying = $derived(preferences.notices === 'mentions' && permission === 'granted')
+
+  let problem = $state('')
+  const report = (err: Problem) => void (problem = err.message)
+
+  function set(change: Partial<Preferences>) {
+    problem = ''
+    return workspace.account.setPreferences(change).catch(report)
+  }
+
+  async function notify(input: HTMLInputElement) {
+    await (input.checked ? enableNotifications(workspace.account).catch(report) : set({ notices: 'none' }))
+    permission = Notification.permission
+    input.checked = notifying
   }
 
   let attempt = $state(0)
@@ -39,6 +51,7 @@
 </script>
 
 <Dialog title={t.preferences} {onclose}>
+  {#if problem}<Notice kind="bad">{problem}</Notice>{/if}
   <section>
     <h3 id="theme">{t.theme}</h3>
     <div class="choice" role="radiogroup" aria-labelledby="theme">
@@ -48,7 +61,7 @@
             type="radio"
             name="theme"
             checked={appearance.theme === value}
-            onchange={() => appearance.choose(value)}
+            onchange={() => set({ theme: value })}
           />
           {label}
         </label>
@@ -59,10 +72,7 @@
   <section>
     <label class="line">
       <span>{t.language}</span>
-      <select
-        value={language.current}
-        onchange={(event) => toastOnError(language.choose(event.currentTarget.value as Language))}
-      >
+      <select value={language.current} onchange={(event) => set({ language: event.currentTarget.value })}>
         {#each Object.entries(languages) as [code, name] (code)}<option value={code} lang={code}>{name}</option>{/each}
       </select>
     </label>
@@ -71,7 +81,11 @@
   <section>
     <label class="line">
       <span>{t.enterSends}<small>{t.enterSendsHint}</small></span>
-      <input type="checkbox" role="switch" bind:checked={preferences.enterSends} />
+      <input
+        type="checkbox"
+        role="switch"
+        bind:checked={() => preferences.enterSends, (enterSends) => set({ enterSends })}
+      />
     </label>
     <label class="line">
       <span>{t.notify}<small>{t.notifyHint}</small></span>
@@ -79,8 +93,8 @@
         type="checkbox"
         role="switch"
         disabled={permission === 'denied'}
-        checked={preferences.notices === 'mentions' && permission === 'granted'}
-        onchange={(event) => toastOnError(notify(event.currentTarget.checked))}
+        checked={notifying}
+        onchange={(event) => notify(event.currentTarget)}
       />
     </label>
     {#if permission === 'denied'}<Notice kind="warn">{supported ? t.notifyDenied : t.notifyMissing}</Notice>{/if}
@@ -100,7 +114,7 @@
               <small>{device.here ? t.thisDevice : t.lastSeen(formatShort(device.seen))}</small>
             </span>
             {#if !device.here}
-              <Button small aria-label={t.endDevice(device.name)} onclick={() => toastOnError(end(device))}>
+              <Button small aria-label={t.endDevice(device.name)} onclick={() => end(device).catch(report)}>
                 {t.signOut}
               </Button>
             {/if}

@@ -1,8 +1,14 @@
 <script lang="ts">
-  import { Hash, Lock, MessageSquare, Search } from 'lucide'
+  import { MessageSquare, Search } from 'lucide'
+  import { untrack } from 'svelte'
+  import { modal } from '../../ui/focus'
   import Icon from '../../ui/Icon.svelte'
   import { uiStrings } from '../../ui/i18n'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
+  import { channelLabel, isVisible } from '../channels'
+  import { fold } from '../model/spans'
   import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Found, User, SearchHit, Workspace } from '../model/types'
@@ -24,7 +30,7 @@
 
   /** The entries for an empty query: channels with mentions, then unread ones, then the most recently active. */
   const recent = $derived(
-    workspace.channels
+    [...workspace.channels, ...workspace.directs]
       .filter((c) => c.id !== nav.channelId)
       .sort(
         (a, b) =>
@@ -52,8 +58,10 @@
     const showResults = (found: Found) => {
       if (!canceled) ({ channels, users } = found)
     }
-    void workspace.find(bare, { limit: 6, kinds, known: true }).then(showResults)
-    void workspace.find(bare, { limit: 6, kinds }).then(showResults)
+    untrack(() => {
+      void workspace.find(bare, { limit: 6, kinds, known: true }).then(showResults)
+      void workspace.find(bare, { limit: 6, kinds }).then(showResults)
+    })
     const wait = setTimeout(async () => {
       const page = await workspace.search(text).catch(() => undefined)
       if (!canceled) hits = page?.items.slice(0, 5) ?? []
@@ -62,6 +70,14 @@
       canceled = true
       clearTimeout(wait)
     }
+  })
+
+  /** The group conversations whose participants match every word. One-to-one conversations appear as users. */
+  const groups = $derived.by(() => {
+    const words = fold(query).match(/[^\s,@]+/g)
+    return workspace.directs
+      .filter((c) => c.users.length > 1 && words?.every((word) => fold(c.name).includes(word)))
+      .slice(0, 4)
   })
 
   type Entry =
@@ -73,7 +89,10 @@
   const entries = $derived<Entry[]>([
     ...(query.trim() ? channels : recent).map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
     ...users.map((user) => ({ key: user.id, kind: 'person' as const, user })),
-    ...hits.map((hit) => ({ key: hit.message.id, kind: 'hit' as const, hit })),
+    ...groups.map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
+    ...hits
+      .filter((hit) => isVisible(hit, workspace))
+      .map((hit) => ({ key: hit.message.id, kind: 'hit' as const, hit })),
     ...(query.trim() ? [{ key: 'search', kind: 'search' as const }] : []),
   ])
 
@@ -88,7 +107,7 @@
     if (!entry) return
     onclose()
     if (entry.kind === 'channel') nav.openChannel(entry.channel.id)
-    else if (entry.kind === 'person') nav.search(`from:${entry.user.name}`)
+    else if (entry.kind === 'person') toastOnError(nav.openDirect([entry.user.id]))
     else if (entry.kind === 'hit') nav.openMessage(entry.hit.message)
     else nav.search(query.trim())
   }
@@ -104,15 +123,10 @@
     else return
     event.preventDefault()
   }
-
-  function show(dialog: HTMLDialogElement) {
-    dialog.showModal()
-    return () => dialog.close()
-  }
 </script>
 
 <dialog
-  {@attach show}
+  {@attach modal}
   aria-label={t.jumpTo}
   oncancel={(event) => {
     event.preventDefault()
@@ -153,17 +167,19 @@
             onclick={() => go(entry)}
           >
             {#if entry.kind === 'channel'}
-              <Icon icon={entry.channel.private ? Lock : Hash} />
+              <ChannelIcon channel={entry.channel} />
               <bdi class="cut">{entry.channel.name}</bdi>
-              <span class="about cut">{entry.channel.isMember ? '' : t.notJoined}</span>
+              <span class="about cut">
+                {entry.channel.archived ? t.archived : entry.channel.isMember ? '' : t.notJoined}
+              </span>
             {:else if entry.kind === 'person'}
               <Avatar user={entry.user} size={22} presence />
               <bdi class="cut">{entry.user.label}</bdi>
-              <span class="about cut">{t.messagesBy}</span>
+              <span class="about cut">{entry.user.title || t.directMessage}</span>
             {:else if entry.kind === 'hit'}
               <Icon icon={MessageSquare} />
               <bdi class="cut">{entry.hit.message.author.label}: {plain(entry.hit.message, workspace)}</bdi>
-              <span class="about cut">#{entry.hit.channel.name} · {formatShort(entry.hit.message.time)}</span>
+              <span class="about cut">{channelLabel(entry.hit.channel)} · {formatShort(entry.hit.message.time)}</span>
             {:else}
               <Icon icon={Search} />
               <span class="cut">{t.searchFor(query.trim())}</span>
@@ -245,6 +261,10 @@
     padding: 0 var(--s2);
     border-radius: var(--round);
     cursor: pointer;
+  }
+
+  [role='option'] > :global(svg) {
+    margin-inline: 2px;
   }
 
   [aria-selected='true'] {

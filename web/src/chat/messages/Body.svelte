@@ -3,10 +3,12 @@
   import Button from '../../ui/Button.svelte'
   import type { Block, Mark } from '../model/types'
   import { t } from '../t'
+  import { formatFull } from '../time'
   import Body from './Body.svelte'
   import Line from './Line.svelte'
 
-  let { body }: { body: readonly Block[] } = $props()
+  /** `edited` is the time of the last edit, which adds a label after the text. */
+  let { body, edited = 0 }: { body: readonly Block[]; edited?: number } = $props()
 
   let copied = $state(-1)
 
@@ -37,9 +39,12 @@
   })
 </script>
 
+{#snippet label()}<small title={formatFull(edited)}>{t.edited}</small>{/snippet}
+
 {#each body as block, i (i)}
   {#if block.type === 'paragraph'}
-    <p dir="auto" class={{ large }}><Line content={block.content} /></p>
+    <!-- prettier-ignore -->
+    <p dir="auto" class={{ large }}>{#if edited && i === body.length - 1}<span><Line content={block.content} /></span>&nbsp;{@render label()}{:else}<Line content={block.content} />{/if}</p>
   {:else if block.type === 'quote'}
     <blockquote dir="auto"><Body body={block.content} /></blockquote>
   {:else}
@@ -62,8 +67,16 @@
     </div>
   {/if}
 {/each}
+{#if edited && body.at(-1)?.type !== 'paragraph'}<div>{@render label()}</div>{/if}
 
 <style>
+  small {
+    color: var(--quiet);
+    font-size: var(--tiny);
+    unicode-bidi: isolate;
+    user-select: none;
+  }
+
   p {
     /* Each line takes its direction from its own text. */
     unicode-bidi: plaintext;

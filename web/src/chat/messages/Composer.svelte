@@ -1,17 +1,13 @@
 <script lang="ts">
-  import { AtSign, Bold, Code, Italic, List, SendHorizontal, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
+  import { SendHorizontal } from 'lucide'
   import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
-  import Popover from '../../ui/Popover.svelte'
-  import Avatar from '../Avatar.svelte'
-  import { isComposing, shortcutKey } from '../keyboard'
-  import { getNavigation } from '../navigation.svelte'
+  import Checkbox from '../../ui/Checkbox.svelte'
   import type { Timeline, Workspace } from '../model/types'
-  import { preferences } from '../preferences.svelte'
   import { t } from '../t'
-  import { findTrigger, findSuggestions, linkChannels, type Trigger, type Suggestion } from './complete'
-  import { startMention, toggleFence, toggleInline } from './format'
-  import { formatPaste } from './paste'
+  import { maxLength, toMessageText } from './edit.svelte'
+  import Editor from './Editor.svelte'
+  import NonMembers from './NonMembers.svelte'
 
   interface Props {
     workspace: Workspace
@@ -19,345 +15,85 @@
     timeline: Timeline
     /** The placeholder and accessible name of the input. */
     label: string
+    /** If set, a checkbox with this label also sends the reply to the channel. */
+    broadcastLabel?: string
     onpost: () => void
-    /** Called on Arrow Up in an empty input, to move focus to the messages. */
-    onup: () => void
+    /** Called on Arrow Up in an empty input, to edit the user's last message or, with Shift, to focus the list. */
+    onup: (edit: boolean) => void
   }
 
-  let { workspace, channelId, timeline, label, onpost, onup }: Props = $props()
-  const nav = getNavigation()
-  const id = $props.id()
+  let { workspace, channelId, timeline, label, broadcastLabel, onpost, onup }: Props = $props()
 
-  /** The server's limit on message length. */
-  const maxLength = 40_000
-
-  let field = $state<HTMLTextAreaElement>()
-  let emojiButton = $state<HTMLButtonElement>()
-  let picking = $state(false)
-  let trigger = $state.raw<Trigger>()
-  let suggestions = $state.raw<readonly Suggestion[]>([])
-  let chosen = $state(0)
-
-  const touch = matchMedia('(pointer: coarse)').matches
-  const empty = $derived(timeline.draft.trim() === '')
-  const tooLong = $derived(timeline.draft.length > maxLength)
+  let editor = $state<Editor>()
+  let broadcast = $state(false)
+  const sendable = $derived(timeline.draft.trim() !== '' && timeline.draft.length <= maxLength)
 
   export function focus() {
-    field?.focus()
+    editor?.focus()
   }
 
   onMount(() => {
-    if (!touch) focus()
+    if (!matchMedia('(pointer: coarse)').matches) focus()
   })
 
-  /** Inserts text as if the user had typed it, so that undo works. */
-  function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
-    if (!field) return
-    field.focus()
-    field.setSelectionRange(from, to)
-    // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
-    if (!document.execCommand('insertText', false, text)) {
-      field.setRangeText(text, from, to, 'end')
-      timeline.draft = field.value
-    }
-  }
-
-  async function suggest() {
-    if (!field) return
-    const now = field.selectionStart === field.selectionEnd ? findTrigger(field.value, field.selectionStart) : undefined
-    trigger = now
-    if (!now) {
-      suggestions = []
-      return
-    }
-    const first = await findSuggestions(now, nav.app, workspace, channelId, true)
-    if (trigger !== now) return
-    suggestions = first
-    chosen = 0
-    const all = await findSuggestions(now, nav.app, workspace, channelId)
-    if (trigger !== now || suggestions !== first) return
-    const selectedId = first[chosen]?.id
-    suggestions = all
-    chosen = Math.max(
-      0,
-      all.findIndex((c) => c.id === selectedId),
-    )
-  }
-
-  function acceptSuggestion(choice: Suggestion | undefined) {
-    if (trigger && choice) insert(choice.insert, trigger.start, trigger.end)
-    trigger = undefined
-    suggestions = []
-  }
-
   function post() {
-    if (empty || tooLong) return
-    timeline.post(linkChannels(timeline.draft.replace(/^\s*\n|\s+$/g, ''), workspace))
+    if (!sendable) return
+    timeline.post(toMessageText(timeline.draft, workspace), { broadcast: broadcast && !!broadcastLabel })
     timeline.draft = ''
-    trigger = undefined
-    suggestions = []
+    broadcast = false
+    focus()
     onpost()
   }
 
-  /** Adds or removes formatting markers around the selection. */
-  function toggleFormat(marker: string) {
-    if (!field) return
-    const selection = [field.value, field.selectionStart, field.selectionEnd] as const
-    const change = marker === '```' ? toggleFence(...selection) : toggleInline(...selection, marker)
-    insert(change.text, change.from, change.to)
-    field.setSelectionRange(change.start, change.end)
-  }
-
-  /** Adds a prefix to each selected line. */
-  function prefixLines(prefix: string) {
-    if (!field) return
-    const { selectionStart, selectionEnd, value } = field
-    const from = value.lastIndexOf('\n', selectionStart - 1) + 1
-    const text = value.slice(from, selectionEnd)
-    insert(text.replace(/^/gm, prefix), from, selectionEnd)
-  }
-
-  const beforeCaret = () => field?.value.slice(0, field.selectionStart) ?? ''
-  const inCode = () => beforeCaret().split('```').length % 2 === 0
-
-  function choiceKeys(event: KeyboardEvent): boolean {
-    if (suggestions.length === 0) return false
-    // If the user has already typed the whole suggestion, Enter sends the message.
-    const typed = trigger && field?.value.slice(trigger.start, trigger.end)
-    if (event.key === 'Enter' && suggestions[chosen]?.insert.trim() === typed) return false
-    const to = { ArrowDown: chosen + 1, ArrowUp: chosen - 1 }[event.key]
-    if (to !== undefined) chosen = (to + suggestions.length) % suggestions.length
-    else if (event.key === 'Tab' || event.key === 'Enter') acceptSuggestion(suggestions[chosen])
-    else if (event.key === 'Escape') suggestions = []
-    else return false
-    return true
-  }
-
-  function markKeys(event: KeyboardEvent): boolean {
-    if (!(event.ctrlKey || event.metaKey) || event.altKey) return false
-    const key = shortcutKey(event)
-    if (key === 'b') toggleFormat('*')
-    else if (key === 'i') toggleFormat('_')
-    else if (event.shiftKey && key === 'x') toggleFormat('~')
-    else if (event.shiftKey && key === 'c') toggleFormat('`')
-    else return false
-    return true
-  }
-
-  function sends(event: KeyboardEvent): boolean {
-    if (event.key !== 'Enter') return false
-    if (event.ctrlKey || event.metaKey) return true
-    return preferences.enterSends && !touch && !event.shiftKey && !event.altKey && !inCode()
-  }
-
-  let plainPaste = false
-
   function onKeydown(event: KeyboardEvent) {
-    plainPaste = event.shiftKey
-    if (isComposing(event)) return
-    if (choiceKeys(event) || markKeys(event)) event.preventDefault()
-    else if (sends(event)) {
-      event.preventDefault()
-      post()
-    } else if (event.key === 'ArrowUp' && timeline.draft === '') {
-      event.preventDefault()
-      onup()
-    }
-  }
-
-  function paste(event: ClipboardEvent) {
-    const data = event.clipboardData
-    if (!data || plainPaste || inCode()) return
-    const text = formatPaste({
-      text: data.getData('text/plain'),
-      html: data.getData('text/html'),
-      fromEditor: data.types.includes('vscode-editor-data'),
-    })
-    if (text === undefined || !field) return
+    if (event.key !== 'ArrowUp' || event.altKey || timeline.draft !== '') return
     event.preventDefault()
-    if (!text.startsWith('```')) return insert(text)
-    const before = beforeCaret()
-    insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
+    onup(!event.shiftKey)
   }
 
-  const typists = $derived(timeline.typists.map((user) => user.label))
+  const note = $derived.by(() => {
+    if (timeline.typists.length > 0) return t.typing(timeline.typists.map((user) => user.label))
+    const [user, ...others] = workspace.channel(channelId)?.users ?? []
+    return others.length === 0 && user?.presence === 'dnd' && user.id !== workspace.me.id ? t.hasPaused(user.label) : ''
+  })
 </script>
 
 <div class="composer">
-  {#if suggestions.length > 0}
-    <div class="choices" role="listbox" id="{id}-choices" aria-label={t.suggestions}>
-      {#each suggestions as choice, i (choice.id)}
-        <!-- Focus stays in the input, which handles keyboard selection. -->
-        <!-- svelte-ignore a11y_click_events_have_key_events -->
-        <div
-          role="option"
-          tabindex="-1"
-          id="{id}-{i}"
-          aria-selected={i === chosen}
-          onpointerdown={(event) => event.preventDefault()}
-          onclick={() => acceptSuggestion(choice)}
-        >
-          {#if choice.userId}<Avatar user={workspace.user(choice.userId)} size={22} presence />{/if}
-          {#if choice.symbol}<span class="symbol">{choice.symbol}</span>{/if}
-          <bdi class="cut">{choice.label}</bdi>
-          {#if choice.about}<bdi class="about cut">{choice.about}</bdi>{/if}
-        </div>
-      {/each}
-    </div>
-  {/if}
-
-  <div class={['frame', { bad: tooLong }]}>
-    <!-- A hidden copy of the text sets the input's height, which avoids measuring on each keystroke. -->
-    <div class="grow">
-      <div class="copy" aria-hidden="true">{timeline.draft}&nbsp;</div>
-      <textarea
-        bind:this={field}
-        bind:value={timeline.draft}
-        rows="1"
-        dir="auto"
-        placeholder={label}
-        aria-label={label}
-        aria-autocomplete="list"
-        aria-controls={suggestions.length > 0 ? `${id}-choices` : undefined}
-        aria-activedescendant={suggestions.length > 0 ? `${id}-${chosen}` : undefined}
-        enterkeyhint={touch ? 'enter' : 'send'}
-        onkeydown={onKeydown}
-        oninput={() => {
-          timeline.typing()
-          void suggest()
-        }}
-        onclick={suggest}
-        onblur={() => (suggestions = [])}
-        onpaste={paste}></textarea>
-    </div>
-    <div class="tools" role="toolbar" aria-label={t.formatting}>
-      <div class="marks">
-        <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
-        <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
-        <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
-        <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
-        <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => toggleFormat('```')} />
-        <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
-        <Button kind="plain" small icon={List} label={t.list} onclick={() => prefixLines('- ')} />
-      </div>
-      <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert(startMention(beforeCaret()))} />
-      <Button
-        kind="plain"
-        small
-        icon={Smile}
-        label={t.emoji}
-        bind:element={emojiButton}
-        aria-haspopup="dialog"
-        aria-expanded={picking}
-        onclick={() => (picking = !picking)}
-      />
-      <span class="space"></span>
-      {#if tooLong}<span class="count">{t.tooLong(timeline.draft.length - maxLength)}</span>{/if}
-      <Button
-        kind={empty ? 'plain' : 'primary'}
-        small
-        icon={SendHorizontal}
-        label={t.send}
-        disabled={empty || tooLong}
-        onclick={post}
-      />
-    </div>
-  </div>
-  <p class="typing cut" aria-live="off">{typists.length > 0 ? t.typing(typists) : ''}</p>
+  {#if timeline.nonMembers.length > 0}<NonMembers {workspace} {channelId} {timeline} />{/if}
+  <Editor
+    bind:this={editor}
+    bind:value={timeline.draft}
+    {workspace}
+    {channelId}
+    {label}
+    onsubmit={post}
+    oninput={() => timeline.typing()}
+    onkeydown={onKeydown}
+  >
+    {#snippet options()}
+      {#if broadcastLabel}<div class="broadcast"><Checkbox label={broadcastLabel} bind:checked={broadcast} /></div>{/if}
+    {/snippet}
+    <Button
+      kind={sendable ? 'primary' : 'plain'}
+      small
+      icon={SendHorizontal}
+      label={t.send}
+      disabled={!sendable}
+      onclick={post}
+    />
+  </Editor>
+  <p class="typing cut" aria-live="off">{note}</p>
 </div>
-
-{#if picking && emojiButton}
-  <Popover anchor={emojiButton} onclose={() => (picking = false)}>
-    {#await import('./EmojiPicker.svelte') then { default: EmojiPicker }}
-      <EmojiPicker
-        emoji={nav.app.emoji}
-        onpick={(symbol) => {
-          picking = false
-          insert(symbol)
-        }}
-      />
-    {/await}
-  </Popover>
-{/if}
 
 <style>
   .composer {
-    position: relative;
     flex: none;
     padding: 0 var(--s4);
   }
 
-  .frame {
-    border: 1px solid var(--edge);
-    border-radius: var(--round-large);
-    background: var(--page);
-  }
-
-  .frame:focus-within {
-    border-color: var(--accent);
-    box-shadow: 0 0 0 1px var(--accent);
-  }
-
-  .frame.bad {
-    border-color: var(--bad);
-  }
-
-  .grow {
-    display: grid;
-    max-height: min(40dvh, 24rem);
-    overflow: auto;
-  }
-
-  .copy,
-  textarea {
-    grid-area: 1 / 1;
-    width: 100%;
-    min-height: 2.6rem;
-    padding: var(--s2) var(--s3);
-    border: 0;
-    background: none;
-    font: inherit;
-    line-height: 1.47;
-    white-space: pre-wrap;
-    overflow-wrap: anywhere;
-    resize: none;
-    overflow: hidden;
-  }
-
-  .copy {
-    visibility: hidden;
-  }
-
-  textarea {
-    outline: none;
-  }
-
-  textarea::placeholder {
+  .broadcast {
+    padding: var(--s1) var(--s3) var(--s2);
     color: var(--quiet);
-    opacity: 1;
-    white-space: nowrap;
-    overflow: hidden;
-  }
-
-  .tools {
-    display: flex;
-    align-items: center;
-    gap: 1px;
-    padding: 0 var(--s1) var(--s1);
-  }
-
-  .marks {
-    display: flex;
-    gap: 1px;
-  }
-
-  .space {
-    flex: 1;
-  }
-
-  .count {
-    padding: 0 var(--s2);
-    color: var(--bad);
     font-size: var(--small);
   }
 
@@ -369,62 +105,9 @@
     line-height: 1.5rem;
   }
 
-  .choices {
-    position: absolute;
-    z-index: 2;
-    inset: auto var(--s4) calc(100% + var(--s1));
-    padding: var(--s1);
-    border-radius: var(--round-large);
-    background: var(--raised);
-    box-shadow: var(--shadow);
-  }
-
-  [role='option'] {
-    display: flex;
-    align-items: center;
-    gap: var(--s2);
-    min-height: 2.25rem;
-    padding: 0 var(--s2);
-    border-radius: var(--round);
-    cursor: pointer;
-  }
-
-  [role='option']:hover {
-    background: var(--hover);
-  }
-
-  [role='option'][aria-selected='true'] {
-    background: var(--selected);
-  }
-
-  .symbol {
-    width: 22px;
-    font-size: 1.2rem;
-    text-align: center;
-  }
-
-  .about {
-    color: var(--quiet);
-    font-size: var(--small);
-  }
-
   @media (max-width: 47.99rem) {
     .composer {
       padding: 0 var(--s2);
-    }
-
-    .marks {
-      display: none;
-    }
-
-    .choices {
-      inset-inline: var(--s2);
-    }
-
-    /* Mobile browsers zoom in on inputs with a smaller font. */
-    .copy,
-    textarea {
-      font-size: 1rem;
     }
   }
 </style>

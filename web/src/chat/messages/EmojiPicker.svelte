@@ -1,9 +1,13 @@
 <script lang="ts">
+  import { onMount } from 'svelte'
   import { isComposing } from '../keyboard'
   import type { Emoji, EmojiTable } from '../model/types'
   import { t } from '../t'
 
-  let { emoji, onpick }: { emoji: EmojiTable; onpick: (symbol: string) => void } = $props()
+  let { emoji, onpick }: { emoji: EmojiTable; onpick: (emoji: Emoji) => void } = $props()
+
+  // The first lookup starts loading the table.
+  onMount(() => void emoji.symbol(''))
 
   let query = $state('')
   let shown = $state.raw<Emoji>()
@@ -41,14 +45,7 @@
 
 <!-- svelte-ignore a11y_no_static_element_interactions -->
 <div class="picker" onkeydown={onKeydown}>
-  <input
-    bind:this={field}
-    bind:value={query}
-    type="search"
-    placeholder={t.searchEmoji}
-    aria-label={t.searchEmoji}
-    {@attach (input) => input.focus()}
-  />
+  <input bind:this={field} bind:value={query} type="search" placeholder={t.searchEmoji} aria-label={t.searchEmoji} />
   <div class="groups">
     {#each groups as group (group.name)}
       {#if group.emoji.length > 0}
@@ -59,7 +56,7 @@
               type="button"
               tabindex={one === groups[0]?.emoji[0] ? 0 : -1}
               aria-label={one.name.replaceAll('_', ' ')}
-              onclick={() => onpick(one.symbol)}
+              onclick={() => onpick(one)}
               onpointerenter={() => (shown = one)}
               onfocus={() => (shown = one)}
             >

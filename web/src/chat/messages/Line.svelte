@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Inline } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { t } from '../t'
   import Line from './Line.svelte'
 
   /** Renders inline message content. All strings are inserted as text, never as HTML. */
@@ -24,9 +25,9 @@
 {:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>
 {:else if part.type === 'link'}<a dir="auto" href={part.href} target="_blank" rel="noopener noreferrer"><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
-{:else if part.type === 'person'}<span class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]}>@{user(part.id, part.label, part.typed)}</span>
+{:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label, part.typed)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
-{:else if part.type === 'channel'}{#if part.id && nav.workspace?.channel(part.id)}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{nav.workspace.channel(part.id)?.name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label}</span>{/if}
+{:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}
 {:else if part.type === 'emoji'}{const symbol = $derived(nav.app.emoji.symbol(part.name))}{#if symbol}<span class="emoji" role="img" aria-label=":{part.name}:" title=":{part.name}:">{symbol}</span>{:else}:{part.name}:{/if}{/if}{/each}
 
 <style>
@@ -52,6 +53,7 @@
 
   button {
     cursor: pointer;
+    user-select: text;
   }
 
   button:hover {

@@ -1,14 +1,23 @@
 <script lang="ts">
-  import { CircleAlert, Copy, Link, MessageSquareText, RotateCcw, Trash2 } from 'lucide'
+  import { CircleAlert, RotateCcw, Trash2 } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
-  import { toastOnError, toast } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import { shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Message } from '../model/types'
+  import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
-  import { formatShort, clock, formatFull } from '../time'
+  import { clock, formatFull } from '../time'
+  import { canReact, messageActions, openThread } from './actions'
   import Body from './Body.svelte'
+  import EmojiPopover from './EmojiPopover.svelte'
+  import Marks from './Marks.svelte'
+  import MessageEditor from './MessageEditor.svelte'
+  import Reactions from './Reactions.svelte'
+  import Replies from './Replies.svelte'
+  import Toolbar from './Toolbar.svelte'
 
   interface Props {
     message: Message
@@ -25,58 +34,89 @@
   let { message, follows = false, inThread = false, pointed = false, reachable = false }: Props = $props()
   const nav = getNavigation()
 
-  /** True on hover or focus. The toolbar is rendered only then. */
-  let showToolbar = $state(false)
+  let hovered = $state(false)
+  let focused = $state(false)
+  let pickerAnchor = $state.raw<Element>()
+  /** The toolbar is rendered only for an active row. On a touch screen, a tap focuses the row. */
+  const active = $derived(hovered || focused || !!pickerAnchor)
 
   const sent = $derived(message.state === 'sent')
+  const marked = $derived(!!(message.pinnedBy || message.saved || message.broadcast || message.broadcastOf))
+  const compact = $derived(follows && !marked && !message.deleted)
+  const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
-  function openThread() {
-    if (!inThread && sent) nav.openThread(message.channelId, message.threadRoot || message.id)
-  }
+  const onreact = (anchor: Element) => (pickerAnchor = anchor)
+  const showAuthor = (event: { currentTarget: Element }) => nav.showUser(message.author, event.currentTarget)
 
-  function copy(text: string, confirmation: string) {
-    toastOnError(navigator.clipboard.writeText(text).then(() => toast(confirmation)))
-  }
-
-  function onKeydown(event: KeyboardEvent) {
+  function onKeydown(event: KeyboardEvent & { currentTarget: Element }) {
     if (event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return
-    if (event.key === 'Enter' || event.key === 't') openThread()
-    else if (event.key === 'l' && sent) copy(nav.linkTo(message), t.linkCopied)
-    else if (event.key === 'c') copy(message.text, t.textCopied)
+    const key = shortcutKey(event).replace(/^(delete|backspace)$/, 'del')
+    const action = messageActions(nav, message, inThread)
+      .flat()
+      .find((item) => item.shortcut?.toLowerCase() === key)
+    if (action) action.onselect()
+    else if ((key === 'enter' || key === 't') && sent && !inThread) openThread(nav, message)
+    else if (key === 'r' && canReact(nav, message)) onreact(event.currentTarget)
     else return
     event.preventDefault()
+  }
+
+  /** Waits until focus has settled. A closing popover returns it to the toolbar, which must still exist then. */
+  function onFocusout({ currentTarget: row }: { currentTarget: Element }) {
+    setTimeout(() => (focused = row.contains(document.activeElement)))
   }
 </script>
 
 <!-- Handles the message list's keyboard shortcuts. See docs/users/web.md. -->
 <!-- svelte-ignore a11y_no_noninteractive_tabindex, a11y_no_noninteractive_element_interactions -->
 <article
-  class={{ follows, pointed, mentioned: message.mentionsMe, waits: !sent }}
+  class={{ follows: compact, pointed, mentioned: message.mentionsMe, waits: !sent }}
   tabindex={reachable ? 0 : -1}
-  aria-label={t.messageBy(message.author.label, formatFull(message.time))}
+  aria-label={message.deleted ? t.deletedMessage : t.messageBy(message.author.label, formatFull(message.time))}
   onkeydown={onKeydown}
-  onpointerenter={() => (showToolbar = true)}
-  onpointerleave={(event) => (showToolbar = event.currentTarget.contains(document.activeElement))}
-  onfocusin={() => (showToolbar = true)}
-  onfocusout={(event) => (showToolbar = event.currentTarget.matches(':hover'))}
+  onpointerenter={(event) => (hovered = event.pointerType !== 'touch')}
+  onpointerleave={() => (hovered = false)}
+  onfocusin={() => (focused = true)}
+  onfocusout={onFocusout}
 >
-  {#if follows}
+  {#if marked}<Marks {message} />{/if}
+  {#if message.deleted}
+    <div class="face removed"><Icon icon={Trash2} /></div>
+  {:else if compact}
     <time class="beside" datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
       {clock(message.time)}
     </time>
   {:else}
-    <div class="face"><Avatar user={message.author} /></div>
+    <button class="face bare" tabindex="-1" aria-hidden="true" onclick={showAuthor}>
+      <Avatar user={message.author} />
+    </button>
   {/if}
   <div class="content">
-    {#if !follows}
+    {#if !compact && !message.deleted}
       <header>
-        <bdi class="name cut" title="@{message.author.name}">{message.author.label}</bdi>
+        <button
+          class="name bare cut"
+          dir="auto"
+          tabindex={active ? 0 : -1}
+          title="@{message.author.name}"
+          aria-haspopup="dialog"
+          onclick={showAuthor}
+        >
+          {message.author.label}
+        </button>
+        {#if message.author.status}<StatusEmoji status={message.author.status} />{/if}
         <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
           {clock(message.time)}
         </time>
       </header>
     {/if}
-    <Body body={message.body} />
+    {#if message.deleted}
+      <p class="tombstone">{t.deletedMessage}</p>
+    {:else if session}
+      {#key session}<MessageEditor {message} {session} />{/key}
+    {:else}
+      <Body body={message.body} edited={message.edited} />
+    {/if}
     {#if message.state === 'sending'}
       <p class="state">{t.sending}</p>
     {:else if message.state === 'failed'}
@@ -87,42 +127,17 @@
         <Button small kind="plain" icon={Trash2} onclick={() => message.discard()}>{t.discard}</Button>
       </p>
     {/if}
-    {#if message.replyCount > 0 && !inThread}
-      <button class="replies" onclick={openThread}>
-        <Icon icon={MessageSquareText} size={15} />
-        {t.replies(message.replyCount)}
-        {#if message.newReplies > 0}<b>{t.newReplies(message.newReplies)}</b>{/if}
-        {#if message.lastReply}<span>{formatShort(message.lastReply)}</span>{/if}
-      </button>
-    {/if}
+    {#if message.reactions.length > 0}<Reactions {message} {active} {onreact} />{/if}
+    {#if message.replyCount > 0 && !inThread}<Replies {message} />{/if}
   </div>
-  {#if sent && showToolbar}
-    <div class="tools">
-      {#if !inThread}<Button
-          kind="plain"
-          small
-          icon={MessageSquareText}
-          label={t.replyInThread}
-          tabindex={-1}
-          onclick={openThread}
-        />{/if}
-      <Button
-        kind="plain"
-        small
-        icon={Link}
-        label={t.copyLink}
-        tabindex={-1}
-        onclick={() => copy(nav.linkTo(message), t.linkCopied)}
-      />
-      <Button
-        kind="plain"
-        small
-        icon={Copy}
-        label={t.copyText}
-        tabindex={-1}
-        onclick={() => copy(message.text, t.textCopied)}
-      />
-    </div>
+  {#if sent && active && !session}<Toolbar {message} {inThread} {onreact} />{/if}
+  {#if pickerAnchor}
+    <EmojiPopover
+      anchor={pickerAnchor}
+      align="end"
+      onpick={({ name }) => toastOnError(message.react(name, true))}
+      onclose={() => (pickerAnchor = undefined)}
+    />
   {/if}
 </article>
 
@@ -166,7 +181,26 @@
   }
 
   .face {
-    padding-top: 3px;
+    display: grid;
+    align-self: start;
+    margin-top: 3px;
+  }
+
+  .removed {
+    place-items: center;
+    height: 36px;
+    border-radius: var(--round);
+    background: var(--hover);
+    color: var(--quiet);
+  }
+
+  .tombstone {
+    color: var(--quiet);
+    font-style: italic;
+  }
+
+  .name:hover {
+    text-decoration: underline;
   }
 
   header {
@@ -216,50 +250,6 @@
     padding: var(--s1) 0;
     color: var(--bad);
     font-size: var(--small);
-  }
-
-  .replies {
-    display: inline-flex;
-    align-items: center;
-    gap: var(--s2);
-    min-height: 1.75rem;
-    margin: 2px 0 2px calc(-1 * var(--s2));
-    padding: 0 var(--s2);
-    border: 0;
-    border-radius: var(--round);
-    background: none;
-    color: var(--accent);
-    font-size: var(--small);
-    font-weight: 550;
-    cursor: pointer;
-  }
-
-  .replies:hover {
-    background: var(--accent-soft);
-  }
-
-  .replies b {
-    padding: 0 var(--s2);
-    border-radius: 1em;
-    background: var(--accent);
-    color: var(--on-accent);
-    font-size: var(--tiny);
-  }
-
-  .replies span {
-    color: var(--quiet);
-    font-weight: 400;
-  }
-
-  .tools {
-    position: absolute;
-    inset-block-start: -0.9rem;
-    inset-inline-end: var(--s4);
-    display: flex;
-    padding: 1px;
-    border-radius: var(--round);
-    background: var(--raised);
-    box-shadow: 0 0 0 1px var(--line);
   }
 
   @media (max-width: 47.99rem) {

@@ -5,12 +5,13 @@
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
-  import { shortcutKey } from '../keyboard'
+  import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Message, Timeline } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'
   import { dayName, dayOf } from '../time'
+  import { startEdit } from './actions'
   import { firstBelow, ScrollAnchor } from './anchor'
   import MessageRow from './Message.svelte'
 
@@ -45,19 +46,14 @@
 
   const items = $derived(timeline.items)
 
-  // The list is virtualized. It renders the messages from key `head` to key `tail`, or to the end if `tail` is empty.
+  // The list is virtualized. It renders the messages from `head` to `tail`, or to the end if there is no `tail`.
   const begin = untrack(() => around(indexOf(target?.messageId || firstUnread)))
-  let head = $state(begin.head)
-  let tail = $state(begin.tail)
+  let head = $state.raw(begin.head)
+  let tail = $state.raw(begin.tail)
 
-  const from = $derived(
-    Math.max(
-      0,
-      items.findIndex((m) => m.key === head),
-    ),
-  )
+  const from = $derived(Math.max(0, locate(head)))
   const to = $derived.by(() => {
-    const last = tail ? items.findIndex((m) => m.key === tail) : -1
+    const last = locate(tail)
     return last < 0 ? items.length : last + 1
   })
   const rows = $derived(items.slice(from, to))
@@ -74,6 +70,15 @@
   let placed = false
   let visited: number | undefined
 
+  /** Returns the index of a range boundary, or of its successor if it was deleted, or -1 if it is outside the window. */
+  function locate(boundary: Message | undefined) {
+    if (!boundary) return -1
+    const at = items.findIndex((m) => m.key === boundary.key)
+    if (at >= 0) return at
+    const next = items.findIndex((m) => m.id > boundary.id)
+    return next > 0 ? next : -1
+  }
+
   function indexOf(messageId: string) {
     return messageId ? items.findIndex((m) => m.id === messageId) : -1
   }
@@ -82,8 +87,8 @@
   function around(index: number) {
     const at = index < 0 ? items.length - 1 : index
     return {
-      head: items[Math.max(0, at - (index < 0 ? step : lead))]?.key ?? '',
-      tail: at + step >= items.length - 1 ? '' : (items[at + step]?.key ?? ''),
+      head: items[Math.max(0, at - (index < 0 ? step : lead))],
+      tail: at + step >= items.length - 1 ? undefined : items[at + step],
     }
   }
 
@@ -136,7 +141,8 @@
   function scheduleUpdate() {
     frame ||= requestAnimationFrame(() => {
       frame = 0
-      if (!box || !anchor || !placed) return
+      // A pane can hide the list, which then has no height. Its messages must stay unread.
+      if (!box?.clientHeight || !anchor || !placed) return
       fill(box, drawn ? minOverscan : 0)
       markVisibleRead(box)
       if (!drawn) scheduleUpdate()
@@ -151,16 +157,16 @@
     const above = box.scrollTop
     const under = box.scrollHeight - above - height
     if (above <= minOverscan * height) {
-      if (from > 0) head = items[Math.max(0, from - step)]?.key ?? ''
+      if (from > 0) head = items[Math.max(0, from - step)]
       else if (!timeline.atStart) load(() => timeline.older())
     } else if (above > maxOverscan * height) {
-      head = rows[firstBelow(list.children, edge.top - (maxOverscan - 1) * height)]?.key ?? head
+      head = rows[firstBelow(list.children, edge.top - (maxOverscan - 1) * height)] ?? head
     }
     if (under <= minOverscan * height) {
-      if (to < items.length) tail = to + step >= items.length ? '' : (items[to - 1 + step]?.key ?? '')
+      if (to < items.length) tail = to + step >= items.length ? undefined : items[to - 1 + step]
       else if (!timeline.atEnd) load(() => timeline.newer())
     } else if (under > maxOverscan * height) {
-      tail = rows[firstBelow(list.children, edge.bottom + (maxOverscan - 1) * height)]?.key ?? tail
+      tail = rows[firstBelow(list.children, edge.bottom + (maxOverscan - 1) * height)] ?? tail
     }
   }
 
@@ -221,9 +227,18 @@
     last?.focus()
   }
 
+  /** Edits the user's last message. If there is none to edit, it moves focus to the list instead. */
+  export async function editLast() {
+    const message = timeline.atEnd ? items.findLast((m) => m.mine && !m.deleted) : undefined
+    if (!message?.canEdit) return focusLast()
+    if (!rows.includes(message)) await scrollToMessage(message.id)
+    startEdit(nav, message, inThread)
+  }
+
   function onKeydown(event: KeyboardEvent) {
     const row = (event.target as Element).closest('article')
     if (!row || !list || event.ctrlKey || event.metaKey || event.altKey) return
+    if (event.defaultPrevented || isComposing(event) || (event.shiftKey && event.key === 'Escape')) return
     if (event.key === 'Escape') onleave?.()
     else if (event.target !== row) return
     else {
@@ -246,6 +261,7 @@
   function follows(message: Message, before: Message | undefined) {
     return (
       !!before &&
+      !before.deleted &&
       before.author.id === message.author.id &&
       message.time - before.time < groupWindowMs &&
       message.id !== firstUnread &&
@@ -256,7 +272,7 @@
   /** The newest message, if it is from another user, for screen readers to announce. */
   const announcement = $derived.by(() => {
     const last = items.at(-1)
-    return placed && complete && last && !last.mine
+    return placed && complete && last && !last.mine && !last.deleted
       ? t.saidBy(last.author.label, plain(last, nav.workspace).slice(0, 300))
       : ''
   })

@@ -1,14 +1,17 @@
 <script lang="ts">
-  import { Bell, BellOff, LogOut, UserMinus, UserPlus } from 'lucide'
+  import { UserMinus, UserPlus } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Field from '../../ui/Field.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import { channelLabel } from '../channels'
   import { getNavigation } from '../navigation.svelte'
-  import type { Channel, User, Problem, Workspace } from '../model/types'
+  import type { Channel, User, Workspace } from '../model/types'
+  import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
   import { dayName } from '../time'
+  import ChannelActions from './ChannelActions.svelte'
   import Pane from './Pane.svelte'
 
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
@@ -49,42 +52,34 @@
   async function invite(user: User) {
     await workspace.invite(channel.id, [user.id])
     inviteQuery = ''
-    toast(t.invited(user.label))
+    toast(t.invited([user.label]))
     await load()
   }
 
-  async function remove(user: User) {
-    if (!confirm(t.confirmRemove(user.label, channel.name))) return
-    await workspace.remove(channel.id, user.id)
-    members = members.filter((m) => m.id !== user.id)
+  function remove(user: User) {
+    const { id, name } = channel
+    async function run() {
+      await workspace.remove(id, user.id)
+      members = members.filter((m) => m.id !== user.id)
+    }
+    nav.confirm({ title: t.removePerson(user.label), text: t.confirmRemove(user.label, name), action: t.remove, run })
   }
 
-  async function leave() {
-    if (!confirm(t.confirmLeave(channel.name))) return
-    try {
-      await workspace.leave(channel.id)
-    } catch (err) {
-      if ((err as Problem).kind !== 'conflict') throw err
-      if (!confirm(t.leaveLast(channel.name))) return
-      await workspace.leave(channel.id, true)
-    }
-    nav.openWorkspace(workspace)
-  }
+  const canManageMembers = $derived(channel.isMember && !channel.direct && !channel.archived)
 </script>
 
-<Pane title={t.aboutChannel} about="#{channel.name}">
+<Pane title={channel.direct ? t.aboutConversation : t.aboutChannel} about={channelLabel(channel)}>
   <div class="content">
     {#if channel.topic}<p class="topic" dir="auto">{channel.topic}</p>{/if}
-    <p class="quiet">{channel.private ? t.privateAbout : t.publicAbout} {t.since(dayName(channel.created))}</p>
+    <p class="quiet">
+      {channel.direct ? t.directAbout : channel.private ? t.privateAbout : t.publicAbout}
+      {#if channel.default}{t.defaultChannelHint}{/if}
+      {#if channel.announcement}{t.announcementHint}{/if}
+      {t.since(dayName(channel.created))}
+    </p>
+    <ChannelActions {workspace} {channel} />
 
-    {#if channel.isMember}
-      <div class="buttons">
-        <Button icon={channel.muted ? Bell : BellOff} onclick={() => workspace.mute(channel.id, !channel.muted)}>
-          {channel.muted ? t.unmute : t.mute}
-        </Button>
-        <Button icon={LogOut} onclick={() => toastOnError(leave())}>{t.leave}</Button>
-      </div>
-
+    {#if canManageMembers}
       <Field label={t.invite} placeholder={t.name} type="search" bind:value={inviteQuery} />
       {#if found.length > 0}
         <ul>
@@ -107,16 +102,24 @@
       {#each members as user (user.id)}
         <li>
           <Avatar {user} size={28} presence />
-          <bdi class="name cut" title="@{user.name}">{user.label}</bdi>
+          <button
+            class="name bare cut"
+            aria-haspopup="dialog"
+            onclick={(event) => nav.showUser(user, event.currentTarget)}
+          >
+            <bdi>{user.label}</bdi>
+            {#if user.status}<StatusEmoji status={user.status} />{/if}
+            <bdi class="quiet">{user.title}</bdi>
+          </button>
           {#if user.id === workspace.me.id}
             <span class="quiet">{t.you}</span>
-          {:else if channel.private && channel.isMember}
+          {:else if channel.private && canManageMembers}
             <Button
               kind="plain"
               small
               icon={UserMinus}
               label={t.removePerson(user.label)}
-              onclick={() => toastOnError(remove(user))}
+              onclick={() => remove(user)}
             />
           {/if}
         </li>
@@ -129,6 +132,7 @@
 <style>
   .content {
     display: grid;
+    grid-template-columns: minmax(0, 1fr);
     flex: 1;
     align-content: start;
     gap: var(--s3);
@@ -150,10 +154,12 @@
     color: var(--bad);
   }
 
-  .buttons {
-    display: flex;
-    flex-wrap: wrap;
-    gap: var(--s2);
+  button {
+    align-self: stretch;
+  }
+
+  button:hover bdi:first-child {
+    text-decoration: underline;
   }
 
   h2 {

@@ -2,13 +2,22 @@
   import { ArrowLeft, X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
+  import { rememberFocus } from '../../ui/focus'
   import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
   /** The side pane next to the messages. On a phone, it replaces them. */
-  let { title, about, children }: { title: string; about?: string; children: Snippet } = $props()
+  let { title, about, actions, children }: { title: string; about?: string; actions?: Snippet; children: Snippet } =
+    $props()
   const nav = getNavigation()
+  const restoreFocus = rememberFocus()
+
+  /** Moves focus into the pane, unless one of its inputs has already taken it. */
+  function enter(pane: HTMLElement) {
+    if (!pane.contains(document.activeElement)) pane.focus()
+    return restoreFocus
+  }
 </script>
 
 <!-- On a phone, the pane is the only content, so it is the main landmark. -->
@@ -16,9 +25,11 @@
 <svelte:element
   this={nav.phone ? 'main' : 'aside'}
   class="pane"
+  tabindex="-1"
+  {@attach enter}
   aria-label={title}
   onkeydown={(event: KeyboardEvent) => {
-    if (event.key === 'Escape' && !event.defaultPrevented && !isComposing(event)) nav.closePane()
+    if (event.key === 'Escape' && !event.shiftKey && !event.defaultPrevented && !isComposing(event)) nav.closePane()
   }}
 >
   <header>
@@ -27,6 +38,7 @@
       {title}
       {#if about}<bdi>{about}</bdi>{/if}
     </svelte:element>
+    {@render actions?.()}
     {#if !nav.phone}<Button kind="plain" icon={X} label={t.closePane} onclick={() => nav.closePane()} />{/if}
   </header>
   {@render children()}
@@ -38,6 +50,7 @@
     flex-direction: column;
     min-width: 0;
     min-height: 0;
+    outline: none;
     border-inline-start: 1px solid var(--line);
   }
 

@@ -1,33 +1,37 @@
 <script lang="ts">
   import { Search as Glass } from 'lucide'
+  import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import Avatar from '../Avatar.svelte'
+  import { isVisible } from '../channels'
+  import Result from '../feeds/Result.svelte'
   import { getNavigation } from '../navigation.svelte'
-  import Body from '../messages/Body.svelte'
-  import type { SearchHit, SearchPage, Workspace } from '../model/types'
+  import type { Problem, SearchHit, SearchPage, Workspace } from '../model/types'
   import { t } from '../t'
-  import { formatShort, formatFull } from '../time'
+  import { formatShort } from '../time'
   import Pane from './Pane.svelte'
+  import SearchFilters from './SearchFilters.svelte'
 
   let { workspace, query }: { workspace: Workspace; query: string } = $props()
   const nav = getNavigation()
 
-  let typed = $derived(query)
+  /** Changes only with the text, so that opening a result does not repeat the search. */
+  const submitted = $derived(query)
+  let typed = $derived(submitted)
   let sort = $state<'newest' | 'relevant'>('newest')
   let field = $state<HTMLInputElement>()
 
   let hits = $state.raw<readonly SearchHit[]>([])
   let page = $state.raw<SearchPage>()
-  let problem = $state('')
+  let problem = $state.raw<Problem>()
   let busy = $state(false)
   let requestId = 0
 
   async function runSearch(cursor?: string) {
     const thisRequest = ++requestId
-    problem = ''
+    problem = undefined
     busy = true
     try {
       const found = await workspace.search(query, { cursor, sort })
@@ -35,7 +39,7 @@
       page = found
       hits = cursor ? [...hits, ...found.items] : found.items
     } catch (err) {
-      if (thisRequest === requestId) problem = err instanceof Error ? err.message : String(err)
+      if (thisRequest === requestId) problem = err as Problem
     } finally {
       if (thisRequest === requestId) busy = false
     }
@@ -44,8 +48,10 @@
   $effect(() => {
     void sort
     hits = []
-    page = undefined
-    if (query.trim()) void runSearch()
+    page = problem = undefined
+    busy = false
+    requestId++
+    if (submitted.trim()) untrack(() => void runSearch())
   })
 
   /** Appends a filter to the query text, as if the user had typed it. */
@@ -54,13 +60,8 @@
     field?.focus()
   }
 
-  const filters = $derived([
-    { label: t.inThisChannel, filter: nav.channel ? `in:${nav.channel.name} ` : '' },
-    { label: t.fromUser, filter: 'from:' },
-    { label: t.fromMe, filter: 'from:me ' },
-    { label: t.after, filter: 'after:' },
-    { label: t.before, filter: 'before:' },
-  ])
+  const examples = ['from:ann', 'in:#general', 'in:@bob', 'on:yesterday', 'has:link', 'has::tada:', 'is:thread']
+  const visible = $derived(hits.filter((hit) => isVisible(hit, workspace)))
 </script>
 
 <Pane title={t.search}>
@@ -68,7 +69,8 @@
     role="search"
     onsubmit={(event) => {
       event.preventDefault()
-      nav.search(typed.trim())
+      if (query && typed.trim() === query) void runSearch()
+      else nav.search(typed.trim())
     }}
   >
     <div class="field">
@@ -85,23 +87,21 @@
       />
       <Button type="submit" kind="primary" icon={Glass} label={t.search} />
     </div>
-    <div class="filters">
-      {#each filters as { label, filter } (label)}
-        {#if filter && !typed.includes(filter.trim())}<Button small onclick={() => add(filter)}>{label}</Button>{/if}
-      {/each}
-    </div>
+    <SearchFilters query={typed} onadd={add} />
   </form>
   <div class="results" aria-busy={busy}>
     {#if problem}
       <Notice kind="bad">
-        {problem}
-        {#snippet actions()}<Button small onclick={() => runSearch()}>{t.tryAgain}</Button>{/snippet}
+        {problem.message}
+        {#snippet actions()}
+          {#if problem?.retryable}<Button small onclick={() => runSearch()}>{t.tryAgain}</Button>{/if}
+        {/snippet}
       </Notice>
     {/if}
     {#if page?.degraded}
       <Notice kind="warn">{t.searchDegraded(page.coveredFrom ? formatShort(page.coveredFrom) : '')}</Notice>
     {/if}
-    {#if hits.length > 0}
+    {#if visible.length > 0 || page?.next}
       <div class="sort">
         <select bind:value={sort} aria-label={t.order}>
           <option value="newest">{t.newest}</option>
@@ -109,30 +109,7 @@
         </select>
       </div>
       <ul>
-        {#each hits as hit (hit.message.key)}
-          <li>
-            <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
-            <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
-            <div
-              class={['hit', { here: hit.message.id === nav.route.messageId }]}
-              onclick={(event) => {
-                if ((event.target as Element).closest('a:not(.way), button') || event.ctrlKey || event.metaKey) return
-                event.preventDefault()
-                nav.openMessage(hit.message)
-              }}
-            >
-              <div class="about">
-                <Avatar user={hit.message.author} size={22} />
-                <bdi class="name cut">{hit.message.author.label}</bdi>
-                <a class="way" href={nav.linkTo(hit.message)} title={formatFull(hit.message.time)}>
-                  <span class="cut">#{hit.channel.name}</span>
-                  <time datetime={new Date(hit.message.time).toISOString()}>{formatShort(hit.message.time)}</time>
-                </a>
-              </div>
-              <div class="text"><Body body={hit.body} /></div>
-            </div>
-          </li>
-        {/each}
+        {#each visible as hit (hit.message.key)}<Result entry={hit} body={hit.body} />{/each}
       </ul>
       {#if page?.next}<div class="more">
           <Button {busy} onclick={() => runSearch(page?.next)}>{t.more}</Button>
@@ -142,7 +119,12 @@
     {:else if page}
       <Empty icon={Glass} title={t.nothingFound}><p>{t.nothingFoundHint}</p></Empty>
     {:else if !problem}
-      <Empty icon={Glass} title={t.searchMessages}><p>{t.searchHint}</p></Empty>
+      <Empty icon={Glass} title={t.searchMessages}>
+        <p>{t.searchHint}</p>
+        <p class="examples">
+          {#each examples as example (example)}<code>{example}</code>{/each}
+        </p>
+      </Empty>
     {/if}
   </div>
 </Pane>
@@ -170,12 +152,6 @@
     background: var(--page);
   }
 
-  .filters {
-    display: flex;
-    flex-wrap: wrap;
-    gap: var(--s1);
-  }
-
   .results {
     flex: 1;
     min-height: 0;
@@ -199,62 +175,23 @@
   }
 
   ul {
-    margin: 0 calc(-1 * var(--s2));
+    margin: 0;
     padding: 0;
     list-style: none;
   }
 
-  li + li {
-    border-top: 1px solid var(--line);
+  .examples {
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: center;
+    gap: var(--s1);
+    padding-top: var(--s3);
   }
 
-  .hit {
-    padding: var(--s3) var(--s2);
+  code {
+    padding: 0 var(--s1);
     border-radius: var(--round);
-    cursor: pointer;
-  }
-
-  .hit:hover {
     background: var(--hover);
-  }
-
-  .here {
-    background: var(--accent-soft);
-  }
-
-  .about {
-    display: flex;
-    align-items: center;
-    gap: var(--s2);
-    padding-bottom: var(--s1);
-  }
-
-  .name {
-    font-weight: var(--strong);
-  }
-
-  .way {
-    display: flex;
-    flex: 1;
-    gap: var(--s2);
-    justify-content: space-between;
-    min-width: 40%;
-    color: var(--quiet);
-    font-size: var(--small);
-    text-decoration: none;
-  }
-
-  .way:hover {
-    text-decoration: underline;
-  }
-
-  time {
-    flex: none;
-  }
-
-  .text {
-    max-height: 12rem;
-    overflow: hidden;
   }
 
   .more {

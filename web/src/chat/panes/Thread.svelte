@@ -1,9 +1,16 @@
 <script lang="ts">
+  import { Bell, BellOff, SquareArrowOutUpLeft } from 'lucide'
+  import { untrack } from 'svelte'
+  import Button from '../../ui/Button.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import ReadOnly from '../channel/ReadOnly.svelte'
+  import { channelLabel } from '../channels'
   import Composer from '../messages/Composer.svelte'
   import Message from '../messages/Message.svelte'
   import MessageList from '../messages/MessageList.svelte'
   import type { Workspace } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import Status from '../Status.svelte'
   import { t } from '../t'
   import Pane from './Pane.svelte'
 
@@ -15,6 +22,7 @@
   }
 
   let { workspace, channelId, rootId, replyId }: Props = $props()
+  const nav = getNavigation()
 
   // The parent recreates this component when the thread changes.
   // svelte-ignore state_referenced_locally
@@ -32,46 +40,70 @@
   }
 
   $effect(() => {
-    if (replyId) toastOnError(show(replyId))
+    if (replyId) untrack(() => toastOnError(show(replyId)))
   })
+
+  const { root, channel } = $derived(thread)
+  const broadcastLabel = $derived(channel?.direct ? t.alsoSendDirect : t.alsoSendTo(channelLabel(channel)))
 </script>
 
-<Pane title={t.thread} about={thread.channel ? `#${thread.channel.name}` : ''}>
+<Pane title={t.thread} about={channelLabel(channel)}>
+  {#snippet actions()}
+    <Button
+      kind="plain"
+      icon={SquareArrowOutUpLeft}
+      label={t.showInConversation}
+      onclick={() => nav.openChannel(channelId, rootId)}
+    />
+    {#if root && channel?.isMember}
+      <Button
+        kind="plain"
+        icon={root.following ? BellOff : Bell}
+        label={root.following ? t.unfollow : t.follow}
+        onclick={() => toastOnError(root.follow(!root.following))}
+      />
+    {/if}
+  {/snippet}
+  {#if nav.phone}<Status {workspace} />{/if}
   <MessageList
     bind:this={list}
     timeline={thread}
     label={t.thread}
     firstUnread={thread.firstUnread}
-    unread={thread.root?.newReplies}
+    unread={root?.newReplies}
     {target}
     inThread
     onleave={() => composer?.focus()}
   >
     {#snippet start()}
-      {#if thread.root}
-        <div class="root"><Message message={thread.root} inThread reachable /></div>
-        {#if thread.root.replyCount > 0}
-          <p class="count"><span>{t.replies(thread.root.replyCount)}</span></p>
+      {#if root}
+        <div class="root"><Message message={root} inThread reachable /></div>
+        {#if root.replyCount > 0}
+          <p class="count"><span>{t.replies(root.replyCount)}</span></p>
         {/if}
       {/if}
     {/snippet}
   </MessageList>
-  {#if thread.channel?.isMember}
+  {#if channel?.canReply}
     <Composer
       bind:this={composer}
       {workspace}
       {channelId}
       timeline={thread}
       label={t.reply}
+      broadcastLabel={channel.canPost ? broadcastLabel : undefined}
       onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
-      onup={() => list?.focusLast()}
+      onup={(edit) => (edit ? list?.editLast() : list?.focusLast())}
     />
+  {:else if channel?.name}
+    <ReadOnly {workspace} {channel} />
   {/if}
 </Pane>
 
 <style>
   .root {
-    padding-top: var(--s2);
+    /* Leave room for the toolbar. */
+    padding-top: calc(var(--control) - 1.125rem);
   }
 
   .count {

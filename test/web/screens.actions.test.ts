@@ -1,0 +1,328 @@
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import type { App } from '../../web/src/chat/model/types'
+import { serveDemo, type Demo } from './screens.demo'
+import { openBrowser } from './user'
+
+/** Tests the chat's components in a browser, on the fake model. Scripts in the page reach the model as `demo`. */
+declare const demo: App
+
+let server: Demo
+let browser: Browser
+let page: Page
+const errors: string[] = []
+
+beforeAll(async () => {
+  server = await serveDemo()
+  browser = await openBrowser()
+})
+
+afterEach(async () => {
+  await page?.close()
+  expect(errors.splice(0)).toEqual([])
+})
+
+afterAll(async () => {
+  await browser?.close()
+  server?.close()
+})
+
+/** Opens #random, which ends with a message in each state. */
+async function open({ time, ...options }: BrowserContextOptions & { time?: string } = {}) {
+  page = await browser.newPage({ locale: 'en-GB', viewport: { width: 1280, height: 800 }, ...options })
+  page.on('pageerror', (err) => errors.push(String(err)))
+  if (time) await page.clock.install({ time })
+  await page.goto(`${server.origin}/w/acme/C0001?channels=4&people=16&messages=1`)
+  await composer().waitFor()
+  await page.evaluate(() => demo.close()) // stops the simulated posts
+}
+
+const composer = () => page.getByRole('textbox', { name: /^Message/ })
+const button = (name: string | RegExp, scope: Page | Locator = page) => scope.getByRole('button', { name, exact: true })
+const row = (text: string) => page.getByRole('main').getByRole('article').filter({ hasText: text })
+const pane = () => page.getByRole('complementary')
+const dialog = () => page.getByRole('dialog')
+const choose = (name: string) => page.getByRole('menuitem', { name }).click()
+const press = (key: string) => page.keyboard.press(key)
+const gone = (locator: Locator) => locator.waitFor({ state: 'detached' })
+const focused = (locator: Locator) => locator.and(page.locator(':focus')).waitFor()
+
+async function post(text: string) {
+  await composer().fill(text)
+  await button('Send').click()
+}
+
+/** Returns the horizontal position at which each character first occurs in the last message. */
+function positions(characters: string): Promise<number[]> {
+  return page
+    .locator('article p[dir]')
+    .last()
+    .evaluate(
+      (paragraph, characters) =>
+        [...characters].map((character) => {
+          const nodes = document.createTreeWalker(paragraph, NodeFilter.SHOW_TEXT)
+          while (nodes.nextNode()) {
+            const at = nodes.currentNode.textContent!.indexOf(character)
+            if (at < 0) continue
+            const range = new Range()
+            range.setStart(nodes.currentNode, at)
+            range.setEnd(nodes.currentNode, at + 1)
+            return range.getBoundingClientRect().left
+          }
+          return NaN
+        }),
+      characters,
+    )
+}
+
+test('each line has its own direction, and overrides do not reverse links or code', async () => {
+  await open()
+  for (const [text, leftToRight] of [
+    ['مرحبا\nReady?', 'R?'],
+    ['Ready\nתודה!', '!ת'],
+    ['see \u202e https://example.org/z', 'hz'],
+    ['see \u202e `quiz`', 'qz'],
+  ] as const) {
+    await post(text)
+    const [left, right] = await positions(leftToRight)
+    expect(left, text).toBeLessThan(right!)
+  }
+})
+
+test('the day separator changes at midnight, also after a 23-hour day', async () => {
+  await open({ timezoneId: 'Europe/Berlin', time: '2026-03-29T23:50:00+02:00' })
+  await page.getByRole('heading', { name: 'Today' }).waitFor()
+  await page.clock.fastForward('15:00')
+  await page.getByRole('heading', { name: 'Yesterday' }).waitFor()
+})
+
+test('the composer and shortcuts work with an IME and other keyboard layouts', async () => {
+  await open()
+  await composer().fill('ship it now')
+  await composer().dispatchEvent('keydown', { key: 'Enter', keyCode: 229 })
+  await composer().evaluate((field: HTMLTextAreaElement) => field.setSelectionRange(5, 8))
+  await composer().dispatchEvent('keydown', { key: 'β', code: 'KeyB', ctrlKey: true })
+  await press('End')
+  await button('Mention someone').click()
+  await page.getByRole('listbox').waitFor()
+  expect(await composer().inputValue()).toBe('ship *it* now @')
+
+  await composer().dispatchEvent('keydown', { key: 'л', code: 'KeyK', ctrlKey: true })
+  await page.getByRole('dialog', { name: 'Jump to' }).waitFor()
+  await press('Escape')
+  await focused(composer())
+  await composer().dispatchEvent('keydown', { key: '/', code: 'Digit7', ctrlKey: true, shiftKey: true })
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor()
+})
+
+test('history navigation closes dialogs and confirmations', async () => {
+  await open()
+  for (const key of ['Control+,', 'Shift+Escape']) {
+    await button('general').first().click()
+    await press(key)
+    await dialog().waitFor()
+    await page.goBack()
+    await gone(dialog())
+  }
+})
+
+test('Arrow Up edits the last own message, and a conflict keeps the text', async () => {
+  await open()
+  const editor = page.getByRole('textbox', { name: 'Edit message' })
+  await press('ArrowUp')
+  await page.keyboard.type(' No')
+  expect(await editor.inputValue()).toBe('Who can review the plan? No')
+  await press('Escape')
+  await focused(composer())
+  await press('ArrowUp')
+  await editor.fill('Ask in #design today')
+  await press('Enter')
+  await button('#design', row('Ask in')).waitFor()
+  await focused(composer())
+
+  await press('ArrowUp')
+  expect(await editor.inputValue()).toBe('Ask in #design today')
+  await page.evaluate(async () => {
+    const message = demo.workspaces[0]!.open('C0001').items.findLast((m) => m.mine)!
+    const edit = message.edit.bind(message)
+    await edit('From another window')
+    message.edit = (text, version) => (version === message.version ? edit(text) : Promise.reject({ kind: 'conflict' }))
+  })
+  await editor.fill('Final text')
+  await press('Enter')
+  await page.getByRole('alert').getByText('edited in another window').waitFor()
+  await press('Enter')
+  await row('Final text').getByText('(edited)').waitFor()
+})
+
+test('messages can be reacted to, pinned, saved and deleted by keyboard', async () => {
+  await open()
+  const thanks = row('Thanks @Ann')
+  await press('Shift+ArrowUp')
+  await press('r')
+  await page.keyboard.type('hea')
+  await press('Enter')
+  await focused(thanks)
+  expect(await button(':heart: 1 reaction').getAttribute('title')).toBe('you reacted with :heart:')
+  await press('p')
+  await press('a')
+  await thanks.getByText('Pinned by Ann').waitFor()
+  await thanks.getByText('Saved for later').waitFor()
+
+  await button('More actions', thanks).press('Enter')
+  await focused(page.getByRole('menuitem').first())
+  expect(await page.getByRole('menuitem', { name: 'Edit message' }).count()).toBe(0)
+  await press('Escape')
+  await focused(button('More actions', thanks))
+
+  await thanks.press('Delete')
+  await press('Escape')
+  await focused(thanks)
+  await press('Delete')
+  await press('Enter')
+  await gone(thanks)
+  await focused(composer())
+  expect(await row('This message was deleted').count()).toBe(1)
+  await row('Who can review').press('Delete')
+  await press('Enter')
+  await button(/^2 replies/, row('This message was deleted')).waitFor()
+})
+
+test('a tap shows the message toolbar on a phone', async () => {
+  await open({ hasTouch: true, isMobile: true, viewport: { width: 360, height: 740 } })
+  await page.getByText('The release checklist').tap()
+  await button('React with :eyes:').tap()
+  await button(':eyes: 2 reactions').tap()
+  await button(':eyes: 1 reaction').waitFor()
+  await button('More actions').tap()
+  await page.getByRole('menuitem', { name: 'View reactions' }).tap()
+  await dialog().getByText('Bob, Carla, and you').waitFor()
+})
+
+test('a mention leads to its reply, and a reply can also go to the channel', async () => {
+  await open()
+  await button('Threads, 1 unread').waitFor()
+  await button(/^Mentions/).click()
+  await page.getByRole('link', { name: '#random · Thread' }).click()
+  await pane().getByText('I can, after lunch').waitFor()
+  await button('Threads').waitFor()
+  await focused(pane().getByRole('textbox'))
+
+  await button('Emoji').click()
+  await press('Escape')
+  await pane().getByRole('checkbox', { name: 'Also send to #random' }).check()
+  await pane().getByRole('textbox').fill('Shipped')
+  await press('Enter')
+  expect(await pane().getByRole('checkbox').isChecked()).toBe(false)
+  await button('Show in conversation').click()
+  await button('Replied to a thread', row('Shipped')).click()
+  await button('Unfollow thread').click()
+  await button('Follow thread').waitFor()
+})
+
+test('a channel that a pane hides stays unread', async () => {
+  await open({ viewport: { width: 900, height: 800 } })
+  await page.goto(`${server.origin}/w/acme/C0003?messages=20&search=release`)
+  await pane().getByRole('listitem').first().waitFor()
+  await button(/^design, .*14 unread/).waitFor()
+})
+
+test('direct messages open from the dialog, the profile card and the switcher', async () => {
+  await open()
+  const writesTo = (names: string) => focused(page.getByRole('textbox', { name: `Message ${names}`, exact: true }))
+  await button('Bob', row('The release checklist')).click()
+  await button('Message', dialog()).click()
+  await writesTo('Bob')
+
+  await press('Control+Shift+K')
+  for (const name of ['grace', 'hiro']) {
+    await page.keyboard.type(name)
+    await page.getByRole('option', { name }).waitFor()
+    await press('Enter')
+  }
+  await press('Enter')
+  await writesTo('Grace, Hiro')
+  await button('Grace, Hiro').first().hover()
+  await button('Close conversation with Grace, Hiro').click()
+  await gone(button('Grace, Hiro').first())
+
+  await press('Control+k')
+  await page.keyboard.type('dimitri')
+  await page.getByRole('option', { name: 'Carla, Dimitri' }).waitFor()
+  await press('Enter')
+  await writesTo('Dimitri')
+  await page.getByText('Dimitri has paused notifications').waitFor()
+})
+
+test('channel settings keep concurrent changes, and archiving removes the composer', async () => {
+  await open()
+  await page.getByTitle('Channel details').click()
+  await button('Settings').click()
+  await dialog().getByLabel('Name').fill('Water Cooler')
+  await page.evaluate(() => demo.workspaces[0]!.updateChannel('C0001', { topic: 'Set by Bob' }))
+  await press('Enter')
+  await gone(dialog())
+  await button('water-cooler Set by Bob').waitFor()
+  await button('Archive').click()
+  await button('Archive', dialog()).click()
+  await gone(composer())
+  await button('Unarchive').first().click()
+  await composer().waitFor()
+})
+
+test('the author can add a mentioned non-member, and a removed member sees no messages', async () => {
+  await open()
+  await post('@priya please look')
+  await button('Add to channel').click()
+  await page.getByText('Priya was added').waitFor()
+
+  await button(/^2 replies/).click()
+  await page.evaluate(
+    () => void Object.assign(demo.workspaces[0]!.channel('C0001')!, { isMember: false, noAccess: true }),
+  )
+  await page.getByText('You no longer have access').waitFor()
+  expect(await page.getByRole('article').or(button('Join')).count()).toBe(0)
+})
+
+test('search offers no retry for an invalid query, and drops deleted results', async () => {
+  await open()
+  await press('Control+Shift+F')
+  await page.keyboard.type('from:nobody\n')
+  await page.getByRole('alert').waitFor()
+  expect(await button('Try again').count()).toBe(0)
+  await page.getByRole('searchbox').fill('checklist')
+  await press('Enter')
+  await pane().getByRole('listitem').waitFor()
+  await row('checklist').press('Delete')
+  await press('Enter')
+  await pane().getByText('No results').waitFor()
+})
+
+test('status, snooze, schedule and theme are saved to the account', async () => {
+  await open({ timezoneId: 'Europe/Berlin', time: '2026-03-27T15:00:00+01:00' })
+  await button(/^Your account/).click()
+  await choose('Set a status')
+  await button('Out sick').click()
+  await button('Save').click()
+  await button(/^Your account.*Out sick/).click()
+  await choose('Do not disturb')
+  await page.getByLabel('Pause notifications').selectOption({ label: 'Until 9:00 on Monday' })
+  await page.getByLabel('Pause on a schedule').check()
+  await page.getByRole('checkbox', { name: 'Sun' }).uncheck()
+  await button('Save').click()
+  await gone(dialog())
+  await press('Control+,')
+  await page.getByLabel('Dark').check()
+  await page.locator('html[data-theme=dark]').waitFor()
+
+  const saved = await page.evaluate(() => {
+    const { me, account } = demo.workspaces[0]!
+    return { expires: me.status?.expires, ...account.dnd, ...account.preferences }
+  })
+  expect(saved).toMatchObject({
+    expires: Date.parse('2026-03-28T00:00:00+01:00'),
+    snoozeUntil: Date.parse('2026-03-30T09:00:00+02:00'),
+    schedule: { days: [1, 2, 3, 4, 5, 6], start: '22:00', end: '08:00' },
+    theme: 'dark',
+  })
+})

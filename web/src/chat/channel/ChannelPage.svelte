@@ -1,0 +1,132 @@
+<script lang="ts">
+  import { Hash, Lock } from 'lucide'
+  import { untrack } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import Empty from '../../ui/Empty.svelte'
+  import Notice from '../../ui/Notice.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
+  import { channelLabel } from '../channels'
+  import { getNavigation } from '../navigation.svelte'
+  import Composer from '../messages/Composer.svelte'
+  import MessageList from '../messages/MessageList.svelte'
+  import type { JumpTarget, Workspace } from '../model/types'
+  import Status from '../Status.svelte'
+  import { t } from '../t'
+  import Header from './Header.svelte'
+  import ReadOnly from './ReadOnly.svelte'
+
+  let { workspace, channelId }: { workspace: Workspace; channelId: string } = $props()
+  const nav = getNavigation()
+
+  const channel = $derived(workspace.channel(channelId))
+  // The parent recreates this component when the channel changes.
+  // svelte-ignore state_referenced_locally
+  const room = channelId ? workspace.open(channelId) : undefined
+
+  let list = $state<MessageList>()
+  let composer = $state<Composer>()
+  let target = $state.raw<{ messageId: string; visit: number }>()
+  let visit = 0
+
+  /** Loads the messages around a target and scrolls to it. */
+  async function jump(place: JumpTarget) {
+    const requestId = ++visit
+    const landing = await workspace.jump(channelId, place)
+    if (requestId !== visit) return
+    if (landing.thread) nav.openThread(channelId, landing.thread.rootId, landing.thread.replyId)
+    if (landing.messageId) target = { messageId: landing.messageId, visit }
+  }
+
+  $effect(() => {
+    void nav.visit
+    const { messageId } = nav.route
+    if (room && messageId) untrack(() => toastOnError(jump({ messageId })))
+  })
+
+  const introduction = $derived.by(() => {
+    if (!channel?.direct) return t.channelStart(channelLabel(channel))
+    return channel.users[0]?.id === workspace.me.id ? t.notesStart : t.directStart(channel.name)
+  })
+
+  /** Mentions that remain after the user has read the channel are in threads. */
+  const threadMentions = $derived(channel && !channel.direct && channel.unread === 0 ? channel.mentions : 0)
+</script>
+
+{#if !room}
+  <h1 class="unseen">{workspace.name}</h1>
+  <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
+    <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+  </Empty>
+{:else if channel?.noAccess}
+  <h1 class="unseen">{workspace.name}</h1>
+  <Empty icon={Lock} title={t.noAccess}>
+    <p class="explanation">{t.noAccessHint}</p>
+    <Button onclick={() => nav.back()}>{t.toChannels}</Button>
+  </Empty>
+{:else}
+  <Header {channel} onjump={(date) => toastOnError(jump({ date }))} />
+  <Status {workspace} />
+  {#if threadMentions > 0}
+    <div class="banner">
+      <Notice>
+        {t.threadMentions(threadMentions)}
+        {#snippet actions()}<Button small onclick={() => nav.openView('mentions')}>{t.viewMentions}</Button>{/snippet}
+      </Notice>
+    </div>
+  {/if}
+  <MessageList
+    bind:this={list}
+    timeline={room}
+    label={t.messagesIn(channel?.name ?? '')}
+    firstUnread={room.firstUnread}
+    unread={channel?.unread}
+    {target}
+    onleave={() => composer?.focus()}
+  >
+    {#snippet start()}
+      <div class="start">
+        <h2><ChannelIcon {channel} size={26} /><bdi>{channel?.name}</bdi></h2>
+        <p>{introduction}</p>
+      </div>
+    {/snippet}
+  </MessageList>
+  {#if channel?.canPost}
+    <Composer
+      bind:this={composer}
+      {workspace}
+      {channelId}
+      timeline={room}
+      label={t.writeTo(channelLabel(channel))}
+      onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
+      onup={(edit) => (edit ? list?.editLast() : list?.focusLast())}
+    />
+  {:else if channel?.name}
+    <ReadOnly {workspace} {channel} />
+  {/if}
+{/if}
+
+<style>
+  .explanation {
+    padding-bottom: var(--s4);
+  }
+
+  .banner {
+    padding: var(--s2) var(--s3);
+  }
+
+  .start {
+    padding: var(--s8) var(--s4) var(--s3);
+    color: var(--quiet);
+  }
+
+  .start h2 {
+    display: flex;
+    align-items: center;
+    gap: var(--s2);
+    padding-bottom: var(--s1);
+    color: var(--text);
+    font-size: var(--title);
+    overflow-wrap: anywhere;
+  }
+</style>

@@ -1,0 +1,120 @@
+<script lang="ts">
+  import { ArrowLeft, BellOff, Pin, Search, Users } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import Icon from '../../ui/Icon.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
+  import type { Channel } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { t } from '../t'
+  import DateJump from './DateJump.svelte'
+
+  let { channel, onjump }: { channel: Channel | undefined; onjump: (date: string) => void } = $props()
+  const nav = getNavigation()
+
+  const partner = $derived(channel?.users.length === 1 ? channel.users[0] : undefined)
+  const subtitle = $derived(partner ? partner.title : channel?.topic)
+</script>
+
+<header>
+  {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
+  <button
+    class="about"
+    onclick={() => nav.togglePane('about')}
+    title={channel?.direct ? t.aboutConversation : t.aboutChannel}
+  >
+    <h1>
+      <ChannelIcon {channel} />
+      <bdi class="cut">{channel?.name || t.channel}</bdi>
+      {#if channel?.muted}<Icon icon={BellOff} size={15} />{/if}
+    </h1>
+    {#if partner?.status}
+      <span class="topic cut"><StatusEmoji status={partner.status} /> <bdi>{partner.status.text}</bdi></span>
+    {:else if subtitle}<span class="topic cut" dir="auto">{subtitle}</span>{/if}
+  </button>
+  {#if channel && !nav.phone}
+    <Button
+      kind="plain"
+      icon={Users}
+      title={t.members}
+      aria-label={t.memberCount(channel.memberCount)}
+      aria-pressed={nav.pane?.kind === 'about'}
+      onclick={() => nav.togglePane('about')}
+    >
+      {channel.memberCount}
+    </Button>
+  {/if}
+  <Button
+    kind="plain"
+    icon={Pin}
+    label={t.pinnedMessages}
+    aria-pressed={nav.pane?.kind === 'pins'}
+    onclick={() => nav.togglePane('pins')}
+  />
+  <DateJump {onjump} />
+  <Button
+    kind="plain"
+    icon={Search}
+    label={t.search}
+    aria-pressed={nav.pane?.kind === 'search'}
+    onclick={() => (nav.pane?.kind === 'search' ? nav.closePane() : nav.search(''))}
+  />
+</header>
+
+<style>
+  header {
+    display: flex;
+    flex: none;
+    align-items: center;
+    gap: var(--s1);
+    min-height: 3.25rem;
+    padding: 0 var(--s2) 0 var(--s3);
+    border-bottom: 1px solid var(--line);
+  }
+
+  .about {
+    display: flex;
+    flex: 1;
+    align-items: center;
+    gap: var(--s3);
+    min-width: 0;
+    padding: var(--s1);
+    border: 0;
+    border-radius: var(--round);
+    background: none;
+    text-align: start;
+    cursor: pointer;
+  }
+
+  .about:hover {
+    background: var(--hover);
+  }
+
+  h1 {
+    display: flex;
+    flex: 0 1 auto;
+    align-items: center;
+    gap: var(--s2);
+    min-width: 0;
+    max-width: 100%;
+    font-size: var(--large);
+  }
+
+  .topic {
+    flex: 1 1 0;
+    color: var(--quiet);
+    font-size: var(--small);
+  }
+
+  @media (max-width: 47.99rem) {
+    .about {
+      flex-direction: column;
+      align-items: stretch;
+      gap: 0;
+    }
+
+    .topic {
+      flex: none;
+    }
+  }
+</style>

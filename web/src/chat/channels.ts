@@ -1,0 +1,36 @@
+import type { Channel, ChannelInfo, SearchHit, Workspace } from './model/types'
+import type { Navigation } from './navigation.svelte'
+import { t } from './t'
+
+/** Returns `#name` for a channel, and the participants' names for a direct conversation. */
+export function channelLabel(channel: ChannelInfo | undefined): string {
+  if (!channel?.name) return ''
+  return channel.direct ? channel.name : `#${channel.name}`
+}
+
+/** Converts typed text to a channel name, in lowercase and without spaces. */
+export function normalizeName(text: string): string {
+  return text.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-')
+}
+
+/** Reports whether the sidebar highlights the channel. */
+export function isUnread(channel: Channel): boolean {
+  return !channel.muted && (channel.unread > 0 || channel.mentions > 0)
+}
+
+/** Reports whether a search result may still be shown. It can be deleted or become inaccessible after the search. */
+export function isVisible({ message }: SearchHit, workspace: Workspace): boolean {
+  return !message.deleted && !workspace.channel(message.channelId)?.noAccess
+}
+
+/** Marks the whole workspace as read after confirmation, because it cannot be undone. */
+export function markAllRead(nav: Navigation): void {
+  const { workspace } = nav
+  if (!workspace) return
+  nav.confirm({
+    title: t.markAllRead,
+    text: t.confirmMarkAllRead,
+    action: t.markAllRead,
+    run: () => workspace.markAllRead(),
+  })
+}

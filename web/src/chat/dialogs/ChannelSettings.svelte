@@ -1,0 +1,54 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import Checkbox from '../../ui/Checkbox.svelte'
+  import Field from '../../ui/Field.svelte'
+  import FormDialog from '../../ui/FormDialog.svelte'
+  import { normalizeName } from '../channels'
+  import type { Channel, ChannelSettings, Workspace } from '../model/types'
+  import UserPicker from '../people/UserPicker.svelte'
+  import { t } from '../t'
+  import { changedFields } from './changes'
+
+  let { workspace, channel, onclose }: { workspace: Workspace; channel: Channel; onclose: () => void } = $props()
+
+  const initial = untrack(() => {
+    const { name, topic, announcement, posters } = channel
+    return { name, topic, announcement, posters, default: channel.default }
+  })
+  const form = $state({ ...initial })
+
+  const can = (setting: keyof ChannelSettings) => channel.editable.includes(setting)
+  const name = $derived(form.name === initial.name ? form.name : normalizeName(form.name))
+
+  async function save() {
+    const change = changedFields(initial, { ...$state.snapshot(form), name, topic: form.topic.trim() })
+    if (change) await workspace.updateChannel(channel.id, change)
+  }
+</script>
+
+<FormDialog title={t.channelSettings} action={t.save} disabled={!name} onsubmit={save} {onclose}>
+  {#if can('name')}
+    <Field
+      label={t.name}
+      autofocus
+      required
+      maxlength={80}
+      bind:value={form.name}
+      hint={name && name !== form.name ? t.willBe(name) : undefined}
+    />
+  {/if}
+  {#if can('topic')}
+    <Field label={t.topic} autofocus={!can('name')} placeholder={t.topicHint} maxlength={250} bind:value={form.topic} />
+  {/if}
+  {#if can('default') && !channel.private}
+    <Checkbox label={t.defaultChannel} hint={t.defaultChannelHint} bind:checked={form.default} />
+  {/if}
+  {#if can('announcement')}
+    <Checkbox label={t.announcement} hint={t.announcementHint} bind:checked={form.announcement} />
+  {/if}
+  {#if can('posters') && form.announcement}<UserPicker
+      {workspace}
+      label={t.posters}
+      bind:selected={form.posters}
+    />{/if}
+</FormDialog>

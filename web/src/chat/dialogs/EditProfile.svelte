@@ -1,0 +1,38 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import Field from '../../ui/Field.svelte'
+  import FormDialog from '../../ui/FormDialog.svelte'
+  import Select from '../../ui/Select.svelte'
+  import type { Workspace } from '../model/types'
+  import { t } from '../t'
+  import { browserTimeZone } from '../time'
+  import { changedFields } from './changes'
+
+  let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
+
+  const { displayName, title, timeZone } = untrack(() => workspace.me)
+  const form = $state({ displayName, title, timeZone: timeZone || browserTimeZone() })
+
+  // The browser's list omits aliases, and the saved zone may be one.
+  const zones = [...new Set([form.timeZone, 'UTC', ...Intl.supportedValuesOf('timeZone')])]
+    .sort()
+    .map((zone) => [zone, zone.replaceAll('_', ' ')] as const)
+
+  async function save() {
+    const trimmed = { ...form, displayName: form.displayName.trim(), title: form.title.trim() }
+    const change = changedFields({ displayName, title, timeZone }, trimmed)
+    if (change) await workspace.account.updateProfile(change)
+  }
+</script>
+
+<FormDialog title={t.editProfile} action={t.save} onsubmit={save} {onclose}>
+  <Field
+    label={t.displayName}
+    autofocus
+    maxlength={80}
+    hint={t.displayNameHint(workspace.me.name)}
+    bind:value={form.displayName}
+  />
+  <Field label={t.jobTitle} maxlength={100} placeholder={t.jobTitleHint} bind:value={form.title} />
+  <Select label={t.timeZone} hint={t.timeZoneHint} options={zones} bind:value={form.timeZone} />
+</FormDialog>

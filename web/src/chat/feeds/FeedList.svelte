@@ -1,0 +1,65 @@
+<script lang="ts" generics="E extends Entry">
+  import type { IconNode } from 'lucide'
+  import type { Snippet } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import Empty from '../../ui/Empty.svelte'
+  import Notice from '../../ui/Notice.svelte'
+  import Progress from '../../ui/Progress.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import type { Entry, Feed } from '../model/types'
+  import { t } from '../t'
+
+  interface Props {
+    feed: Feed<E>
+    /** The icon, title and hint of the empty state. */
+    icon: IconNode
+    empty: string
+    hint: string
+    row: Snippet<[E]>
+  }
+
+  let { feed, icon, empty, hint, row }: Props = $props()
+
+  let busy = $state(false)
+
+  function load(request: Promise<void>) {
+    busy = true
+    toastOnError(request.finally(() => (busy = false)))
+  }
+</script>
+
+<div aria-busy={feed.loading}>
+  {#if feed.problem}
+    <Notice kind="bad">
+      {feed.problem}
+      {#snippet actions()}<Button small {busy} onclick={() => load(feed.reload())}>{t.tryAgain}</Button>{/snippet}
+    </Notice>
+  {/if}
+  <ul>
+    {#each feed.items as entry (entry.message.id)}{@render row(entry)}{/each}
+  </ul>
+  {#if feed.loading}
+    <Progress label={t.loading} />
+  {:else if feed.hasMore}
+    <Button {busy} onclick={() => load(feed.more())}>{t.more}</Button>
+  {:else if feed.items.length === 0 && !feed.problem}
+    <Empty {icon} title={empty}><p>{hint}</p></Empty>
+  {/if}
+</div>
+
+<style>
+  div {
+    display: flex;
+    flex: 1;
+    flex-direction: column;
+    gap: var(--s2);
+    min-height: 0;
+    padding: var(--s4) max(var(--s4), 50% - 28rem);
+    overflow: hidden auto;
+  }
+
+  ul {
+    margin: 0;
+    padding: 0;
+  }
+</style>

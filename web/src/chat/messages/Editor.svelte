@@ -1,0 +1,342 @@
+<script lang="ts">
+  import { AtSign, Bold, Code, Italic, List, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
+  import type { Snippet } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import { isComposing, shortcutKey } from '../keyboard'
+  import { getNavigation } from '../navigation.svelte'
+  import type { Workspace } from '../model/types'
+  import { t } from '../t'
+  import { findTrigger, findSuggestions, type Trigger, type Suggestion } from './complete'
+  import { maxLength } from './edit.svelte'
+  import EmojiPopover from './EmojiPopover.svelte'
+  import { startMention, toggleFence, toggleInline } from './format'
+  import { formatPaste } from './paste'
+  import Suggestions from './Suggestions.svelte'
+
+  interface Props {
+    workspace: Workspace
+    channelId: string
+    value: string
+    /** The placeholder and accessible name of the input. */
+    label: string
+    onsubmit: () => void
+    oninput?: () => void
+    /** Called for keys that the editor does not handle. */
+    onkeydown: (event: KeyboardEvent) => void
+    /** Options shown between the input and the toolbar. */
+    options?: Snippet
+    /** The buttons at the end of the toolbar. */
+    children: Snippet
+  }
+
+  /** The input for new and edited messages, with autocomplete, formatting and paste conversion. */
+  let {
+    workspace,
+    channelId,
+    value = $bindable(),
+    label,
+    onsubmit,
+    oninput,
+    onkeydown,
+    options,
+    children,
+  }: Props = $props()
+  const nav = getNavigation()
+  const id = $props.id()
+
+  let field = $state<HTMLTextAreaElement>()
+  let emojiButton = $state<HTMLButtonElement>()
+  let picking = $state(false)
+  let trigger = $state.raw<Trigger>()
+  let suggestions = $state.raw<readonly Suggestion[]>([])
+  let chosen = $state(0)
+
+  const touch = matchMedia('(pointer: coarse)').matches
+  const tooLong = $derived(value.length > maxLength)
+
+  export function focus() {
+    field?.focus()
+  }
+
+  /** Inserts text as if the user had typed it, so that undo works. */
+  function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
+    if (!field) return
+    field.focus()
+    field.setSelectionRange(from, to)
+    // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
+    if (!document.execCommand('insertText', false, text)) {
+      field.setRangeText(text, from, to, 'end')
+      value = field.value
+    }
+  }
+
+  async function suggest() {
+    if (!field) return
+    const now = field.selectionStart === field.selectionEnd ? findTrigger(field.value, field.selectionStart) : undefined
+    trigger = now
+    if (!now) {
+      suggestions = []
+      return
+    }
+    const first = await findSuggestions(now, nav.app, workspace, channelId, true)
+    if (trigger !== now) return
+    suggestions = first
+    chosen = 0
+    const all = await findSuggestions(now, nav.app, workspace, channelId)
+    if (trigger !== now || suggestions !== first) return
+    const selectedId = first[chosen]?.id
+    suggestions = all
+    chosen = Math.max(
+      0,
+      all.findIndex((c) => c.id === selectedId),
+    )
+  }
+
+  function acceptSuggestion(choice: Suggestion | undefined) {
+    if (trigger && choice) insert(choice.insert, trigger.start, trigger.end)
+    trigger = undefined
+    suggestions = []
+  }
+
+  /** Adds or removes formatting markers around the selection. */
+  function toggleFormat(marker: string) {
+    if (!field) return
+    const selection = [field.value, field.selectionStart, field.selectionEnd] as const
+    const change = marker === '```' ? toggleFence(...selection) : toggleInline(...selection, marker)
+    insert(change.text, change.from, change.to)
+    field.setSelectionRange(change.start, change.end)
+  }
+
+  /** Adds a prefix to each selected line. */
+  function prefixLines(prefix: string) {
+    if (!field) return
+    const { selectionStart, selectionEnd } = field
+    const from = value.lastIndexOf('\n', selectionStart - 1) + 1
+    const text = value.slice(from, selectionEnd)
+    insert(text.replace(/^/gm, prefix), from, selectionEnd)
+  }
+
+  const beforeCaret = () => field?.value.slice(0, field.selectionStart) ?? ''
+  const inCode = () => beforeCaret().split('```').length % 2 === 0
+
+  function choiceKeys(event: KeyboardEvent): boolean {
+    if (suggestions.length === 0) return false
+    // If the user has already typed the whole suggestion, Enter sends the message.
+    const typed = trigger && field?.value.slice(trigger.start, trigger.end)
+    if (event.key === 'Enter' && suggestions[chosen]?.insert.trim() === typed) return false
+    const to = { ArrowDown: chosen + 1, ArrowUp: chosen - 1 }[event.key]
+    if (to !== undefined) chosen = (to + suggestions.length) % suggestions.length
+    else if (event.key === 'Tab' || event.key === 'Enter') acceptSuggestion(suggestions[chosen])
+    else if (event.key === 'Escape') acceptSuggestion(undefined)
+    else return false
+    return true
+  }
+
+  function markKeys(event: KeyboardEvent): boolean {
+    if (!(event.ctrlKey || event.metaKey) || event.altKey) return false
+    const key = shortcutKey(event)
+    if (key === 'b') toggleFormat('*')
+    else if (key === 'i') toggleFormat('_')
+    else if (event.shiftKey && key === 'x') toggleFormat('~')
+    else if (event.shiftKey && key === 'c') toggleFormat('`')
+    else return false
+    return true
+  }
+
+  function sends(event: KeyboardEvent): boolean {
+    if (event.key !== 'Enter') return false
+    if (event.ctrlKey || event.metaKey) return true
+    return workspace.account.preferences.enterSends && !touch && !event.shiftKey && !event.altKey && !inCode()
+  }
+
+  let plainPaste = false
+
+  function onKeydown(event: KeyboardEvent) {
+    plainPaste = event.shiftKey
+    if (isComposing(event)) return
+    if (choiceKeys(event) || markKeys(event)) event.preventDefault()
+    else if (sends(event)) {
+      event.preventDefault()
+      acceptSuggestion(undefined)
+      onsubmit()
+    } else onkeydown(event)
+  }
+
+  function paste(event: ClipboardEvent) {
+    const data = event.clipboardData
+    if (!data || plainPaste || inCode()) return
+    const text = formatPaste({
+      text: data.getData('text/plain'),
+      html: data.getData('text/html'),
+      fromEditor: data.types.includes('vscode-editor-data'),
+    })
+    if (text === undefined || !field) return
+    event.preventDefault()
+    if (!text.startsWith('```')) return insert(text)
+    const before = beforeCaret()
+    insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
+  }
+</script>
+
+<div class="editor">
+  {#if suggestions.length > 0}
+    <Suggestions {id} {workspace} {suggestions} {chosen} onpick={acceptSuggestion} />
+  {/if}
+
+  <div class={['frame', { bad: tooLong }]}>
+    <!-- A hidden copy of the text sets the input's height, which avoids measuring on each keystroke. -->
+    <div class="grow">
+      <div class="copy" aria-hidden="true">{value}&nbsp;</div>
+      <textarea
+        bind:this={field}
+        bind:value
+        rows="1"
+        dir="auto"
+        placeholder={label}
+        aria-label={label}
+        aria-autocomplete="list"
+        aria-controls={suggestions.length > 0 ? `${id}-choices` : undefined}
+        aria-activedescendant={suggestions.length > 0 ? `${id}-${chosen}` : undefined}
+        enterkeyhint={touch ? 'enter' : 'send'}
+        onkeydown={onKeydown}
+        oninput={() => {
+          oninput?.()
+          void suggest()
+        }}
+        onclick={suggest}
+        onblur={() => (suggestions = [])}
+        onpaste={paste}></textarea>
+    </div>
+    {@render options?.()}
+    <div class="tools" role="toolbar" aria-label={t.formatting}>
+      <div class="marks">
+        <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
+        <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
+        <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
+        <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
+        <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => toggleFormat('```')} />
+        <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
+        <Button kind="plain" small icon={List} label={t.list} onclick={() => prefixLines('- ')} />
+      </div>
+      <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert(startMention(beforeCaret()))} />
+      <Button
+        kind="plain"
+        small
+        icon={Smile}
+        label={t.emoji}
+        bind:element={emojiButton}
+        aria-haspopup="dialog"
+        aria-expanded={picking}
+        onclick={() => (picking = !picking)}
+      />
+      <span class="space"></span>
+      {#if tooLong}<span class="count">{t.tooLong(value.length - maxLength)}</span>{/if}
+      {@render children()}
+    </div>
+  </div>
+</div>
+
+{#if picking && emojiButton}
+  <EmojiPopover anchor={emojiButton} onpick={({ symbol }) => insert(symbol)} onclose={() => (picking = false)} />
+{/if}
+
+<style>
+  .editor {
+    position: relative;
+  }
+
+  .frame {
+    border: 1px solid var(--edge);
+    border-radius: var(--round-large);
+    background: var(--page);
+  }
+
+  .frame:focus-within {
+    border-color: var(--accent);
+    box-shadow: 0 0 0 1px var(--accent);
+  }
+
+  .frame.bad {
+    border-color: var(--bad);
+  }
+
+  .grow {
+    display: grid;
+    max-height: min(40dvh, 24rem);
+    overflow: auto;
+  }
+
+  .copy,
+  textarea {
+    grid-area: 1 / 1;
+    width: 100%;
+    min-height: 2.6rem;
+    padding: var(--s2) var(--s3);
+    border: 0;
+    background: none;
+    font: inherit;
+    line-height: 1.47;
+    white-space: pre-wrap;
+    overflow-wrap: anywhere;
+    resize: none;
+    overflow: hidden;
+  }
+
+  .copy {
+    visibility: hidden;
+  }
+
+  textarea {
+    outline: none;
+  }
+
+  textarea::placeholder {
+    color: var(--quiet);
+    opacity: 1;
+    white-space: nowrap;
+    overflow: hidden;
+  }
+
+  .tools {
+    container-type: inline-size;
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: flex-end;
+    align-items: center;
+    gap: 1px;
+    padding: 0 var(--s1) var(--s1);
+  }
+
+  .marks {
+    display: flex;
+    gap: 1px;
+  }
+
+  .space {
+    flex: 1;
+  }
+
+  .count {
+    padding: 0 var(--s2);
+    color: var(--bad);
+    font-size: var(--small);
+  }
+
+  @container (max-width: 20rem) {
+    .marks {
+      display: none;
+    }
+  }
+
+  @media (max-width: 47.99rem) {
+    .marks {
+      display: none;
+    }
+
+    /* Mobile browsers zoom in on inputs with a smaller font. */
+    .copy,
+    textarea {
+      font-size: 1rem;
+    }
+  }
+</style>

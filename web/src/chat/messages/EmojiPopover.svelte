@@ -1,0 +1,24 @@
+<script lang="ts">
+  import Popover from '../../ui/Popover.svelte'
+  import type { Emoji } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import EmojiPicker from './EmojiPicker.svelte'
+
+  interface Props {
+    anchor: Element
+    align?: 'start' | 'end'
+    onpick: (emoji: Emoji) => void
+    /** Also called after a pick. */
+    onclose: () => void
+  }
+
+  let { anchor, align, onpick, onclose }: Props = $props()
+  const nav = getNavigation()
+
+  function pick(emoji: Emoji) {
+    onpick(emoji)
+    onclose()
+  }
+</script>
+
+<Popover {anchor} {align} {onclose}><EmojiPicker emoji={nav.app.emoji} onpick={pick} /></Popover>

@@ -1,0 +1,95 @@
+<script lang="ts">
+  import { onMount, tick, untrack } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import type { Message, Problem } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import { t } from '../t'
+  import { confirmDelete } from './actions'
+  import { maxLength, toMessageText, type EditSession } from './edit.svelte'
+  import Editor from './Editor.svelte'
+
+  let { message, session: current }: { message: Message; session: EditSession } = $props()
+  const nav = getNavigation()
+  // A request can finish after the user has started to edit another message.
+  const session = untrack(() => current)
+
+  let box = $state<HTMLElement>()
+  let editor = $state<Editor>()
+  let busy = $state(false)
+  let problem = $state('')
+
+  onMount(() => {
+    if (session.focused) return
+    session.focused = true
+    editor?.focus()
+    box?.scrollIntoView({ block: 'nearest' })
+  })
+
+  async function close() {
+    const row = box?.closest('article')
+    if (nav.editing === session) nav.editing = undefined
+    await tick()
+    // The menu that started the edit no longer exists, so the row takes its place.
+    if (document.activeElement === document.body) (session.opener?.isConnected ? session.opener : row)?.focus()
+  }
+
+  async function save() {
+    if (busy || session.text.length > maxLength) return
+    if (session.text === session.original) return close()
+    if (!session.text.trim()) return confirmDelete(nav, message)
+    busy = true
+    problem = ''
+    try {
+      await message.edit(toMessageText(session.text, session.workspace), session.version)
+      await close()
+    } catch (err) {
+      const { kind, message: reason } = err as Problem
+      const stale = kind === 'conflict' && message.version !== session.version
+      if (stale) session.version = message.version
+      problem = stale ? t.editConflict : reason
+    } finally {
+      busy = false
+    }
+  }
+
+  function onKeydown(event: KeyboardEvent) {
+    if (event.key !== 'Escape') return
+    event.preventDefault()
+    void close()
+  }
+</script>
+
+<div class="edit" bind:this={box}>
+  <Editor
+    bind:this={editor}
+    bind:value={session.text}
+    workspace={session.workspace}
+    channelId={message.channelId}
+    label={t.editMessage}
+    onsubmit={save}
+    onkeydown={onKeydown}
+  >
+    <div class="buttons">
+      <Button small onclick={close}>{t.cancel}</Button>
+      <Button small kind="primary" {busy} disabled={session.text.length > maxLength} onclick={save}>{t.save}</Button>
+    </div>
+  </Editor>
+  {#if problem}<p class="reason" role="alert">{problem}</p>{/if}
+</div>
+
+<style>
+  .edit {
+    padding: var(--s1) 0 var(--s2);
+  }
+
+  .buttons {
+    display: flex;
+    gap: var(--s1);
+  }
+
+  p {
+    padding-top: var(--s1);
+    color: var(--bad);
+    font-size: var(--small);
+  }
+</style>

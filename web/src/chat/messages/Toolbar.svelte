@@ -1,0 +1,78 @@
+<script lang="ts">
+  import { Bookmark, EllipsisVertical, MessageSquareText, SmilePlus } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import Menu from '../../ui/Menu.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import type { Message } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import { t } from '../t'
+  import { canReact, messageActions, openThread, toggleReaction } from './actions'
+
+  interface Props {
+    message: Message
+    inThread: boolean
+    /** Opens the emoji picker next to an element. */
+    onreact: (anchor: Element) => void
+  }
+
+  let { message, inThread, onreact }: Props = $props()
+  const nav = getNavigation()
+
+  const quickReactions = Object.entries({ white_check_mark: '✅', eyes: '👀', '+1': '👍' })
+  const items = $derived(
+    messageActions(nav, message, inThread)
+      .flatMap((group) => ['line' as const, ...group])
+      .slice(1),
+  )
+</script>
+
+<div class="tools" role="group" aria-label={t.messageActions}>
+  {#if canReact(nav, message)}
+    {#each quickReactions as [name, symbol] (name)}
+      <Button kind="plain" small label={t.reactWith(name)} onclick={() => toggleReaction(message, name)}>
+        {symbol}
+      </Button>
+    {/each}
+    <Button
+      kind="plain"
+      small
+      icon={SmilePlus}
+      label={t.addReaction}
+      aria-haspopup="dialog"
+      onclick={(event) => onreact(event.currentTarget)}
+    />
+  {/if}
+  {#if !inThread}
+    <Button
+      kind="plain"
+      small
+      icon={MessageSquareText}
+      label={t.replyInThread}
+      onclick={() => openThread(nav, message)}
+    />
+  {/if}
+  {#if !message.deleted && !nav.phone}
+    <Button
+      kind="plain"
+      small
+      icon={Bookmark}
+      label={t.saveForLater}
+      aria-pressed={message.saved}
+      onclick={() => toastOnError(message.save(!message.saved))}
+    />
+  {/if}
+  <Menu small icon={EllipsisVertical} label={t.moreActions} align="end" {items} />
+</div>
+
+<style>
+  .tools {
+    position: absolute;
+    inset-block-start: calc(1.25rem - var(--control));
+    inset-inline-end: var(--s4);
+    display: flex;
+    padding: 1px;
+    border-radius: var(--round);
+    background: var(--raised);
+    box-shadow: 0 0 0 1px var(--line);
+  }
+</style>

@@ -1,0 +1,142 @@
+import {
+  Bell,
+  BellOff,
+  Bookmark,
+  BookmarkX,
+  Copy,
+  Link,
+  MessageSquareDot,
+  Pencil,
+  Pin,
+  PinOff,
+  Smile,
+  Trash2,
+} from 'lucide'
+import { tick } from 'svelte'
+import type { MenuItem } from '../../ui/Menu.svelte'
+import { toast, toastOnError } from '../../ui/toasts.svelte'
+import type { Message, Reaction, Workspace } from '../model/types'
+import type { Navigation } from '../navigation.svelte'
+import { t } from '../t'
+import { EditSession } from './edit.svelte'
+
+/** Returns the actions that the user may take on a message, in groups. The menu and the shortcuts both use them. */
+export function messageActions(nav: Navigation, message: Message, inThread: boolean): MenuItem[][] {
+  const copyText = {
+    label: t.copyText,
+    icon: Copy,
+    shortcut: 'C',
+    onselect: () => run(copy(message.text), t.textCopied),
+  }
+  if (message.state !== 'sent') return [[copyText]]
+  const member = !!nav.workspace?.channel(message.channelId)?.isMember
+  const { deleted, following, saved, pinnedBy } = message
+  const groups: (MenuItem | false)[][] = [
+    [
+      member &&
+        !deleted &&
+        !message.threadRoot && {
+          label: t.markUnread,
+          icon: MessageSquareDot,
+          shortcut: 'U',
+          onselect: () => run(message.markUnread(), t.markedUnread),
+        },
+      member &&
+        !message.broadcastOf && {
+          label: following ? t.unfollow : t.follow,
+          icon: following ? BellOff : Bell,
+          shortcut: 'F',
+          onselect: () => run(message.follow(!following), following ? t.unfollowed : t.followed),
+        },
+      !deleted && {
+        label: saved ? t.unsave : t.saveForLater,
+        icon: saved ? BookmarkX : Bookmark,
+        shortcut: 'A',
+        onselect: () => toastOnError(message.save(!saved)),
+      },
+      canReact(nav, message) && {
+        label: pinnedBy ? t.unpin : t.pin,
+        icon: pinnedBy ? PinOff : Pin,
+        shortcut: 'P',
+        onselect: () => toastOnError(message.pin(!pinnedBy)),
+      },
+    ],
+    [
+      message.reactions.length > 0 && {
+        label: t.viewReactions,
+        icon: Smile,
+        onselect: () => (nav.overlay = { kind: 'reactions', message }),
+      },
+      { label: t.copyLink, icon: Link, shortcut: 'L', onselect: () => run(copy(nav.linkTo(message)), t.linkCopied) },
+      !deleted && copyText,
+    ],
+    [
+      message.canEdit && {
+        label: t.editMessage,
+        icon: Pencil,
+        shortcut: 'E',
+        onselect: () => startEdit(nav, message, inThread),
+      },
+      message.canDelete && {
+        label: t.deleteMessage,
+        icon: Trash2,
+        shortcut: 'Del',
+        danger: true,
+        onselect: () => confirmDelete(nav, message),
+      },
+    ],
+  ]
+  return groups.map((group) => group.filter((item) => item !== false)).filter((group) => group.length > 0)
+}
+
+function run(request: Promise<void>, confirmation: string) {
+  toastOnError(request.then(() => toast(confirmation)))
+}
+
+async function copy(text: string) {
+  await navigator.clipboard.writeText(text)
+}
+
+export function canReact(nav: Navigation, message: Message): boolean {
+  return message.state === 'sent' && !message.deleted && !!nav.workspace?.channel(message.channelId)?.canReply
+}
+
+export function toggleReaction(message: Message, name: string): void {
+  toastOnError(message.react(name, !message.reactions.some((r) => r.name === name && r.mine)))
+}
+
+/** Lists up to `limit` users who reacted, followed by the number of others. */
+export function reactorNames({ userIds, mine, count }: Reaction, workspace: Workspace, limit: number): string {
+  const names = userIds
+    .filter((id) => id !== workspace.me.id)
+    .slice(0, limit)
+    .map((id) => workspace.user(id).label)
+  if (mine) names.push(t.you)
+  return t.names(names, count - names.length)
+}
+
+/** Opens the message's thread. The channel's copy of a reply leads to the original. */
+export function openThread(nav: Navigation, { channelId, id, threadRoot, broadcastOf }: Message): void {
+  nav.openThread(channelId, broadcastOf?.rootId ?? (threadRoot || id), broadcastOf?.replyId)
+}
+
+export function startEdit(nav: Navigation, message: Message, inThread: boolean): void {
+  if (!nav.workspace) return
+  const session = new EditSession(nav.workspace, message, inThread)
+  // Keep unsaved text if the user returns to the same edit.
+  if (nav.editing?.isFor(message, inThread))
+    Object.assign(session, { text: nav.editing.text, version: nav.editing.version })
+  nav.editing = session
+}
+
+export function confirmDelete(nav: Navigation, message: Message): void {
+  const composer = document.activeElement?.closest('main, aside')?.querySelector<HTMLElement>('.composer textarea')
+  async function run() {
+    await message.delete()
+    nav.overlay = undefined
+    await tick()
+    // The focused row is gone. Do not open the on-screen keyboard, though.
+    if (!matchMedia('(pointer: coarse)').matches) composer?.focus()
+  }
+  nav.confirm({ title: t.deleteMessage, text: t.confirmDelete, action: t.delete, message, run })
+}

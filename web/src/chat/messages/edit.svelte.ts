@@ -1,0 +1,51 @@
+import type { Message, Workspace } from '../model/types'
+import { linkChannels } from './complete'
+
+/** The server's limit on message length. */
+export const maxLength = 40_000
+
+/** Converts the editor's content to the text that is sent. */
+export function toMessageText(input: string, workspace: Workspace): string {
+  return linkChannels(input.replace(/^\s*\n/, '').trimEnd(), workspace)
+}
+
+/** Shows channel links as `#name` again, wherever saving is certain to restore the same link. */
+function toInput(text: string, workspace: Workspace): string {
+  const input = text.replace(/<#(\w+)(?:\|[^<>]*)?>/g, (link, id: string) => {
+    const channel = workspace.channels.find((c) => c.id === id)
+    return channel ? `#${channel.name}` : link
+  })
+  return linkChannels(input, workspace) === linkChannels(text, workspace) ? input : text
+}
+
+/** The unsaved edit of one message. */
+export class EditSession {
+  text = $state('')
+  readonly original: string
+  /** The version that saving replaces. */
+  version: number
+  /** True once the editor has taken focus. It must not do so again when its row scrolls back into view. */
+  focused = false
+  /** The element that gets the focus back afterwards. */
+  readonly opener = document.activeElement as HTMLElement | null
+
+  constructor(
+    readonly workspace: Workspace,
+    readonly message: Message,
+    /** Distinguishes a thread's root in the pane from the same message in the channel. */
+    readonly inThread: boolean,
+  ) {
+    this.text = this.original = toInput(message.text, workspace)
+    this.version = message.version
+  }
+
+  /** Reports whether this row shows the editor. */
+  isFor(message: Message, inThread: boolean): boolean {
+    return (
+      message.id === this.message.id &&
+      message.channelId === this.message.channelId &&
+      inThread === this.inThread &&
+      message.canEdit
+    )
+  }
+}

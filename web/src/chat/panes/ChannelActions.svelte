@@ -1,0 +1,73 @@
+<script lang="ts">
+  import { Archive, ArchiveRestore, Bell, BellOff, LogOut, Settings, X } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import type { Channel, Problem, Workspace } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import { t } from '../t'
+
+  let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
+  const nav = getNavigation()
+
+  function leave({ id, name }: Channel, last = false) {
+    async function run() {
+      try {
+        await workspace.leave(id, last)
+        nav.back()
+      } catch (err) {
+        if (last || (err as Problem).kind !== 'conflict') throw err
+        leave(channel, true)
+      }
+    }
+    nav.confirm({ title: t.leaveChannel, text: last ? t.leaveLast(name) : t.confirmLeave(name), action: t.leave, run })
+  }
+
+  function archive({ id, name }: Channel) {
+    const run = () => workspace.updateChannel(id, { archived: true })
+    nav.confirm({ title: t.archiveChannel, text: t.confirmArchive(name), action: t.archive, run })
+  }
+</script>
+
+<div>
+  {#if channel.isMember}
+    <Button
+      icon={channel.muted ? Bell : BellOff}
+      onclick={() => toastOnError(workspace.mute(channel.id, !channel.muted))}
+    >
+      {channel.muted ? t.unmute : t.mute}
+    </Button>
+  {/if}
+  {#if !channel.archived && channel.editable.length > 0}
+    <Button icon={Settings} onclick={() => (nav.dialog = 'settings')}>{t.settings}</Button>
+  {/if}
+  {#if channel.editable.includes('archived')}
+    {#if channel.archived}
+      <Button
+        icon={ArchiveRestore}
+        onclick={() => toastOnError(workspace.updateChannel(channel.id, { archived: false }))}
+      >
+        {t.unarchive}
+      </Button>
+    {:else}
+      <Button icon={Archive} onclick={() => archive(channel)}>{t.archive}</Button>
+    {/if}
+  {/if}
+  {#if channel.direct}
+    <Button icon={X} onclick={() => toastOnError(nav.closeDirect(channel.id))}>{t.closeConversation}</Button>
+  {:else if channel.isMember}
+    <Button icon={LogOut} onclick={() => leave(channel)}>{t.leave}</Button>
+  {/if}
+</div>
+
+<style>
+  div {
+    display: flex;
+    flex-wrap: wrap;
+    gap: var(--s2);
+  }
+
+  div > :global(button.button) {
+    flex: 1 0 40%;
+    white-space: nowrap;
+  }
+</style>

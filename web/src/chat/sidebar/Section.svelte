@@ -1,0 +1,145 @@
+<script lang="ts">
+  import { BellOff, ChevronDown, ChevronRight, Pencil, X } from 'lucide'
+  import type { Snippet } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import Icon from '../../ui/Icon.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
+  import { isUnread } from '../channels'
+  import type { Channel } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { t } from '../t'
+  import Row from './Row.svelte'
+
+  interface Props {
+    /** Identifies the section in local storage. */
+    name: string
+    title: string
+    channels: readonly Channel[]
+    /** The button next to the title. */
+    children: Snippet
+  }
+
+  /** A list of conversations. When collapsed, it shows only the unread ones and the current one. */
+  let { name, title, channels, children }: Props = $props()
+  const nav = getNavigation()
+
+  const storageKey = $derived(`parley.collapsed.${name}`)
+  let collapsed = $derived(localStorage.getItem(storageKey) === 'true')
+  const shown = $derived(collapsed ? channels.filter((c) => isUnread(c) || c.id === nav.channelId) : channels)
+
+  function toggle() {
+    collapsed = !collapsed
+    localStorage.setItem(storageKey, String(collapsed))
+  }
+
+  const partner = (channel: Channel) => (channel.users.length === 1 ? channel.users[0] : undefined)
+  const isSelf = (channel: Channel) => channel.direct && partner(channel)?.id === nav.workspace?.me.id
+
+  function describe(channel: Channel) {
+    const parts = [
+      channel.name,
+      isSelf(channel) && t.you,
+      !channel.direct && channel.mentions > 0 && t.mentions(channel.mentions), // first, to match the visible badge
+      !channel.direct && channel.private && t.privateChannel,
+      channel.unread > 0 && t.unread(channel.unread),
+      channel.hasDraft && t.draft,
+      channel.muted && t.muted,
+      t.presence[partner(channel)?.presence ?? 'unknown'],
+    ]
+    return parts.filter(Boolean).join(', ')
+  }
+</script>
+
+<nav aria-label={title}>
+  <div class="heading">
+    <h2>
+      <button class="bare" aria-expanded={!collapsed} onclick={toggle}>
+        <Icon icon={collapsed ? ChevronRight : ChevronDown} size={16} />{title}
+      </button>
+    </h2>
+    {@render children()}
+  </div>
+  <ul>
+    {#each shown as channel (channel.id)}
+      {const status = $derived(partner(channel)?.status)}
+      <li>
+        <Row
+          label={describe(channel)}
+          current={channel.id === nav.channelId}
+          unread={isUnread(channel)}
+          count={channel.muted ? 0 : channel.mentions}
+          onclick={() => nav.openChannel(channel.id)}
+        >
+          <ChannelIcon {channel} size={16} />
+          <bdi class="cut" title={channel.name}>{channel.name}</bdi>
+          {#if isSelf(channel)}<small>{t.you}</small>{/if}
+          {#if status}<StatusEmoji {status} />{/if}
+          {#if channel.hasDraft && channel.id !== nav.channelId}<Icon icon={Pencil} size={13} />{/if}
+          {#if channel.muted}<Icon icon={BellOff} size={13} />{/if}
+        </Row>
+        {#if channel.direct}
+          <span class="close">
+            <Button
+              kind="plain"
+              small
+              icon={X}
+              label={t.closeConversationWith(channel.name)}
+              onclick={() => toastOnError(nav.closeDirect(channel.id))}
+            />
+          </span>
+        {/if}
+      </li>
+    {/each}
+  </ul>
+</nav>
+
+<style>
+  nav {
+    padding-top: var(--s2);
+  }
+
+  .heading,
+  h2 button,
+  li {
+    display: flex;
+    align-items: center;
+  }
+
+  h2 {
+    flex: 1;
+    color: var(--quiet);
+    font-size: var(--small);
+  }
+
+  h2 button {
+    gap: calc(var(--s2) + 2px);
+    width: 100%;
+    min-height: var(--control);
+    padding-inline: calc(var(--s2) + 2px);
+    border-radius: var(--round);
+    outline-offset: -2px;
+  }
+
+  ul {
+    margin: 0;
+    padding: 0;
+  }
+
+  .close {
+    display: none;
+  }
+
+  /* On a touch screen, the details pane has this button. */
+  @media (hover: hover) {
+    li:hover .close {
+      display: flex;
+    }
+  }
+
+  li:has(:global(:focus-visible)) .close,
+  .close:focus-within {
+    display: flex;
+  }
+</style>

@@ -1,0 +1,157 @@
+<script lang="ts">
+  import { Plus, Search, Settings, SquarePen } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import Empty from '../../ui/Empty.svelte'
+  import Icon from '../../ui/Icon.svelte'
+  import Menu from '../../ui/Menu.svelte'
+  import { markAllRead } from '../channels'
+  import { getNavigation } from '../navigation.svelte'
+  import type { Workspace } from '../model/types'
+  import { views } from '../route'
+  import Status from '../Status.svelte'
+  import { t } from '../t'
+  import { viewIcons } from '../views'
+  import AccountMenu from './AccountMenu.svelte'
+  import Row from './Row.svelte'
+  import Section from './Section.svelte'
+
+  let { workspace }: { workspace: Workspace } = $props()
+  const nav = getNavigation()
+
+  const mac = navigator.platform.startsWith('Mac')
+
+  const counts = $derived({ threads: workspace.unreadThreads, mentions: workspace.unreadMentions, saved: 0 })
+
+  function signOut() {
+    const { id, name } = workspace
+    nav.confirm({ title: t.signOut, text: t.confirmSignOut(name), action: t.signOut, run: () => nav.app.signOut(id) })
+  }
+</script>
+
+<section class="side" aria-label={workspace.name}>
+  <header>
+    <svelte:element this={nav.phone ? 'h1' : 'h2'} class="title cut" dir="auto" title={workspace.name}>
+      {workspace.name}
+    </svelte:element>
+    <Menu
+      icon={Settings}
+      label={t.menu}
+      align="end"
+      items={[
+        { label: t.markAllRead, onselect: () => markAllRead(nav) },
+        'line',
+        { label: t.preferences, onselect: () => (nav.dialog = 'preferences') },
+        { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
+        { label: t.keys, onselect: () => (nav.dialog = 'keys') },
+        'line',
+        { label: t.signOut, onselect: signOut },
+      ]}
+    />
+    <Button kind="plain" icon={SquarePen} label={t.newMessage} onclick={() => (nav.dialog = 'direct')} />
+  </header>
+
+  <button class="find" onclick={() => (nav.dialog = 'switcher')}>
+    <Icon icon={Search} size={16} />
+    <span class="cut">{t.jumpTo}</span>
+    {#if !nav.phone}<kbd>{mac ? '⌘' : 'Ctrl'} K</kbd>{/if}
+  </button>
+
+  {#if nav.phone}<Status {workspace} />{/if}
+
+  <div class="lists">
+    <nav aria-label={t.activity}>
+      {#each views as view (view)}
+        {const count = $derived(counts[view])}
+        <Row
+          label={count > 0 ? `${t.views[view]}, ${t.unreadCount(count)}` : t.views[view]}
+          current={nav.route.view === view}
+          unread={count > 0}
+          {count}
+          onclick={() => nav.openView(view)}
+        >
+          <Icon icon={viewIcons[view]} size={16} />{t.views[view]}
+        </Row>
+      {/each}
+    </nav>
+    <Section name="channels" title={t.channels} channels={workspace.channels}>
+      <Menu
+        icon={Plus}
+        label={t.addChannel}
+        align="end"
+        small
+        items={[
+          { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
+          { label: t.newChannel, onselect: () => (nav.dialog = 'create') },
+        ]}
+      />
+    </Section>
+    {#if workspace.channels.length === 0 && workspace.status !== 'starting'}
+      <Empty title={t.noChannels}>
+        <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+      </Empty>
+    {/if}
+    <Section name="directs" title={t.directMessages} channels={workspace.directs}>
+      <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
+    </Section>
+  </div>
+
+  <AccountMenu {workspace} />
+</section>
+
+<style>
+  .side {
+    --under: var(--side);
+    display: flex;
+    flex: 1;
+    flex-direction: column;
+    min-width: 0;
+  }
+
+  header {
+    display: flex;
+    align-items: center;
+    min-height: 3.25rem;
+    padding-inline: var(--s4) var(--s2);
+  }
+
+  .find {
+    display: flex;
+    flex: none;
+    align-items: center;
+    gap: var(--s2);
+    min-height: var(--control);
+    margin: 0 var(--s3) var(--s2);
+    padding: 0 var(--s2);
+    border: 1px solid var(--line);
+    border-radius: var(--round);
+    background: var(--page);
+    color: var(--quiet);
+    font-size: var(--small);
+    text-align: start;
+    cursor: pointer;
+  }
+
+  .find:hover {
+    border-color: var(--edge);
+  }
+
+  .find span {
+    flex: 1;
+  }
+
+  kbd {
+    font-size: 0.6875rem;
+  }
+
+  .lists {
+    flex: 1;
+    min-height: 0;
+    padding: 0 var(--s2) var(--s4);
+    overflow: hidden auto;
+  }
+
+  .title {
+    flex: 1;
+    font-size: var(--large);
+  }
+</style>
