@@ -103,9 +103,6 @@ func (d *Directory) SignOutTools(ctx context.Context, p topology.Place, now time
 	})
 }
 
-// statusListeners holds the callbacks for account status changes.
-type statusListeners struct{}
-
 // OnStanding calls do shortly after any process changes a user's account status, until stop is
 // called. An empty user ID means that any user may have changed. do must not block.
 func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop func()) {
@@ -119,8 +116,6 @@ func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop f
 		}
 	})
 }
-
-func (c *Cache) notifyStatusChange(k userKey) { c.Invalidate(userChanged(k.Place, k.user)) }
 
 // PutStanding changes a user's account status.
 func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (User, error) {

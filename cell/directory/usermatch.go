@@ -83,7 +83,10 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 			c.clearNewIDs(out)
 			return err
 		}
-		return c.store(ctx)
+		if err := c.store(ctx); err != nil {
+			return err
+		}
+		return joinDefaultChannels(ctx, tx, p, c.added, d.now())
 	})
 	if err != nil {
 		return nil, err

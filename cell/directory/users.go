@@ -102,11 +102,11 @@ func (d *Directory) URevs(ctx context.Context, p topology.Place, us []topology.U
 // UserChanges returns the changes to a user's channel list after a urev, in ascending order.
 func (d *Directory) UserChanges(ctx context.Context, p topology.Place, u topology.UserID, after topology.URev, limit int) ([]UserChange, error) {
 	scan := func(s scanner) (c UserChange, err error) {
-		err = s.Scan(&c.URev, &c.Kind, &c.Channel, &c.By, &c.At)
+		err = s.Scan(&c.URev, &c.Kind, &c.Channel, &c.By, &c.At, &c.Direct, &c.OpenRev, &c.ClosedRev)
 		return c, err
 	}
 	return queryAll(ctx, d, scan,
-		`SELECT urev, kind, channel, author, at FROM user_changes
+		`SELECT urev, kind, channel, author, at, direct, open_rev, closed_rev FROM user_changes
 		 WHERE workspace = $1 AND generation = $2 AND member = $3 AND urev > $4 ORDER BY urev LIMIT $5`,
 		p.Workspace, p.Generation, u, clampInt64(after), clampLimit(limit))
 }

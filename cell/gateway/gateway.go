@@ -114,6 +114,7 @@ type Directory interface { //nolint:interfacebloat // lists exactly the methods 
 	Settled(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	UsersByID(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]directory.User, error)
+	AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error)
