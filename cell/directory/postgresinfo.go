@@ -32,6 +32,7 @@ func expectedTables() map[string]string {
 		"members":       "workspace text, generation bigint, channel text, member text, joined_seq bigint, joined_rev bigint",
 		"outbox":        "id bigint, workspace text, generation bigint, channel text, kind bigint, author text, subjects text, at bigint, at_rev bigint",
 		"user_changes":  "workspace text, generation bigint, member text, urev bigint, kind text, channel text, author text, at bigint, entry bigint",
+		"row_changes":   "workspace text, generation bigint, name text, row_key text, writes bigint",
 		"counters":      "name text, value bigint",
 		"leases":        "name text, holder text, until bigint",
 		"links":         "workspace text, generation bigint, hash text, person text, signin text, until bigint",
