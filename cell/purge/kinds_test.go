@@ -39,7 +39,7 @@ func sources() map[string]source {
 	return map[string]source{
 		"Pebble": {"pebbledb/keys.go", `(?m)^\tprefix\w+\s+byte = '(.)'`, map[string]way{
 			"f": kept, "l": log, "d": log, "m": history, "h": history, "t": history, "k": history, "x": history, "u": history,
-			"e": expires, "o": kept, "r": marks, "n": mentions,
+			"e": expires, "o": kept, "r": marks, "n": mentions, "s": marks, "c": mentions,
 		}},
 		"directory": {"directory/migrations/*.sql", `CREATE TABLE (\w+)`, map[string]way{
 			"workspaces": workspaces,
@@ -53,7 +53,7 @@ func sources() map[string]source {
 		"Redis": {"redisdb/*.go", `KeyPrefix ?\+ ?":(\w+)`, map[string]way{
 			"r": marks, "t": fleeting, "p": fleeting, "check": kept,
 		}},
-		"Redis's read state": {"redisdb/*.go", `\.key\(bucket, "(\w+):"`, map[string]way{"m": marks, "n": mentions, "e": mentions}},
+		"Redis's read state": {"redisdb/*.go", `\.key\(bucket, "(\w+):"`, map[string]way{"m": marks, "n": mentions, "e": mentions, "u": marks, "c": mentions, "f": marks}},
 		"Kafka": {"kafka/config.go", `\.Prefix \+ "\.(\w+)"`, map[string]way{
 			"changes": expires, "readstate": marks,
 		}},
