@@ -35,6 +35,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/presence"
+	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/internal/failpoint"
 	"parley/internal/link"
@@ -127,6 +128,12 @@ type Directory interface { //nolint:interfacebloat // lists exactly the methods 
 	OnStanding(do func(p topology.Place, u topology.UserID)) (stop func())
 }
 
+// Inbox provides thread states and other per-user state; see package inbox.
+type Inbox interface {
+	Inbox(ctx context.Context, u readstate.User) (chat.Inbox, error)
+	ThreadState(ctx context.Context, u readstate.User, ch topology.ChannelID, root topology.MessageID) (chat.ThreadState, error)
+}
+
 // Unread derives read states; see package unread.
 type Unread interface {
 	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
@@ -141,6 +148,7 @@ type Deps struct {
 	Servers   channel.Servers
 	Bus       router.Bus
 	Unread    Unread
+	Inbox     Inbox // nil disables inbox and thread_state events
 	Presence  presence.Store
 	Now       func() time.Time
 	Log       *slog.Logger
