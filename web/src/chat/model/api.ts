@@ -214,6 +214,11 @@ const kinds: Record<number, string> = {
   429: 'exhausted',
 }
 
+/** Returns a header that lets the server recognize the retries of one request. */
+export function idempotencyKey(): Record<string, string> {
+return { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') }
+}
+
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -1,4 +1,4 @@
-import { Api, browser, PublicApi, Edges, sleep, type Transport } from './api'
+import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
 import { EmojiModel } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
@@ -51,7 +51,8 @@ export class AppModel implements T.App {
   }
 
   async start(): Promise<void> {
-    globalThis.addEventListener?.('online', this.#wake)
+    globalThis.addEventListener?.('online', this.#onNetworkChange)
+globalThis.addEventListener?.('offline', this.#onNetworkChange)
     globalThis.addEventListener?.('pageshow', this.#wake)
     globalThis.document?.addEventListener('visibilitychange', this.#onVisibilityChange)
     await Promise.all(savedSessions().map((f) => this.#openWorkspace(f)))
@@ -86,7 +87,7 @@ export class AppModel implements T.App {
   async #reconcile(): Promise<boolean> {
     const { sessions } = await this.#publicApi.sessions()
     const ids = new Set(sessions.map((s) => s.id))
-    for (const w of this.workspaces) if (!ids.has(w.sessionInfo.session)) w.onSessionEnded()
+    for (const w of this.workspaces) if (!ids.has(w.sessionInfo.session)) w.sync.onSessionEnded()
     const known = new Set(this.workspaces.map((w) => w.sessionInfo.session))
     await Promise.all(
       sessions.filter((s) => !known.has(s.id) && !s.away).map((s) => this.#openWorkspace(sessionInfoOf(s))),
@@ -100,7 +101,7 @@ export class AppModel implements T.App {
     const tabs = this.env.tabs(name, (message) => w.onTabMessage(message))
     const api = new Api(this.#edges, sessionInfo.session)
     const w = new WorkspaceModel(sessionInfo, api, store, tabs)
-    api.onSessionEnded = () => w.onSessionEnded()
+    api.onSessionEnded = () => w.sync.onSessionEnded()
     const old = this.workspaces.find((o) => o.id === w.id)
     if (old) await old.stop()
     await w.start()
@@ -135,7 +136,7 @@ export class AppModel implements T.App {
 
   async signIn(link: string): Promise<WorkspaceModel> {
     // The link is single-use. If the response is lost, a retry with the same key returns the same session.
-    const key = { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') }
+    const key = idempotencyKey()
     const s = await this.#withRetry(() =>
       this.#publicApi.post<WireSession>('/api/v1/sessions', { link, device: device() }, key),
     )
@@ -169,12 +170,17 @@ export class AppModel implements T.App {
     this.workspaces = this.workspaces.filter((o) => o !== w)
     this.#saveSessions()
     await w.stop()
-    w.clearDrafts()
+    w.drafts.clear()
     await this.env.deleteStore(nameOf(w.sessionInfo))
   }
 
+#onNetworkChange = ({ type }: Event): void => {
+for (const w of this.workspaces) w.sync.browserOffline = type === 'offline'
+if (type === 'online') this.#wake()
+}
+
   #wake = (): void => {
-    for (const w of this.workspaces) w.wake()
+    for (const w of this.workspaces) w.stream.wake()
   }
 
   #onVisibilityChange = (): void => {
@@ -186,13 +192,14 @@ export class AppModel implements T.App {
   }
 
   #setActive(active: boolean): void {
-    for (const w of this.workspaces) w.active = active
+    for (const w of this.workspaces) w.stream.active = active
   }
 
   close(): void {
     this.#closed = true
     clearTimeout(this.#awayTimer)
-    globalThis.removeEventListener?.('online', this.#wake)
+    globalThis.removeEventListener?.('online', this.#onNetworkChange)
+globalThis.removeEventListener?.('offline', this.#onNetworkChange)
     globalThis.removeEventListener?.('pageshow', this.#wake)
     globalThis.document?.removeEventListener('visibilitychange', this.#onVisibilityChange)
     for (const w of this.workspaces) void w.stop()

@@ -1,5 +1,6 @@
+import { applyChange, mergeCopies, targetOf, tombstone } from './amend'
 import type { Store, Row, Table, Writes } from './store'
-import type { WireMessage } from './wire'
+import type { MessageChange, WireMessage } from './wire'
 
 /** The newest messages of a channel or thread, with no gaps. */
 export interface Tail extends Row {
@@ -15,6 +16,7 @@ interface Cursors extends Row {
 
 const tailMax = 100
 const flushMs = 400
+const retryMs = 5_000
 /** The number of most recently opened channels that stay cached at startup. */
 const tailsMax = 200
 
@@ -22,29 +24,31 @@ export function tailId(channelId: string, rootId = ''): string {
   return rootId ? `${channelId}/${rootId}` : channelId
 }
 
-/** A pending cache write: a live change, or a page that was requested when the stream was at `rev`. */
-interface PendingWrite {
-  tail: string
-  messages: WireMessage[]
-  rev: number
-  live: boolean
-  whole?: boolean
-}
+type Operation = { channel: string; root?: string } & (
+  | { kind: 'page'; rev: number; messages: readonly WireMessage[] }
+  | { kind: 'change'; rev: number; change?: MessageChange }
+  | { kind: 'erase'; messageId: string }
+  | { kind: 'drop' }
+)
 
 /**
- * Caches the newest messages of channels for instant and offline display. A channel's cursor and tail are written in
- * one transaction, so the next resume replays any writes lost in a page crash.
+ * Caches the newest messages of channels for instant and offline display. A channel's cursor and tails are written in
+ * one transaction, so the next resume replays any writes lost in a page crash. Tabs share the cache but have their own
+ * streams, so every read and write is checked against the stored cursor.
  */
 export class MessageCache {
-  #pending: PendingWrite[] = []
-  #dropped = new Set<string>()
+  #pending: Operation[] = []
   #touched = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
   #writing: Promise<void> = Promise.resolve()
-  /** The cursors of the cached channels. */
+  #closed = false
+  /** This tab's cursors for the channels that it caches. */
   revs = new Map<string, number>()
 
-  constructor(readonly store: Store) {}
+  constructor(
+    readonly store: Store,
+    readonly me: string,
+  ) {}
 
   async open(): Promise<void> {
     const row = await this.store.get<Cursors>('about', 'cursors')
@@ -53,16 +57,27 @@ export class MessageCache {
     for (const id of old) this.drop(id)
   }
 
-  async tail(id: string): Promise<Tail | undefined> {
-    await this.flush()
-    return this.store.get<Tail>('tails', id)
+  close(): Promise<void> {
+    this.#closed = true
+    return this.flush()
   }
 
-  /** Caches a page of the newest messages that was requested when the stream was at `rev`. */
-  putPage(id: string, messages: WireMessage[], whole: boolean, rev: number): void {
-    const channel = channelOf(id)
-    if (!this.revs.has(channel)) this.revs.set(channel, rev)
-    this.#add({ tail: id, messages, whole, rev, live: false })
+  /** Returns a tail if it reflects every change that this tab has received so far. */
+  async tail(channel: string, root = ''): Promise<Tail | undefined> {
+    const rev = this.revs.get(channel)
+    if (rev === undefined) return undefined
+    await this.flush()
+    const [cursors, tail] = await Promise.all([
+      this.store.get<Cursors>('about', 'cursors'),
+      this.store.get<Tail>('tails', tailId(channel, root)),
+    ])
+    return this.revs.has(channel) && (cursors?.revs[channel] ?? -1) >= rev ? tail : undefined
+  }
+
+  /** Caches the newest messages. They must reflect every change up to `rev`, the stream's current cursor. */
+  putPage(channel: string, root: string, messages: readonly WireMessage[], rev: number): void {
+    this.revs.set(channel, rev)
+    this.#add({ kind: 'page', channel, root, messages, rev })
   }
 
   /** Marks a channel as recently used, so that it is evicted last. */
@@ -70,98 +85,138 @@ export class MessageCache {
     this.#touched.add(channelId)
   }
 
-  /** Records a change from the stream. `message` is set if the change is a new message. */
-  recordChange(channelId: string, rev: number, message?: WireMessage): void {
-    if (!this.revs.has(channelId)) return
-    this.revs.set(channelId, rev)
-    this.#add({
-      tail: tailId(channelId, message?.thread_root ?? ''),
-      messages: message ? [message] : [],
-      rev,
-      live: true,
-    })
+  /** Records a rev from the stream. `change` is set if it affects a message. */
+  recordChange(channel: string, rev: number, change?: MessageChange): void {
+    if (!this.revs.has(channel)) return
+    this.revs.set(channel, rev)
+    this.#add({ kind: 'change', channel, root: change && targetOf(change).root, rev, change })
   }
 
-  /** Evicts a channel because the cache missed changes or the user lost access. */
-  drop(channelId: string): void {
-    this.revs.delete(channelId)
-    this.#pending = this.#pending.filter((s) => s.tail !== channelId)
-    this.#dropped.add(channelId)
-    this.#scheduleFlush()
+  /** Removes a deleted message's text without delay, even if another tab cached it. */
+  erase(channel: string, root: string, messageId: string): Promise<void> {
+    this.#add({ kind: 'erase', channel, root, messageId })
+    return this.flush()
   }
 
-  #add(s: PendingWrite): void {
-    this.#pending.push(s)
-    this.#scheduleFlush()
+  /** Evicts a channel and its threads, because the cache missed changes or the user lost access. */
+  drop(channel: string): void {
+    this.#queueDrop(channel)
+    void this.flush()
   }
 
-  #scheduleFlush(): void {
+  #queueDrop(channel: string): void {
+    this.revs.delete(channel)
+    this.#pending.push({ kind: 'drop', channel })
+  }
+
+  #add(op: Operation): void {
+    this.#pending.push(op)
     this.#timer ??= setTimeout(() => void this.flush(), flushMs)
   }
 
   flush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    if (this.#pending.length > 0 || this.#dropped.size > 0) {
-      const writes = this.#pending
-      const dropped = this.#dropped
-      this.#pending = []
-      this.#dropped = new Set()
-      this.#writing = this.#writing.then(() => this.#write(writes, dropped)).catch(() => undefined) // e.g. disk full
-    }
-    return this.#writing
+    return (this.#writing = this.#writing.then(() => this.#write(this.#pending.splice(0))))
   }
 
-  async #write(writes: readonly PendingWrite[], dropped: ReadonlySet<string>): Promise<void> {
+  async #write(ops: readonly Operation[]): Promise<void> {
+    if (ops.length === 0) return
     // A reply also updates its thread root in the channel's tail.
-    const ids = [...new Set(writes.flatMap((s) => [s.tail, channelOf(s.tail)]))]
-    const reads: [Table, string][] = [['about', 'cursors'], ...ids.map((id): [Table, string] => ['tails', id])]
-    await this.store.transact(reads, ([cursors, ...rows]): Writes => {
-      const revs = new Map(Object.entries((cursors as Cursors | undefined)?.revs ?? {}))
-      const tails = new Map(ids.map((id, i) => [id, rows[i] as Tail | undefined]))
-      for (const id of dropped) {
-        revs.delete(id)
-        tails.set(id, undefined)
-      }
-      for (const s of writes) {
-        const channel = channelOf(s.tail)
-        const at = revs.get(channel)
-        revs.set(channel, s.live ? Math.max(at ?? 0, s.rev) : (at ?? s.rev))
-        if (s.live && s.messages.length === 0) continue
-        const existing = tails.get(s.tail)
-        // Cache a thread only after the user has opened it.
-        if (existing || !s.live || s.tail === channel) tails.set(s.tail, merged(existing, s))
-        const reply = s.live && s.tail !== channel && s.messages[0]
-        const root = reply && tails.get(channel)?.messages.find((m) => m.message_id === reply.thread_root)
-        if (root && reply.seq > root.reply_count)
-          Object.assign(root, { reply_count: reply.seq, last_reply_ts: reply.ts })
-      }
-      for (const id of this.#touched) {
-        const rev = revs.get(id)
-        revs.delete(id)
-        if (rev !== undefined) revs.set(id, rev)
-      }
-      this.#touched.clear()
-      const put: [Table, Row][] = [...tails.values()].filter((t) => t !== undefined).map((t) => ['tails', t])
-      return {
-        put: [...put, ['about', { id: 'cursors', revs: Object.fromEntries(revs) } as Cursors]],
-        drop: [...dropped].map((id) => ['tails', id]),
-      }
-    })
+    const ids = new Set(ops.flatMap((op) => (op.kind === 'drop' ? [] : [op.channel, tailId(op.channel, op.root)])))
+    const reads: [Table, string][] = [['about', 'cursors'], ...[...ids].map((id): [Table, string] => ['tails', id])]
+    try {
+      await this.store.transact(reads, ([cursors, ...tails]) => {
+        const batch = new Batch(this.me, cursors as Cursors | undefined, tails as (Tail | undefined)[])
+        for (const op of ops) batch.apply(op)
+        for (const id of this.#touched) batch.touch(id)
+        this.#touched.clear()
+        return batch.writes()
+      })
+    } catch {
+      // The stored tails are now stale and may hold deleted text. Evict them, which also frees space on a full disk.
+      for (const channel of new Set(ops.map((op) => op.channel))) this.#queueDrop(channel)
+      const delay = ops.every((op) => op.kind === 'drop') ? retryMs : 0
+      if (!this.#closed) this.#timer ??= setTimeout(() => void this.flush(), delay)
+    }
   }
 }
 
-function channelOf(tail: string): string {
-  return tail.split('/')[0] ?? tail
-}
+/** Applies operations to the rows that one transaction has read. */
+class Batch {
+  readonly #revs: Map<string, number>
+  readonly #tails: Map<string, Tail>
+  readonly #dropped = new Set<string>()
 
-/** Merges a write into a tail and keeps the contiguous range that ends with the newest message. */
-function merged(existing: Tail | undefined, s: PendingWrite): Tail {
-  const all = new Map([...(existing?.messages ?? []), ...s.messages].map((m) => [m.seq, m]))
-  const run = [...all.values()].sort((a, b) => a.seq - b.seq)
-  let from = run.length - 1
-  while (from > 0 && run[from - 1]?.seq === (run[from]?.seq ?? 0) - 1) from--
-  from = Math.max(from, run.length - tailMax, 0)
-  const messages = run.slice(from)
-  return { id: s.tail, messages, whole: messages[0] ? messages[0].seq === 1 : (s.whole ?? false) }
+  constructor(
+    readonly me: string,
+    cursors: Cursors | undefined,
+    tails: readonly (Tail | undefined)[],
+  ) {
+    this.#revs = new Map(Object.entries(cursors?.revs ?? {}))
+    this.#tails = new Map(tails.filter((t) => t !== undefined).map((t) => [t.id, t]))
+  }
+
+  apply(op: Operation): void {
+    const id = tailId(op.channel, op.root)
+    const at = this.#revs.get(op.channel)
+    switch (op.kind) {
+      case 'drop':
+        return this.#drop(op.channel)
+      case 'erase':
+        return this.#map(id, (m) => (m.message_id === op.messageId ? tombstone(m) : m))
+      case 'page':
+        if (at !== undefined && op.rev < at) return // another tab has stored changes that the page may lack
+        if (at !== undefined && op.rev > at) this.#drop(op.channel)
+        this.#revs.set(op.channel, op.rev)
+        return this.#merge(id, op.messages)
+      case 'change': {
+        if (at === undefined || op.rev <= at) return
+        if (op.rev > at + 1) return this.#drop(op.channel)
+        this.#revs.set(op.channel, op.rev)
+        const { change } = op
+        if (!change) return
+        // Cache a thread only after the user has opened it.
+        if (change.type === 'message' && (!op.root || this.#tails.has(id))) this.#merge(id, [change.message])
+        for (const tail of new Set([id, op.channel])) this.#map(tail, (m) => applyChange(m, change, this.me))
+      }
+    }
+  }
+
+  touch(channel: string): void {
+    const rev = this.#revs.get(channel)
+    this.#revs.delete(channel)
+    if (rev !== undefined) this.#revs.set(channel, rev)
+  }
+
+  writes(): Writes {
+    const cursors: Cursors = { id: 'cursors', revs: Object.fromEntries(this.#revs) }
+    return {
+      drop: [...this.#dropped].map((id) => ['tails', id]),
+      dropPrefix: [...this.#dropped].map((id) => ['tails', `${id}/`]),
+      put: [...[...this.#tails.values()].map((t): [Table, Row] => ['tails', t]), ['about', cursors]],
+    }
+  }
+
+  #drop(channel: string): void {
+    this.#revs.delete(channel)
+    this.#dropped.add(channel)
+    for (const id of this.#tails.keys()) if (id.split('/')[0] === channel) this.#tails.delete(id)
+  }
+
+  #map(id: string, change: (m: WireMessage) => WireMessage): void {
+    const tail = this.#tails.get(id)
+    if (tail) tail.messages = tail.messages.map(change)
+  }
+
+  /** Merges messages into a tail and keeps the contiguous range that ends with the newest message. */
+  #merge(id: string, received: readonly WireMessage[]): void {
+    const all = new Map(this.#tails.get(id)?.messages.map((m) => [m.seq, m]))
+    for (const m of received) all.set(m.seq, mergeCopies(all.get(m.seq) ?? m, m))
+    const run = [...all.values()].sort((a, b) => a.seq - b.seq)
+    let from = run.length - 1
+    while (from > 0 && run[from - 1]?.seq === (run[from]?.seq ?? 0) - 1) from--
+    const messages = run.slice(Math.max(from, run.length - tailMax, 0))
+    this.#tails.set(id, { id, messages, whole: (messages[0]?.seq ?? 1) === 1 })
+  }
 }

@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Browser, first, advance } from './testing/page'
 import { Server } from './testing/server'
+import type { Message } from './types'
+import type { WireMessage } from './wire'
 
 /** `SEEDS=1000 npm test` runs more seeds; `SEED=17` reruns a single seed. */
 const seeds = process.env.SEED
@@ -26,7 +28,8 @@ function dice(seed: number) {
 
 /**
  * After any sequence of faults, the client converges on the server's messages, in order and without duplicates. The
- * server stores each of the client's posts exactly once, in the order they were written.
+ * server stores each of the client's posts exactly once, in the order they were written. Deleted text leaves the
+ * database, which a second tab shares.
  */
 it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   const roll = dice(seed)
@@ -44,6 +47,9 @@ it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   const root = server.post('C1', 'U2', 'a thread')
   await advance(200)
 
+// Favors recent messages, which are in memory and in the cache.
+const pick = () => [...server.messages.values()].at(-1 - roll([5, 150][roll(2)] ?? 1)) ?? root
+let other: typeof app | undefined
   const steps: (() => unknown)[] = [
     () => server.post('C1', 'U2', 'one'),
     () => server.post('C2', 'U2', 'other'),
@@ -51,6 +57,22 @@ it.each(seeds)('converges on the server state, seed %i', async (seed) => {
     () => server.post('C1', 'U2', 'reply', root.message_id),
     () => rooms[0]?.post(`p${posted++}`),
     () => rooms[0]?.post(`p${posted++}`),
+(m = pick()) => m.user_id === 'U2' && server.amend.edit(m, `edit ${roll(1_000)}`),
+async (m = pick()) => {
+if (m.user_id !== 'U2') return
+server.amend.edit(m, 'hunter2')
+await advance(roll(1_000))
+server.amend.delete(m)
+},
+() => server.amend.react(pick(), `U${1 + roll(2)}`, 'eyes', roll(3) > 0),
+() => server.amend.pin(pick(), 'U2', roll(3) > 0),
+() => server.edges.forEach((e) => (server.network(e).responseMs = roll(1_500))),
+() => app.workspaces[0]?.thread('C1', root.message_id),
+async () => {
+other?.close()
+other = await browser.open()
+other.workspaces[0]?.open('C1')
+},
     () => server.cut(),
     () => [...server.sockets].forEach((s) => (s.dead = true)),
     () => (server.network(server.edges[roll(server.edges.length)] ?? '').down = true),
@@ -69,22 +91,24 @@ it.each(seeds)('converges on the server state, seed %i', async (seed) => {
       if (app.workspaces.length > 0) rooms = ['C1', 'C2'].map((id) => first(app).open(id))
     },
   ]
-  for (let n = 0; n < 40; n++) {
+  for (let n = 0; n < 55; n++) {
     await steps[roll(steps.length)]?.()
     await advance([0, 3, 50, 700, 5_000, 40_000][roll(6)] ?? 0)
   }
 
   server.dropsAcks = false
-  for (const e of server.edges) Object.assign(server.network(e), { down: false, hangs: false, ms: 1 })
+  for (const e of server.edges) Object.assign(server.network(e), { down: false, hangs: false, ms: 1, responseMs: 0 })
   await advance(90_000)
   const ws = first(app)
   expect(ws.status).toBe('online')
+expect(await browser.stored()).not.toContain('hunter2')
+for (const m of rooms.flatMap((r) => r.items)) expect([shown(m)]).toEqual(expected([server.messages.get(m.id) ?? root]))
   for (const id of ['C1', 'C2']) {
     const room = ws.open(id)
     await advance(500)
     await Promise.all([room.toEnd(), advance(500)])
-    const all = server.rooms.get(id)?.messages.map((m) => m.message_id) ?? []
-    expect(room.items.map((m) => m.id)).toEqual(all.slice(all.length - room.items.length))
+    const all = expected(server.room(id).messages)
+    expect(room.items.map(shown)).toEqual(all.slice(all.length - room.items.length))
     expect(room.items.length).toBeGreaterThanOrEqual(Math.min(all.length, 25))
     expect(ws.channel(id)?.unread).toBe(server.state(id, 'U1').unread_count)
   }
@@ -93,6 +117,17 @@ it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   expect(ws.unsent).toEqual([])
   const thread = ws.thread('C1', root.message_id)
   await advance(500)
-  expect(thread.items.length).toBe(server.rooms.get('C1')?.replies.get(root.message_id)?.length ?? 0)
+  expect(thread.items.map(shown)).toEqual(expected(server.room('C1').replies.get(root.message_id) ?? []))
   browser.close()
 })
+
+function shown(m: Message) {
+return [m.id, m.text, m.replyCount, m.pinnedBy?.id, m.reactions[0]?.userIds]
+}
+
+function expected(messages: readonly WireMessage[]) {
+return messages.flatMap((m) => {
+const replies = m.reply_count - (m.deleted_reply_count ?? 0)
+return m.deleted && !replies ? [] : [[m.message_id, m.text, replies, m.pinned_by, m.reactions?.[0]?.user_ids]]
+})
+}

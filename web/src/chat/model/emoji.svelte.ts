@@ -5,6 +5,7 @@ interface Entry extends Emoji {
   names: string[]
   words: string
   group: number
+  skins: { unicode: string }[]
 }
 
 const groupNames = ['Smileys', 'People', '', 'Nature', 'Food', 'Travel', 'Activities', 'Objects', 'Symbols', 'Flags']
@@ -12,13 +13,18 @@ const groupNames = ['Smileys', 'People', '', 'Nature', 'Food', 'Travel', 'Activi
 /** Looks up emoji by their Slack shortcodes. The table is a separate bundle that loads on first use. */
 export class EmojiModel implements EmojiTable {
   #all = $state.raw<readonly Entry[]>([])
-  #byName = $derived(new Map(this.#all.flatMap((e) => e.names.map((n): [string, string] => [n, e.symbol]))))
-  readonly groups = $derived(
+  #byName = $derived(new Map(this.#all.flatMap((e) => e.names.map((n): [string, Entry] => [n, e]))))
+  #groups = $derived(
     groupNames
       .map((name, group) => ({ name, emoji: this.#all.filter((e) => e.group === group) }))
       .filter((g) => g.name && g.emoji.length > 0),
   )
   #loading?: Promise<void>
+
+get groups() {
+void this.load()
+return this.#groups
+}
 
   load(): Promise<void> {
     this.#loading ??= this.#load().catch(() => {
@@ -39,13 +45,15 @@ export class EmojiModel implements EmojiTable {
       .map((e) => {
         const own = [codes[e.hexcode] ?? []].flat()
         const words = fold([...own, e.label, ...(e.tags ?? [])].join(' '))
-        return { name: own[0] ?? '', symbol: e.unicode, names: own, words, group: e.group ?? 0 }
+        return { name: own[0] ?? '', symbol: e.unicode, names: own, words, group: e.group ?? 0, skins: e.skins ?? [] }
       })
   }
 
   symbol(name: string): string {
     void this.load()
-    return this.#byName.get(name) ?? ''
+const [base = '', tone] = name.split('::skin-tone-')
+const entry = this.#byName.get(base)
+return (tone ? entry?.skins.find((s) => toneOf(s.unicode) === tone)?.unicode : entry?.symbol) ?? ''
   }
 
   find(query: string, limit = 30): readonly Emoji[] {
@@ -63,4 +71,10 @@ export class EmojiModel implements EmojiTable {
       .slice(0, limit)
       .map((x) => x.e)
   }
+}
+
+/** Returns an emoji's skin tones as Slack numbers them: `2` to `6`, or a pair such as `2-5`. */
+function toneOf(symbol: string): string {
+const modifiers = new Set(symbol.match(/\p{Emoji_Modifier}/gu))
+return [...modifiers].map((m) => (m.codePointAt(0) ?? 0) - 0x1f3fb + 2).join('-')
 }

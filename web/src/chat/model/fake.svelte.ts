@@ -310,9 +310,6 @@ this.account = new FakeAccount(this.me)
     return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
   }
   unsent: T.Message[] = []
-  get online() {
-    return [...this.userCache.values()].filter((p) => p.presence === 'online' && p !== this.me).slice(0, 30)
-  }
   channel(id: string) {
     return this.all.find((c) => c.id === id)
   }

@@ -1,83 +1,184 @@
+import { tombstone } from './amend'
+import { idempotencyKey } from './api'
 import { parseBody, mentionsUser } from './body'
-import type { UserModel, UserCache } from './users.svelte'
-import type { Block, Message, MessageState } from './types'
+import { Optimistic } from './optimistic.svelte'
+import { messagePath } from './paths'
+import { toApiError } from './problem'
+import type { UserModel } from './user.svelte'
+import type { Block, Message, MessageState, Reaction } from './types'
 import type { Posted, WireMessage } from './wire'
-
-/** The workspace state that a message depends on. */
-export interface MessageContext {
-  readonly userCache: UserCache
-  readonly me: UserModel
-  /** Returns how many of a thread's replies were read in this browser. */
-  repliesRead(rootId: string, count: number): number
-}
+import type { WorkspaceModel } from './workspace.svelte'
 
 export class MessageModel implements Message {
   readonly key: string
   readonly channelId: string
   readonly author: UserModel
   readonly mine: boolean
-  readonly text: string
   readonly threadRoot: string
   readonly imported: boolean
-  id = $state('')
-  time = $state(0)
+  /** The latest known state on the server. */
+  wire: WireMessage
+  /** True if the stream has skipped changes since the message was loaded. */
+  stale = false
   state = $state<MessageState>('sent')
   problem = $state<string>()
-  replyCount = $state(0)
-  newReplies = $state(0)
-  lastReply = $state(0)
-  /** The sequence number in the channel or thread, or 0 until the server acknowledges the message. */
-  seq = 0
   retry = (): void => undefined
   discard = (): void => undefined
-  #body?: Block[]
-  #mentions?: boolean
+  readonly #ws: WorkspaceModel
+  readonly #reacting = new Optimistic<boolean>()
+  #parsed?: { text: string; names: number; body: Block[] }
 
-  constructor(
-    readonly context: MessageContext,
-    m: WireMessage,
-  ) {
-    this.mine = m.user_id === context.me.id
-    this.key = (this.mine && m.client_msg_id) || m.message_id
+  constructor(ws: WorkspaceModel, m: WireMessage) {
+    this.#ws = ws
+    this.wire = $state.raw(m)
+    this.mine = m.user_id === ws.me.id
+    this.key = (this.mine && !m.broadcast_of && m.client_msg_id) || m.message_id
     this.channelId = m.channel_id
-    this.author = context.userCache.get(m.user_id)
-    this.text = m.text
+    this.author = ws.userCache.get(m.user_id)
     this.threadRoot = m.thread_root ?? ''
     this.imported = m.imported ?? false
-    this.update(m)
+  }
+
+  get id() {
+    return this.wire.message_id
+  }
+  /** The sequence number in the channel or thread, or 0 until the server acknowledges the message. */
+  get seq() {
+    return this.wire.seq
+  }
+  get time() {
+    return Date.parse(this.wire.ts)
+  }
+  get text() {
+    return this.wire.text
+  }
+  get version() {
+    return this.wire.version ?? 0
+  }
+  get edited() {
+    return Date.parse(this.wire.edited_ts ?? '') || 0
+  }
+  get deleted() {
+    return this.wire.deleted ?? false
+  }
+  get replyCount() {
+    return this.wire.reply_count - (this.wire.deleted_reply_count ?? 0)
+  }
+  get lastReply() {
+    return Date.parse(this.wire.last_reply_ts ?? '') || 0
+  }
+  get newReplies() {
+    return (this.replyCount && this.#ws.threads.get(this.id)?.unread_count) ?? 0
+  }
+  get pinnedBy() {
+    return this.wire.pinned_by ? this.#ws.user(this.wire.pinned_by) : undefined
+  }
+  get saved() {
+    return this.#ws.inbox.isSaved(this.id)
+  }
+  get following() {
+    return this.#rootId !== '' && this.#ws.threads.isFollowing(this.channelId, this.#rootId)
+  }
+  get broadcast() {
+    return this.wire.broadcast ?? false
+  }
+  get broadcastOf() {
+    const reply = this.wire.broadcast_of
+    return reply && { rootId: reply.thread_root, replyId: reply.message_id }
+  }
+  get #rootId() {
+    return this.threadRoot || this.broadcastOf?.rootId || this.id
+  }
+
+  get canEdit(): boolean {
+    return this.mine && this.canDelete && !!this.#ws.channel(this.channelId)?.canReply
+  }
+
+  get canDelete(): boolean {
+    const c = this.#ws.channel(this.channelId)
+    if (!c || c.archived || !this.id || this.deleted) return false
+    return (this.mine && c.isMember) || (this.#ws.me.admin && !c.direct)
   }
 
   get body(): readonly Block[] {
-    return (this.#body ??= parseBody(this.text, this.context.userCache.resolveUser))
+    const { text } = this
+    const users = this.#ws.userCache
+    // Parse again once more usernames are known, because they decide what is a mention.
+    const names = text.includes('@') ? users.namesVersion : 0
+    if (this.#parsed?.text !== text || this.#parsed.names !== names)
+      this.#parsed = { text, names, body: parseBody(text, users.resolveOrLoad) }
+    return this.#parsed.body
   }
 
   get mentionsMe(): boolean {
-    return (this.#mentions ??=
-      !this.mine && !this.imported && mentionsUser(this.text, this.context.me.id, this.context.userCache.resolveUser))
+    return !this.mine && !this.imported && mentionsUser(this.text, this.#ws.me.id, this.#ws.userCache.resolveUser)
   }
 
-  /** Applies the server's version of the message. */
-  update(m: WireMessage): void {
-    this.id = m.message_id
-    this.seq = m.seq
-    this.time = Date.parse(m.ts)
-    this.replied(m.reply_count, m.last_reply_ts ? Date.parse(m.last_reply_ts) : 0)
-    if (m.message_id) this.state = 'sent'
+  get reactions(): readonly Reaction[] {
+    const me = this.#ws.me.id
+    const all = new Map<string, Reaction>()
+    for (const { name, count, user_ids } of this.wire.reactions ?? [])
+      all.set(name, { name, count, userIds: user_ids, mine: user_ids.includes(me) })
+    for (const { key: name, value: mine } of this.#reacting.all) {
+      const was = all.get(name) ?? { count: 0, userIds: [], mine: false }
+      if (was.mine === mine) continue
+      const userIds = mine ? [...was.userIds, me] : was.userIds.filter((id) => id !== me)
+      all.set(name, { name, count: was.count + (mine ? 1 : -1), userIds, mine })
+    }
+    return [...all.values()].filter((r) => r.count > 0)
   }
 
-  /** Updates the reply count and time. They only increase, so a stale response cannot remove replies. */
-  replied(count: number, time: number): void {
-    if (count > this.replyCount) this.replyCount = count
-    if (time > this.lastReply) this.lastReply = time
-    if (this.replyCount > 0)
-      this.newReplies = Math.max(0, this.replyCount - this.context.repliesRead(this.id, this.replyCount))
-  }
-
-  acked(p: Posted): void {
-    this.id = p.message_id
-    this.seq = p.seq
-    this.time = Date.parse(p.ts)
+  acked({ message_id, seq, ts }: Posted): void {
+    this.wire = { ...this.wire, message_id, seq, ts }
     this.state = 'sent'
     this.problem = undefined
+  }
+
+  async edit(text: string, version = this.version): Promise<void> {
+const body = { text: await this.#ws.lookup.linkChannels(text), version: version || undefined }
+try {
+await this.#amend('PATCH', '', body)
+} catch (err) {
+// Load the competing edit, so that the user can review it and try again.
+if (toApiError(err).kind === 'conflict') await this.#refetch()
+throw err
+}
+}
+
+  async delete(): Promise<void> {
+    await this.#ws.api.call('DELETE', messagePath(this.channelId, this.id))
+    this.wire = tombstone(this.wire)
+    await this.#ws.cache.erase(this.channelId, this.threadRoot, this.id)
+  }
+
+  react(name: string, on: boolean): Promise<void> {
+    return this.#reacting.set(name, on, () => this.#amend(on ? 'PUT' : 'DELETE', `/reactions/${encodeURIComponent(name)}`))
+  }
+
+  pin(on: boolean): Promise<void> {
+    return this.#amend(on ? 'PUT' : 'DELETE', '/pin')
+  }
+
+  /** Sends an amendment, and fetches the result if the stream has not delivered it yet. */
+  async #amend(method: string, suffix: string, body?: unknown): Promise<void> {
+    const path = messagePath(this.channelId, this.id) + suffix
+    const { rev } = await this.#ws.api.call<{ rev: number }>(method, path, { body, headers: idempotencyKey() })
+    if ((this.wire.rev ?? 0) < rev) await this.#refetch()
+}
+
+async #refetch(): Promise<void> {
+await this.#ws.messages.fetch(this.channelId, this.id).catch(() => undefined)
+  }
+
+  save(on: boolean): Promise<void> {
+    return this.#ws.inbox.save(this.channelId, this.id, on)
+  }
+
+  follow(on: boolean): Promise<void> {
+    return this.#ws.threads.follow(this.channelId, this.#rootId, on)
+  }
+
+  markUnread(): Promise<void> {
+    return this.#ws.readState.markUnread(this)
   }
 }

@@ -1,31 +1,13 @@
 import { sleep } from './api'
-import type { Store, Row } from './store'
-import { MessageModel, type MessageContext } from './message.svelte'
+import { MessageModel } from './message.svelte'
 import { toApiError, ApiError } from './problem'
-import type { Posted, WireMessage } from './wire'
-
-/** A queued message. Its ID is both its sort key and its idempotency key. */
-interface QueuedMessage extends Row {
-  channel: string
-  root: string
-  text: string
-  time: number
-  /** The time of the first send attempt. Retries are safe only while the server retains the idempotency key. */
-  tried?: number
-  problem?: string
-}
+import { Queue, type QueuedMessage } from './queue'
+import type { WireMessage } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
 
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
 const retryWindowMs = 23 * 3_600_000
 const retryDelayMs = 500
-
-/** The connection that the outbox sends messages over. */
-export interface Sender {
-  readonly isLive: boolean
-  /** Returns the stream's cursor for a channel. */
-  rev(channelId: string): number | undefined
-  request(frame: Record<string, unknown>): Promise<Posted>
-}
 
 /** Runs work under a lock that all tabs of this browser share. */
 export type Lock = (work: () => Promise<void>) => Promise<void>
@@ -38,82 +20,79 @@ export class Outbox {
   /** The messages that have not appeared in their channel yet, in send order. */
   items = $state.raw<readonly MessageModel[]>([])
   #draining = false
-  #count = 0
+/** Set if the queue may have grown since the running drain last read it. */
+#drainAgain = false
+#count = 0
+readonly #queue: Queue
 
-  constructor(
-    readonly context: MessageContext,
-    readonly store: Store,
-    readonly sender: Sender,
-    readonly lock: Lock,
-    /** Notifies other tabs that the queue has changed. */
-    readonly notifyTabs: () => void,
-  ) {}
+constructor(readonly ws: WorkspaceModel) {
+this.#queue = new Queue(ws.store)
+}
+
+#notifyTabs(): void {
+this.ws.tabs.broadcast('outbox')
+}
 
   /** Loads the stored queue, including messages added by other tabs, and starts sending. */
   async load(): Promise<void> {
-    const rows = (await this.store.all<QueuedMessage>('outbox')).sort(byId)
+const rows = await this.#queue.all()
     const existing = new Map(this.items.map((m) => [m.key, m]))
     const acked = this.items.filter((m) => m.id)
     this.items = [
       ...acked,
       ...rows.filter((r) => !existing.get(r.id)?.id).map((r) => this.#toModel(r, existing.get(r.id))),
-    ]
-    void this.drain()
+]
   }
 
   #toModel(r: QueuedMessage, m?: MessageModel): MessageModel {
-    m ??= new MessageModel(this.context, {
+    m ??= new MessageModel(this.ws, {
       message_id: '',
       channel_id: r.channel,
       seq: 0,
       ts: new Date(r.time).toISOString(),
-      user_id: this.context.me.id,
+      user_id: this.ws.me.id,
       text: r.text,
       thread_root: r.root || null,
       reply_count: 0,
       last_reply_ts: null,
-      client_msg_id: r.id,
+client_msg_id: r.id,
+broadcast: r.broadcast,
     })
     m.state = r.problem ? 'failed' : 'sending'
     m.problem = r.problem
     m.retry = () => void this.#change(r.id, (was) => ({ ...was, problem: undefined, tried: undefined }))
-    m.discard = () => void this.#change(r.id, () => undefined)
+    m.discard = () => void this.#change(r.id)
     return m
   }
 
   /** Updates or removes a queued message and notifies other tabs. */
-  async #change(id: string, change: (row: QueuedMessage) => QueuedMessage | undefined): Promise<void> {
-    await this.store.transact([['outbox', id]], ([row]) => {
-      const now = row && change(row as QueuedMessage)
-      return now ? { put: [['outbox', now]] } : { drop: [['outbox', id]] }
-    })
+async #change(id: string, change?: (row: QueuedMessage) => QueuedMessage): Promise<void> {
+await (change ? this.#queue.update(id, change) : this.#queue.set(id, undefined))
     await this.load()
-    this.notifyTabs()
+    this.#notifyTabs()
   }
 
-  add(channel: string, root: string, text: string): MessageModel {
+  add(channel: string, root: string, text: string, broadcast: boolean): MessageModel {
     const now = Date.now()
     const random = crypto.getRandomValues(new Uint32Array(2)).join('-')
     const id = `${String(now).padStart(15, '0')}-${String(this.#count++).padStart(6, '0')}-${random}`
-    const row: QueuedMessage = { id, channel, root, text, time: now }
+    const row: QueuedMessage = { id, channel, root, text, broadcast, time: now }
     const m = this.#toModel(row)
     this.items = [...this.items, m]
-    void this.store
-      .transact([], () => ({ put: [['outbox', row]] }))
-      .then(() => this.drain())
-      .then(this.notifyTabs)
+void this.#queue.set(id, row).then(() => this.drain()).then(() => this.#notifyTabs())
     return m
   }
 
   /** Dequeues a message that the server has delivered back. Returns its existing model, if it was queued. */
   onDelivered(m: WireMessage): MessageModel | undefined {
-    const key = m.client_msg_id
+    const key = !m.broadcast_of && m.user_id === this.ws.me.id && m.client_msg_id
     const existing = key && this.items.find((i) => i.key === key)
     if (!existing) return undefined
     this.items = this.items.filter((i) => i !== existing)
-    existing.update(m)
+    existing.wire = m
+existing.state = 'sent'
     existing.problem = undefined
-    void this.store.transact([], () => ({ drop: [['outbox', key]] }))
+    void this.#queue.set(key, undefined)
     return existing
   }
 
@@ -126,21 +105,32 @@ export class Outbox {
 
   /** Sends the queued messages while holding the cross-tab lock. */
   async drain(): Promise<void> {
-    if (this.#draining || !this.sender.isLive) return
+this.#drainAgain = true
+    if (this.#draining || !this.ws.stream.isLive) return
     this.#draining = true
     try {
-      await this.lock(async () => {
-        while (this.sender.isLive) {
-          const rows = (await this.store.all<QueuedMessage>('outbox')).sort(byId)
+      await this.ws.tabs.lock(async () => {
+        while (this.ws.stream.isLive) {
+          this.#drainAgain = false
+const rows = await this.#queue.all()
           const next = rows.find((r) => !r.problem)
-          if (!next) return
+          // Another tab may have sent messages that this tab's stream has skipped.
+if (!next) return this.#show(rows)
           await this.#send(next)
         }
       })
     } finally {
       this.#draining = false
     }
+if (this.#drainAgain) await this.drain()
   }
+
+/** Fixes a message's text before the first attempt, because the server rejects a retry with different text. */
+async #prepare(r: QueuedMessage): Promise<QueuedMessage | undefined> {
+if (r.tried) return r
+const text = r.linked ? r.text : await this.ws.lookup.linkChannels(r.text)
+return this.#queue.update(r.id, (row) => (row.tried ? row : { ...row, text, linked: true, tried: Date.now() }))
+}
 
   async #send(r: QueuedMessage): Promise<void> {
     const m = this.items.find((i) => i.key === r.id)
@@ -148,27 +138,22 @@ export class Outbox {
       if (r.tried && Date.now() - r.tried > retryWindowMs) {
         throw new ApiError('conflict', 'this message may already have been sent; check the channel before retrying')
       }
-      if (!r.tried)
-        await this.store.transact([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as QueuedMessage]] }))
-      const frame = { type: 'post', channel_id: r.channel, text: r.text, client_msg_id: r.id }
-      const posted = await this.sender.request(r.root ? { ...frame, thread_root: r.root } : frame)
+const ready = await this.#prepare(r)
+if (!ready) return
+const posted = await this.ws.stream.request({ type: 'post', channel_id: r.channel, text: ready.text, client_msg_id: r.id, thread_root: r.root || undefined, broadcast: r.broadcast || undefined })
       m?.acked(posted)
       // An earlier attempt succeeded, and the stream has already passed its rev.
-      if (posted.rev <= (this.sender.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)
-      await this.store.transact([], () => ({ drop: [['outbox', r.id]] }))
+      if (posted.rev <= (this.ws.stream.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)
+      await this.#queue.set(r.id, undefined)
     } catch (err) {
       const t = toApiError(err)
       if (t.retryable) return sleep(Math.max(t.retryAfterMs, retryDelayMs))
-      await this.store.transact([], () => ({ put: [['outbox', { ...r, problem: t.message } as QueuedMessage]] }))
+      await this.#queue.update(r.id, (row) => ({ ...row, problem: t.message }))
       if (m) {
         m.state = 'failed'
         m.problem = t.message
       }
-      this.notifyTabs()
+      this.#notifyTabs()
     }
   }
-}
-
-function byId(a: Row, b: Row): number {
-  return a.id < b.id ? -1 : 1
 }

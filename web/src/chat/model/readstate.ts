@@ -1,11 +1,12 @@
-import { sleep, type Api } from './api'
-import type { ChannelModel, Channels } from './channel.svelte'
+import { sleep } from './api'
+import type { ChannelModel } from './channel.svelte'
+import { Journal } from './journal'
+import type { MessageModel } from './message.svelte'
+import { channelPath } from './paths'
 import { toApiError } from './problem'
-import type { Timelines } from './timelines.svelte'
-import type { Stream } from './stream'
-import type { Threads } from './threads'
 import type { TimelineModel } from './timeline.svelte'
-import type { WireMessage, WireReadState } from './wire'
+import type { WirePage, WireReadState } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
 
 /** A server count that arrives within this time after a message may or may not include that message. */
 const raceWindowMs = 2_000
@@ -18,49 +19,46 @@ const initialLoadTimeoutMs = 600
  * counts new messages in between. If all unread messages are loaded, the client counts them directly.
  */
 export class ReadState {
-  #sending = new Set<string>()
+  #sending = new Map<string, Promise<void>>()
+readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
 
-  constructor(
-    readonly api: Api,
-    readonly stream: Stream,
-    readonly channels: Channels,
-    readonly threads: Threads,
-    readonly rooms: () => Timelines,
-  ) {}
+constructor(readonly ws: WorkspaceModel) {}
 
   /** Marks a message and all earlier ones as read. */
   mark(t: TimelineModel, messageId: string): void {
     const c = t.channel
+if (!c.isMember) return
     if (t.rootId) {
       const m = t.sent.find((m) => m.id === messageId)
-      if (!m || !this.threads.mark(t.rootId, m.seq)) return
-      t.rootOf()?.replied(0, 0)
+      if (!m || !this.ws.threads.mark(t, m.seq)) return
     } else {
-      if (messageId <= c.lastRead || !c.isMember) return
-      c.lastRead = messageId
+      if (messageId <= c.lastRead) return
+c.lastRead = messageId
+this.count(c)
     }
     c.marks.set(t.rootId, messageId)
-    this.count(c)
-    this.#clearMentions(c, t.rootId !== '', messageId)
-    this.channels.markDirty(c)
-    void this.#send(c, t.rootId)
+    this.ws.channelList.markDirty(c)
+    this.#send(c, t.rootId)
   }
 
   /**
    * Sends a read position, one request at a time per channel or thread. Later updates are coalesced into the next
    * request.
    */
-  async #send(c: ChannelModel, rootId: string): Promise<void> {
-    const key = `${c.id}/${rootId}`
-    if (this.#sending.has(key)) return
-    this.#sending.add(key)
+#send(c: ChannelModel, rootId: string): void {
+const key = `${c.id}/${rootId}`
+if (!this.#sending.has(key)) this.#sending.set(key, this.#sendLoop(c, rootId, key))
+}
+
+async #sendLoop(c: ChannelModel, rootId: string, key: string): Promise<void> {
     for (let id = c.marks.get(rootId); id; id = c.marks.get(rootId)) {
       try {
-        await this.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
+        if (rootId) await this.ws.threads.sendMark(c.id, rootId, id)
+else await this.ws.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
       } catch (err) {
         const t = toApiError(err)
-        if (t.retryable && !this.stream.isLive) break // resent after reconnecting
+        if (t.retryable && !this.ws.stream.isLive) break // resent after reconnecting
         if (t.retryable) {
           await sleep(Math.max(t.retryAfterMs, retryDelayMs))
           continue
@@ -68,13 +66,46 @@ export class ReadState {
       }
       if (c.marks.get(rootId) === id) c.marks.delete(rootId)
     }
+if (!c.marks.has(rootId)) this.ws.threads.settle(rootId)
     this.#sending.delete(key)
-    this.channels.markDirty(c)
+    this.ws.channelList.markDirty(c)
   }
+
+/** Moves the read position of a message's channel or thread to just before it. */
+async markUnread(m: MessageModel): Promise<void> {
+const c = this.ws.channelList.getOrPlaceholder(m.channelId)
+const t = this.ws.timelines.get(c.id, m.threadRoot)
+if (t) t.keepUnread = true
+// An earlier read position must not reach the server after this request.
+c.marks.delete(m.threadRoot)
+await this.#sending.get(`${c.id}/${m.threadRoot}`)
+this.ws.threads.settle(m.threadRoot)
+try {
+await this.#request(async () => [await this.ws.api.post<WireReadState>(`${channelPath(c.id)}/mark_unread`, { message_id: m.id })])
+} catch (err) {
+if (t) t.keepUnread = false
+throw err
+}
+if (m.threadRoot) await this.ws.threads.load(c.id, m.threadRoot).catch(() => undefined)
+t?.onMarkedUnread()
+}
+
+/** Marks a channel as read without loading its timeline. */
+async markChannelRead(channelId: string): Promise<void> {
+const path = channelPath(channelId)
+const id = (await this.ws.api.get<WirePage>(`${path}/messages`, { limit: 1 })).messages[0]?.message_id
+if (id) await this.#request(async () => [await this.ws.api.post<WireReadState>(`${path}/mark_read`, { last_read_message_id: id })])
+}
+
+async markAllRead(): Promise<void> {
+await this.ws.api.post('/api/v1/mark_all_read')
+for (const t of this.ws.timelines.all) t.keepUnread = false
+await Promise.allSettled([this.load(), this.loadClosed(), this.ws.inbox.load()])
+}
 
   /** Resends unacknowledged read positions after a reconnect. */
   resend(): void {
-    for (const c of this.channels.mine) for (const rootId of c.marks.keys()) void this.#send(c, rootId)
+    for (const c of this.ws.channelList.mine) for (const rootId of c.marks.keys()) this.#send(c, rootId)
   }
 
   /**
@@ -82,46 +113,42 @@ export class ReadState {
    * it did.
    */
   count(c: ChannelModel): boolean {
-    const room = this.rooms().get(c.id)
+    const room = this.ws.timelines.get(c.id)
     const first = room?.sent[0]
-    if (!room?.atEnd || !first || !c.lastRead || (!room.atStart && first.id > c.lastRead)) return false
-    c.unread = room.sent.filter((m) => !m.mine && m.id > c.lastRead).length
-    return true
-  }
+    if (!c.live || !room?.atEnd || room.stale || !first || !c.lastRead || (!room.atStart && first.id > c.lastRead)) return false
+const unread = room.sent.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
+c.unread = unread.length
+c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
+return true
+}
 
-  /**
-   * Lowers the mention count until the server's count arrives. Reading a channel also clears mentions in older replies,
-   * but reading a reply does not clear mentions in top-level messages.
-   */
-  #clearMentions(c: ChannelModel, inThread: boolean, messageId: string): void {
-    if (messageId < c.lastMention) return
-    const room = this.rooms().get(c.id)
-    const left = inThread ? (room?.sent.filter((m) => m.mentionsMe && m.id > c.lastRead).length ?? c.mentions) : 0
-    c.mentions = Math.min(c.mentions, left)
-  }
+onEvent(s: WireReadState): void {
+this.#journal.record(s)
+this.#apply(s)
+}
 
-  /** Applies a read state from the server. */
-  apply(s: WireReadState): void {
-    const c = this.channels.getOrPlaceholder(s.channel_id)
-    c.applyReadState(s)
-    if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.#scheduleRefetch()
-    this.channels.markDirty(c)
-  }
+/** Applies a read state from the server. */
+#apply(s: WireReadState): void {
+const c = this.ws.channelList.getOrPlaceholder(s.channel_id)
+const markedUnread = c.hasReadState && (s.read_version ?? 0) > c.readVersion
+c.applyReadState(s)
+if (markedUnread) this.ws.timelines.get(c.id)?.onMarkedUnread()
+if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.scheduleRefetch()
+if (c.unread > 0) this.ws.channelList.prefetch(c.id)
+this.ws.channelList.markDirty(c)
+}
 
-  /** Counts a new message from another user. */
-  onMessage(m: WireMessage, c: ChannelModel, mention: boolean): void {
-    c.lastReceivedAt = Date.now()
-    if (!m.thread_root) c.unread++
-    if (mention) {
-      c.mentions++
-      c.lastMention = m.message_id
-    }
-    this.count(c)
-    this.channels.markDirty(c)
-  }
+/** Counts a new top-level message from another user. */
+onMessage(m: MessageModel, c: ChannelModel, mention: boolean): void {
+if (m.id <= c.lastRead) return
+c.lastReceivedAt = Date.now()
+c.unread++
+if (mention) c.topLevelMentions++
+this.count(c)
+}
 
   /** Schedules a refetch of counts that may have raced with incoming messages. */
-  #scheduleRefetch(): void {
+  scheduleRefetch(): void {
     this.#check ??= setTimeout(() => {
       this.#check = undefined
       void this.load().catch(() => undefined)
@@ -137,16 +164,35 @@ export class ReadState {
    */
   countsReady(): Promise<void> | undefined {
     if (this.#loaded) return undefined
-    this.#first ??= Promise.race([this.load().catch(() => undefined), sleep(initialLoadTimeoutMs)]).then(
+    this.#first ??= Promise.race([Promise.allSettled([this.load(), this.ws.inbox.load()]), sleep(initialLoadTimeoutMs)]).then(
       () => void (this.#loaded = true),
     )
     return this.#first
   }
 
-  async load(): Promise<void> {
-    const { channels } = await this.api.get<{ channels: WireReadState[] }>('/api/v1/unread')
-    for (const s of channels) this.apply(s)
-  }
+load(): Promise<void> {
+return this.#request(async () => (await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: false })).channels)
+}
+
+/** Loads the counts of closed direct conversations. The response omits those without unread messages. */
+loadClosed(): Promise<void> {
+const closed = this.ws.channelList.mine.filter((c) => c.closed)
+return this.#request(async () => {
+const { channels } = await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: true })
+for (const c of closed) {
+if (c.closed) c.unread = c.topLevelMentions = 0
+this.ws.channelList.markDirty(c)
+}
+return channels
+})
+}
+
+#request(request: () => Promise<WireReadState[]>): Promise<void> {
+return this.#journal.run(request, (states, events) => {
+const ids = new Set(states.map((s) => s.channel_id))
+for (const s of [...states, ...events.filter((e) => ids.has(e.channel_id))]) this.#apply(s)
+})
+}
 
   stop(): void {
     clearTimeout(this.#check)

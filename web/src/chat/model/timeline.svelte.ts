@@ -1,13 +1,12 @@
 import type { ChannelModel } from './channel.svelte'
 import type { MessageModel } from './message.svelte'
-import type { UserModel } from './users.svelte'
+import type { UserModel } from './user.svelte'
 import { toApiError } from './problem'
-import type { Message, ChannelTimeline, Thread } from './types'
-import type { WireMessage } from './wire'
+import type { Message, ChannelTimeline, Thread, User } from './types'
 
 /** A contiguous range of messages, oldest first, and whether more exist before and after it. */
-export interface MessageRange {
-  messages: readonly WireMessage[]
+export interface MessageRange<M = MessageModel> {
+  messages: readonly M[]
   before: boolean
   after: boolean
 }
@@ -26,9 +25,12 @@ export interface Source {
   countsReady(t: TimelineModel): Promise<void> | undefined
   /** Returns the newest messages from the cache. */
   tail(t: TimelineModel): Promise<MessageRange | undefined>
-  model(m: WireMessage): MessageModel
+/** Loads a thread's root message. */
+loadRoot(t: TimelineModel): void
+/** Returns the seq of a thread's last read reply, or undefined if it has no unread replies. */
+lastReadReply(t: TimelineModel): number | undefined
   pending(t: TimelineModel): readonly MessageModel[]
-  send(t: TimelineModel, text: string): void
+  send(t: TimelineModel, text: string, broadcast: boolean): void
   sendTyping(t: TimelineModel): void
   typists(t: TimelineModel): readonly UserModel[]
   mark(t: TimelineModel, messageId: string): void
@@ -38,10 +40,13 @@ export interface Source {
 const pageSize = 50
 /** The maximum number of loaded messages: enough for several screens above and below the viewport. */
 const windowMax = 300
+/** Hidden tombstones have their own limit, so that a bulk deletion does not push the messages out of the window. */
+const tombstonesMax = 2_000
 /** The server's maximum page size. */
 const pageMax = 200
 /** The maximum number of pages to scan for the first unread message. */
 const pagesBack = 10
+const refreshPagesMax = 20
 const recentMax = 100
 
 /**
@@ -55,12 +60,19 @@ export class TimelineModel implements ChannelTimeline, Thread {
   loading = $state(true)
   problem = $state<string>()
   firstUnread = $state('')
+root = $state.raw<MessageModel>()
+nonMembers = $state.raw<readonly User[]>([])
+/** Suspends `markRead` after the user has marked a message as unread. */
+keepUnread = false
+/** True from when the stream skips changes until the window has been reloaded. */
+stale = false
+#refreshing = false
   #draft = $state('')
   atBottom = true
   /** The ID of the last message before the user joined, if they have read nothing since. Empty if unknown. */
   #joinedAfter = ''
   /** The latest messages from the stream, which an in-flight history page may not include. */
-  #recent: WireMessage[] = []
+  #recent: MessageModel[] = []
   #loaded = false
   #older?: Promise<void>
   #newer?: Promise<void>
@@ -71,7 +83,6 @@ export class TimelineModel implements ChannelTimeline, Thread {
     readonly source: Source,
     readonly channel: ChannelModel,
     readonly rootId: string,
-    readonly rootOf: () => MessageModel | undefined,
     draft: string,
   ) {
     this.#draft = draft
@@ -79,14 +90,12 @@ export class TimelineModel implements ChannelTimeline, Thread {
 
   /** Not a `$derived`, which would stop updating once the component that first opened the timeline is destroyed. */
   get items(): readonly Message[] {
-    const pending = this.source.pending(this)
-    return pending.length > 0 && (this.atEnd || this.#sent.length === 0) ? [...this.#sent, ...pending] : this.#sent
-  }
+if (this.channel.noAccess) return []
+const pending = this.atEnd || this.#sent.length === 0 ? this.source.pending(this) : []
+return [...this.#sent.filter(isVisible), ...pending]
+}
 
-  get root(): Message | undefined {
-    return this.rootOf()
-  }
-
+/** The acknowledged messages, including the tombstones that `items` omits. */
   get sent(): readonly MessageModel[] {
     return this.#sent
   }
@@ -115,22 +124,26 @@ export class TimelineModel implements ChannelTimeline, Thread {
    */
   async open(): Promise<void> {
     this.atBottom = true
-    const countsReady = this.source.countsReady(this)
-    if (!countsReady && !this.channel.isMember) return this.reload() // non-members get no live updates
-    if (!countsReady && this.#loaded && this.atEnd && this.#findUnread()) return this.#fill()
+this.keepUnread = false
+this.source.loadRoot(this)
+const countsReady = this.source.countsReady(this)
+if (!countsReady && this.#loaded && !this.stale && this.atEnd && this.#findUnread()) return this.#fill()
     // Clear the window, because the list picks its scroll position as soon as it has messages.
     this.#sent = []
     this.#loaded = false
+this.stale = false
     this.loading = true
     const generation = ++this.#generation
     await countsReady
     if (generation !== this.#generation) return
-    if (!this.channel.isMember) return this.reload()
+if (this.channel.noAccess) return this.clear()
+if (!this.channel.isMember) return this.reload().then(() => this.#fill())
     const tail = await this.source.tail(this).catch(() => undefined)
     if (generation !== this.#generation) return
     const end = tail && (tail.messages.length > 0 || !tail.before) ? tail : undefined
     if (end && this.#reaches(end)) this.#show(end, false)
-    else if (!(await this.#toUnread())) {
+else if (!(await this.#toUnread())) {
+if (this.channel.noAccess) return
       if (end) this.#show(end, false)
       else await this.reload()
     }
@@ -141,7 +154,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
   #reaches(s: MessageRange): boolean {
     const { unread, lastRead } = this.channel
     if (this.rootId !== '' || unread === 0 || !s.before) return true
-    return lastRead ? (s.messages[0]?.message_id ?? '') <= lastRead : s.messages.length > unread
+    return lastRead ? (s.messages[0]?.id ?? '') <= lastRead : countable(s).length > unread
   }
 
   /** Moves the window to the read position if there are unread messages. Reports whether it did. */
@@ -158,13 +171,13 @@ export class TimelineModel implements ChannelTimeline, Thread {
   async #countBack(unread: number): Promise<void> {
     const generation = this.#generation
     let page = await this.source.load(this, {}, Math.min(pageMax, unread + pageSize / 2))
-    let left = unread - page.messages.length
+    let left = unread - countable(page).length
     for (let n = 1; left >= 0 && page.before && n < pagesBack && generation === this.#generation; n++) {
-      page = await this.source.load(this, { before: page.messages[0]?.message_id }, pageMax)
-      left -= page.messages.length
+      page = await this.source.load(this, { before: page.messages[0]?.id }, pageMax)
+      left -= countable(page).length
     }
     if (generation !== this.#generation) return
-    this.#joinedAfter = (page.after && page.messages[-left - 1]?.message_id) || ''
+    this.#joinedAfter = (page.after && countable(page)[-left - 1]?.id) || ''
     this.#show(page, false)
   }
 
@@ -187,8 +200,13 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const { unread } = this.channel
     const lastRead = this.channel.lastRead || this.#joinedAfter
     this.firstUnread = ''
-    if (this.rootId || unread === 0) return true
-    const others = this.#sent.filter((m) => !m.mine && m.id > lastRead)
+if (this.rootId) {
+const read = this.source.lastReadReply(this) ?? Infinity
+this.firstUnread = this.#sent.find((m) => m.seq > read && !m.mine && !m.deleted)?.id ?? ''
+return true
+}
+if (unread === 0) return true
+    const others = this.#sent.filter((m) => !m.mine && !m.deleted && m.id > lastRead)
     if (!lastRead) {
       // The user has read nothing since joining, so count back from the end.
       this.firstUnread = (others.at(-unread) ?? others[0])?.id ?? ''
@@ -216,10 +234,14 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#fill()
   }
 
-  /** Loads older messages if the cache had too few to fill the screen. */
-  #fill(): void {
-    if (this.#sent.length < pageSize / 2) void this.older().catch(() => undefined)
-  }
+/** Loads older messages if there are too few to fill the screen, such as after many deletions. */
+#fill(): void {
+const { length } = this.#sent
+if (this.#sent.filter(isVisible).length >= pageSize / 2) return
+void this.older().then(() => {
+if (this.#sent.length > length && this.#sent.length < tombstonesMax) this.#fill()
+}, () => undefined)
+}
 
   older(): Promise<void> {
     this.#older ??= this.#extendUp().finally(() => (this.#older = undefined))
@@ -236,11 +258,11 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const first = this.#sent[0]
     if (this.atStart || !first) return
     const p = await this.source.load(this, { before: first.id }, pageSize)
-    if (generation !== this.#generation) return
-    const all = [...this.#fresh(p.messages), ...this.#sent]
+    if (generation !== this.#generation || first !== this.#sent[0]) return
+    const all = [...p.messages, ...this.#sent]
     this.atStart = !p.before
-    this.#sent = all.slice(0, windowMax)
-    if (all.length > windowMax) this.atEnd = false
+    this.#sent = all.slice(0, capacity(all))
+    if (all.length > capacity(all)) this.atEnd = false
   }
 
   async #extendDown(): Promise<void> {
@@ -248,33 +270,22 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const last = this.#sent.at(-1)
     if (this.atEnd || !last) return
     const p = await this.source.load(this, { after: last.id }, pageSize)
-    if (generation !== this.#generation) return
-    const all = [...this.#sent, ...this.#fresh(p.messages)]
-    this.#sent = all.slice(-windowMax)
-    if (all.length > windowMax) this.atStart = false
+    if (generation !== this.#generation || last !== this.#sent.at(-1)) return
+    const all = [...this.#sent, ...p.messages]
+    this.#sent = all.slice(-capacity(all))
+    if (all.length > capacity(all)) this.atStart = false
     this.#setAtEnd(!p.after)
-  }
-
-  /** Returns models for the messages that are not in the window yet. */
-  #fresh(messages: readonly WireMessage[]): MessageModel[] {
-    const existing = new Set(this.#sent.map((m) => m.seq))
-    return messages.filter((m) => !existing.has(m.seq)).map((m) => this.source.model(m))
   }
 
   /** Replaces the window with a range, or merges the two if `join` is set and they are contiguous. */
   #show(s: MessageRange, join: boolean): void {
-    const existing = new Map(this.#sent.map((m) => [m.seq, m]))
-    const page = s.messages.map((m) => {
-      const known = existing.get(m.seq)
-      known?.update(m)
-      return known ?? this.source.model(m)
-    })
+const page = s.messages
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
-    const touches = join && existing.has(from - 1) // the window adjoins or overlaps the page
+    const touches = join && this.#sent.some((m) => m.seq === from - 1) // the window adjoins or overlaps the page
     const before = touches ? this.#sent.filter((m) => m.seq < from) : []
     const all = [...before, ...page, ...(touches ? this.#sent.filter((m) => m.seq > to) : [])]
-    this.#sent = all.slice(-windowMax)
-    this.atStart = all.length <= windowMax && (before.length > 0 ? this.atStart : !s.before)
+    this.#sent = all.slice(-capacity(all))
+    this.atStart = all.length <= capacity(all) && (before.length > 0 ? this.atStart : !s.before)
     const first = !this.#loaded
     this.loading = false
     this.#loaded = true
@@ -282,36 +293,33 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#setAtEnd(!s.after)
     // Set `firstUnread` in the same update, because the list scrolls to it as soon as it has messages.
     if (first) this.#findUnread()
+if (page.some((m) => m.stale)) this.invalidate()
   }
 
   /** Records whether the window reaches the newest message and, if so, appends messages received during the load. */
   #setAtEnd(atEnd: boolean): void {
     this.atEnd = atEnd
-    const last = this.#sent.at(-1)?.seq ?? 0
-    for (const m of this.#recent) if (m.seq > last) this.#append(m, () => this.source.model(m))
-  }
+for (const m of this.#recent) this.#append(m)
+}
 
-  /** Handles a new message from the stream. */
-  onMessage(m: WireMessage, model: () => MessageModel): void {
-    this.#recent = [...this.#recent.slice(1 - recentMax), m]
-    if (this.#loaded) this.#append(m, model)
-  }
+/** Handles a new message from the stream. */
+onMessage(m: MessageModel): void {
+this.#recent = [...this.#recent.slice(1 - recentMax), m]
+if (this.#loaded) this.#append(m)
+if (this.stale) this.retry()
+}
 
-  #append(m: WireMessage, model: () => MessageModel): void {
-    const last = this.#sent.at(-1)?.seq ?? 0
-    if (m.seq <= last) {
-      this.#sent.find((s) => s.seq === m.seq)?.update(m)
-      return
-    }
-    if (!this.atEnd) return
+#append(m: MessageModel): void {
+const last = this.#sent.at(-1)?.seq ?? 0
+if (m.seq <= last || !this.atEnd) return
     if (m.seq !== last + 1) return void this.fillGap()
-    if (!this.atBottom && this.#sent.length >= windowMax) {
+    if (!this.atBottom && this.#sent.length >= capacity(this.#sent)) {
       this.atEnd = false // keep the messages that the user scrolled up to; newer ones load on demand
       return
     }
-    const all = [...this.#sent, model()]
-    if (all.length > windowMax) this.atStart = false
-    this.#sent = all.slice(-windowMax)
+    const all = [...this.#sent, m]
+    if (all.length > capacity(all)) this.atStart = false
+    this.#sent = all.slice(-capacity(all))
   }
 
   /** Fetches the messages that the stream skipped. */
@@ -322,8 +330,63 @@ export class TimelineModel implements ChannelTimeline, Thread {
     await (this.atBottom ? this.reload() : this.newer()).catch(() => undefined)
   }
 
-  post(text: string): void {
-    this.source.send(this, text)
+/** Reloads the window, because the stream has skipped changes that may affect any message in it. */
+invalidate(): void {
+this.#recent = []
+this.stale = this.#loaded
+this.retry()
+}
+
+/** Repeats the loads that have failed or become stale. */
+retry(): void {
+if (this.channel.noAccess) return
+this.source.loadRoot(this)
+if (!this.#loaded && !this.loading) void this.reload()
+if (!this.stale || this.#refreshing) return
+this.#refreshing = true
+void this.#refresh()
+.catch(() => undefined) // retried on the next message, reconnect or visit
+.finally(() => (this.#refreshing = false))
+}
+
+/** Loads new messages and updates the stale ones in place, so that the scroll position does not change. */
+async #refresh(): Promise<void> {
+for (let n = 0; n < refreshPagesMax; n++) {
+const at = this.#sent.findLastIndex((m) => m.stale)
+const [m, next] = [this.#sent[at], this.#sent[at + 1]]
+if (this.atEnd && (n === 0 || (m && !next))) await this.#refreshEnd()
+else if (m) await this.source.load(this, next ? { before: next.id } : { around: m.id }, pageMax)
+else return void (this.stale = false)
+}
+}
+
+async #refreshEnd(): Promise<void> {
+const newest = await this.source.load(this, {}, pageSize)
+if (!this.#loaded || !this.atEnd) return
+if (this.atBottom || newest.messages.at(-1) === this.#sent.at(-1)) this.#show(newest, true)
+else this.atEnd = false
+}
+
+/** Empties the timeline, because the user has lost access to the channel. */
+clear(): void {
+this.#generation++
+this.#sent = []
+this.#recent = []
+this.nonMembers = []
+this.root = this.problem = undefined
+this.#loaded = this.loading = this.stale = false
+}
+
+/** Moves the "New" divider to the read position and keeps the messages after it unread. */
+onMarkedUnread(): void {
+this.keepUnread = true
+this.#joinedAfter = ''
+this.#findUnread()
+}
+
+post(text: string, { broadcast = false } = {}): void {
+this.keepUnread = false
+this.source.send(this, text, broadcast && this.rootId !== '')
     void this.toEnd().catch(() => undefined)
   }
 
@@ -332,6 +395,19 @@ export class TimelineModel implements ChannelTimeline, Thread {
   }
 
   markRead(messageId: string): void {
-    if (messageId) this.source.mark(this, messageId)
+    if (messageId && !this.keepUnread) this.source.mark(this, messageId)
   }
+}
+
+function capacity(messages: readonly MessageModel[]): number {
+return windowMax + Math.min(tombstonesMax, messages.filter((m) => !isVisible(m)).length)
+}
+
+function isVisible(m: MessageModel): boolean {
+return !m.deleted || m.replyCount > 0
+}
+
+/** Returns the messages that can count as unread. */
+function countable(range: MessageRange): MessageModel[] {
+return range.messages.filter((m) => !m.deleted && !m.mine)
 }

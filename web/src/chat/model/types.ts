@@ -74,8 +74,6 @@ export interface Workspace {
   readonly unreadMentions: number
   /** Unsent and rejected messages in all channels. */
   readonly unsent: readonly Message[]
-  /** Up to 30 other users who are known to be online, sorted by name. */
-  readonly online: readonly User[]
   readonly account: Account
 
   /** The followed threads, with the latest reply first. */
@@ -326,7 +324,7 @@ export interface Message {
   readonly reactions: readonly Reaction[]
   readonly pinnedBy: User | undefined
   readonly saved: boolean
-  /** Whether the user follows the thread that this message starts or belongs to. */
+  /** Whether the user follows the thread that this message starts or belongs to. Reading it may send a request. */
   readonly following: boolean
   /** True for a reply that was also sent to the channel. */
   readonly broadcast: boolean

@@ -1,22 +1,9 @@
 import { sleep, type Api } from './api'
 import type { Store } from './store'
 import { fold } from './spans'
-import type { User, Presence } from './types'
+import type { Presence } from './types'
+import { UserModel } from './user.svelte'
 import type { WireUser } from './wire'
-
-export class UserModel implements User {
-  name = $state('')
-  displayName = $state('')
-  label = $state('')
-  presence = $state<Presence>('unknown')
-  inactive = $state(false)
-  known = $state(false)
-
-  /** The label stays empty while the name loads, and falls back to the ID only if loading fails. */
-  constructor(readonly id: string) {
-    this.name = id
-  }
-}
 
 /** The maximum number of IDs per request, and the page size for listing users. */
 const idsMax = 200
@@ -24,7 +11,11 @@ const pageSize = 1_000
 const pagesMax = 100
 /** User lookups within this window are batched. */
 const batchWindowMs = 15
-const onlineMax = 31
+/** The maximum number of usernames per request, which keeps URLs short, and per batch. */
+const namesPerRequest = 25
+const namesPerBatch = 500
+/** The maximum number of usernames that are remembered as already requested. */
+const requestedNamesMax = 10_000
 
 /** The user cache. A workspace can have many thousands of users, so each is loaded on first use. */
 export class UserCache {
@@ -33,34 +24,71 @@ export class UserCache {
   #idsByDisplayName = new Map<string, Set<string>>()
   #pendingIds = new Set<string>()
   #next?: Promise<void>
-  #onlineIds = new Set<string>()
-  #online = $state.raw<readonly UserModel[]>([])
-  #presenceTimer?: ReturnType<typeof setTimeout>
-  readonly online: readonly UserModel[] = $derived([...this.#online].sort((a, b) => a.label.localeCompare(b.label)))
+#requestedNames = new Map<string, Promise<void>>()
+#pendingNames: string[] = []
+#nextNames?: Promise<void>
+/** Changes whenever a username may resolve differently. */
+namesVersion = $state(0)
 
   constructor(
     readonly api: Api,
     readonly store: Store,
+readonly watch: (id: string) => () => void,
   ) {}
 
   get(id: string): UserModel {
     const existing = this.#all.get(id)
     if (existing) return existing
-    const p = new UserModel(id)
+    const p = new UserModel(id, this.watch)
     this.#all.set(id, p)
-    void this.#enqueue(id)
+    void this.refresh(id)
     return p
   }
 
   /** Returns a user after trying to load their name. */
   async getOrFetch(id: string): Promise<UserModel> {
     const p = this.get(id)
-    if (!p.known) await this.#enqueue(id)
+    if (!p.known) await this.refresh(id)
     return p
   }
 
   /** Resolves a username to the ID of a cached user. */
-  resolveUser = (name: string): string | undefined => this.#idByName.get(fold(name))
+resolveUser = (name: string): string | undefined => {
+void this.namesVersion
+return this.#idByName.get(fold(name))
+}
+
+/** Resolves a username, and looks it up in the background if it is not cached. */
+resolveOrLoad = (name: string): string | undefined => {
+const id = this.resolveUser(name)
+if (!id) void this.loadNames([name])
+return id
+}
+
+/** Loads the users with these usernames. Each name is requested once per connection. */
+async loadNames(names: readonly string[]): Promise<void> {
+if (this.#requestedNames.size > requestedNamesMax) this.#requestedNames.clear()
+for (const name of names) {
+if (this.#pendingNames.length >= namesPerBatch) break
+if (this.#idByName.has(fold(name)) || this.#requestedNames.has(name)) continue
+this.#pendingNames.push(name)
+this.#requestedNames.set(name, (this.#nextNames ??= sleep(batchWindowMs).then(() => this.#fetchNames())))
+}
+await Promise.all(names.map((name) => this.#requestedNames.get(name)))
+}
+
+async #fetchNames(): Promise<void> {
+this.#nextNames = undefined
+const all = this.#pendingNames.splice(0)
+try {
+while (all.length > 0) {
+const names = all.splice(0, namesPerRequest).join(',')
+this.update((await this.api.get<{ users: WireUser[] }>('/api/v1/users', { names })).users)
+}
+} catch {
+// Retried after reconnecting.
+}
+}
 
   /** Fetches users by ID. Older servers ignore `ids` and list all users, in which case this scans the pages. */
   async #fetch(ids: Set<string>): Promise<void> {
@@ -88,64 +116,57 @@ export class UserCache {
       .filter((p) => p.known && !p.inactive)
       .map((p) => ({ p, rank: rank(p) }))
       .filter((x) => x.rank < 3)
-      .sort((a, b) => a.rank - b.rank || a.p.label.localeCompare(b.p.label))
+      .sort((a, b) => a.rank - b.rank || a.p.state.label.localeCompare(b.p.state.label))
       .slice(0, limit)
       .map((x) => x.p)
   }
 
   update(users: readonly WireUser[], persist = true): UserModel[] {
-    const out = users.map((u) => {
-      let p = this.#all.get(u.id)
-      if (!p) this.#all.set(u.id, (p = new UserModel(u.id)))
-      this.#idsByDisplayName.get(fold(p.displayName))?.delete(p.id)
-      p.name = u.name
-      p.displayName = u.display_name
-      p.inactive = u.inactive ?? false
-      p.known = true
-      this.#idByName.set(fold(u.name), u.id)
-      const key = fold(u.display_name)
-      const same = this.#idsByDisplayName.get(key) ?? new Set()
-      this.#idsByDisplayName.set(key, same.add(u.id))
-      return p
-    })
-    for (const p of out) {
-      for (const id of this.#idsByDisplayName.get(fold(p.displayName)) ?? []) this.#label(id)
-      this.#label(this.#idsByDisplayName.size ? [...(this.#idsByDisplayName.get(fold(p.name)) ?? [])][0] : undefined)
-    }
-    if (persist && users.length) void this.store.transact([], () => ({ put: users.map((u) => ['people', u]) }))
-    return out
-  }
+// The names whose ambiguity may have changed.
+const affected = new Set<string>()
+const changed: WireUser[] = []
+const out = users.map((u) => {
+let p = this.#all.get(u.id)
+if (!p) this.#all.set(u.id, (p = new UserModel(u.id, this.watch)))
+if ((u.profile_version ?? 0) < p.profileVersion || JSON.stringify(u) === JSON.stringify(p.state.profile)) return p
+const [was, now, name] = [fold(p.displayName), fold(u.display_name), fold(u.name)]
+this.#idsByDisplayName.get(was)?.delete(u.id)
+if (now) this.#idsByDisplayName.set(now, (this.#idsByDisplayName.get(now) ?? new Set<string>()).add(u.id))
+if (this.#idByName.get(name) !== u.id) this.namesVersion++
+this.#idByName.set(name, u.id)
+p.update({ profile: u, label: u.name })
+affected.add(was).add(now).add(name)
+changed.push(u)
+return p
+})
+for (const key of affected) for (const id of this.#idsByDisplayName.get(key) ?? []) this.#label(this.get(id))
+if (persist && changed.length > 0)
+void this.store.transact([], () => ({ put: changed.map((u) => ['people', u]) })).catch(() => undefined)
+return out
+}
 
   /** Sets a user's label to the display name, adding the username if the display name is ambiguous. */
-  #label(id: string | undefined): void {
-    const p = id && this.#all.get(id)
-    if (!p) return
+#label(p: UserModel): void {
     const key = fold(p.displayName)
     const other = this.#idByName.get(key)
     const shared = (this.#idsByDisplayName.get(key)?.size ?? 0) > 1 || (other !== undefined && other !== p.id)
-    if (!p.displayName) p.label = p.name
-    else p.label = shared && key !== fold(p.name) ? `${p.displayName} (${p.name})` : p.displayName
-  }
+p.update({ label: shared && key !== fold(p.name) ? `${p.displayName} (${p.name})` : p.displayName })
+}
 
-  presence(status: Presence, id?: string): void {
-    if (id) this.get(id).presence = status
-    else for (const p of this.#all.values()) p.presence = status
-    if (id) this.#onlineIds.delete(id)
-    else this.#onlineIds.clear()
-    if (id && status === 'online') this.#onlineIds.add(id)
-    // Presence events arrive in bursts, so batch the update.
-    this.#presenceTimer ??= setTimeout(() => {
-      this.#presenceTimer = undefined
-      this.#online = [...this.#onlineIds].slice(0, onlineMax).map((id) => this.get(id))
-    }, batchWindowMs)
-  }
+/** Sets the presence of one user, or of all users. */
+presence(presence: Presence, id?: string): void {
+for (const p of id ? [this.get(id)] : this.#all.values()) p.update({ presence })
+}
 
   /** Retries the users whose names failed to load. */
   retry(): void {
-    for (const p of this.#all.values()) if (!p.known) void this.#enqueue(p.id)
+this.#requestedNames.clear()
+this.namesVersion++
+    for (const p of this.#all.values()) if (!p.known) void this.refresh(p.id)
   }
 
-  #enqueue(id: string): Promise<void> {
+/** Loads a user with the next batch. */
+  refresh(id: string): Promise<void> {
     this.#pendingIds.add(id)
     this.#next ??= sleep(batchWindowMs).then(() => this.#load())
     return this.#next
@@ -155,7 +176,7 @@ export class UserCache {
     this.#next = undefined
     const ids = [...this.#pendingIds]
     this.#pendingIds.clear()
-    const stored = await Promise.all(ids.map((id) => this.store.get<WireUser>('people', id)))
+    const stored = await Promise.all(ids.map((id) => this.store.get<WireUser>('people', id).catch(() => undefined)))
     this.update(
       stored.filter((u) => u !== undefined),
       false,
@@ -171,7 +192,7 @@ export class UserCache {
     }
     for (const id of ids) {
       const p = this.#all.get(id)
-      if (p && !p.known) p.label = id
+      if (p && !p.known) p.update({ label: id })
     }
   }
 }

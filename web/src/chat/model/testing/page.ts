@@ -1,6 +1,6 @@
 import { vi } from 'vitest'
 import { AppModel } from '../app.svelte'
-import { MemoryStore, type Store } from '../store'
+import { MemoryStore, tables, type Store } from '../store'
 import type { Tabs, WorkspaceModel } from '../workspace.svelte'
 import type { Server } from './server'
 
@@ -52,6 +52,11 @@ export class Browser {
       close: () => this.#tabs.delete(tab),
     }
   }
+
+/** Returns the contents of all databases as JSON. */
+async stored(): Promise<string> {
+return JSON.stringify(await Promise.all([...this.stores.values()].flatMap((s) => tables.map((t) => s.all(t)))))
+}
 
   close(): void {
     for (const p of this.pages) p.close()

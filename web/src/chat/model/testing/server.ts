@@ -1,5 +1,8 @@
 import type { Transport } from '../api'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
+import { Account } from './account'
+import { Amendments } from './amendments'
+import { Socket } from './socket'
 
 interface Room {
   info: Omit<WireChannel, 'is_member' | 'member_count'>
@@ -20,6 +23,8 @@ export interface Network {
   /** Requests and sockets hang without a response. */
   hangs: boolean
   ms: number
+/** Delays HTTP responses after the server has built them, so that events can overtake them. */
+responseMs?: number
 }
 
 /**
@@ -32,6 +37,10 @@ export class Server {
   readonly networks = new Map<string, Network>()
   readonly users = new Map<string, WireUser>()
   readonly rooms = new Map<string, Room>()
+/** All messages and replies by ID. */
+readonly messages = new Map<string, WireMessage>()
+readonly amend = new Amendments(this)
+readonly #accounts = new Map<string, Account>()
   readonly sessions = new Map<string, WireSession>()
   readonly sockets = new Set<Socket>()
   /** The request log, with entries such as `GET /api/v1/…`. */
@@ -40,7 +49,7 @@ export class Server {
   dropsAcks = false
   /** If true, ignores the `ids` and `mine` parameters, as older servers do. */
   old = false
-  /** If set, posts are rejected with this error message. */
+  /** If set, posts and amendments are rejected with this error message. */
   rejectWith = ''
   /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
   maxReplay = 10_000
@@ -62,6 +71,16 @@ export class Server {
     this.users.set(id, { id, name, display_name: displayName })
     return id
   }
+
+account(userId: string): Account {
+const account = this.#accounts.get(userId) ?? new Account(this, userId)
+this.#accounts.set(userId, account)
+return account
+}
+
+emit(userId: string, e: Event): void {
+for (const s of this.sockets) if (s.userId === userId) s.emit(e)
+}
 
   signIn(userId: string, id = `S-${userId}`): WireSession {
     const u = this.users.get(userId)
@@ -97,46 +116,69 @@ export class Server {
       keys: new Map(),
     }
     this.rooms.set(id, room)
-    this.#add(id, { type: 'channel', event: 'created', channel_id: id, rev: 0 })
+    this.append(id, { type: 'channel', event: 'created', channel_id: id, rev: 0 })
     for (const m of members) room.members.add(m)
     return id
   }
 
+/** Creates a direct conversation that is closed for all of its members. */
+direct(id: string, user_ids: string[]): void {
+Object.assign(this.room(this.channel(id, `dm:${id}`, user_ids, true)).info, { kind: 'dm', user_ids })
+for (const user of user_ids) this.account(user).closed.add(id)
+}
+
+setClosed(id: string, userId: string, closed: boolean): WireChannel {
+const account = this.account(userId)
+const channel = { ...this.#show(this.room(id), userId), closed }
+if (account.closed.has(id) === closed) return channel
+account.closed[closed ? 'add' : 'delete'](id)
+for (const s of this.sockets) {
+if (s.userId !== userId) continue
+if (closed) s.cursors.delete(id)
+else s.cursors.set(id, this.room(id).log.length)
+}
+const e = { type: 'channel', channel_id: id, urev: ++account.urev } as const
+this.emit(userId, closed ? { ...e, event: 'lost', closed } : { ...e, event: 'gained', channel })
+return channel
+}
+
   join(id: string, userId: string): void {
-    const room = this.#room(id)
+    const room = this.room(id)
     if (room.members.has(userId)) return
     room.members.add(userId)
-    this.#add(id, { type: 'channel', event: 'member_joined', channel_id: id, rev: 0, user_ids: [userId] })
+    this.append(id, { type: 'channel', event: 'member_joined', channel_id: id, rev: 0, user_ids: [userId] })
     const last = room.messages.at(-1)
     if (last) room.read.set(userId, last.message_id)
     for (const s of this.sockets) {
       if (s.userId !== userId) continue
       s.cursors.set(id, room.log.length)
-      s.emit({ type: 'channel', event: 'gained', channel_id: id, urev: ++s.urev, channel: this.#show(room, userId) })
+      s.emit({ type: 'channel', event: 'gained', channel_id: id, urev: ++this.account(userId).urev, channel: this.#show(room, userId) })
     }
   }
 
   leave(id: string, userId: string): void {
-    const room = this.#room(id)
-    this.#add(id, { type: 'channel', event: 'member_left', channel_id: id, rev: 0, user_ids: [userId] })
+    const room = this.room(id)
+    this.append(id, { type: 'channel', event: 'member_left', channel_id: id, rev: 0, user_ids: [userId] })
     room.members.delete(userId)
     for (const s of this.sockets) {
       if (s.userId !== userId) continue
       s.cursors.delete(id)
-      s.emit({ type: 'channel', event: 'lost', channel_id: id, urev: ++s.urev })
+      s.emit({ type: 'channel', event: 'lost', channel_id: id, urev: ++this.account(userId).urev })
     }
   }
 
   /** Posts a message and delivers it to subscribers. A repeated key returns the original message. */
   post(channelId: string, userId: string, text: string, root = '', key = ''): WireMessage {
-    const room = this.#room(channelId)
+    const room = this.room(channelId)
     const done = key && room.keys.get(`${userId}/${key}`)
     if (done) return done
+for (const user of room.info.user_ids ?? []) this.setClosed(channelId, user, false)
     const run = root ? (room.replies.get(root) ?? []) : room.messages
     const m: WireMessage = {
       message_id: `M${String(++this.#ids).padStart(9, '0')}`,
       channel_id: channelId,
       seq: run.length + 1,
+version: room.log.length + 1,
       ts: this.#ts(),
       user_id: userId,
       text,
@@ -146,17 +188,20 @@ export class Server {
       client_msg_id: key || `edge-${this.#ids}`,
     }
     run.push(m)
+this.messages.set(m.message_id, m)
     if (root) {
       room.replies.set(root, run)
       const r = room.messages.find((x) => x.message_id === root)
       if (r) Object.assign(r, { reply_count: run.length, last_reply_ts: m.ts })
     }
     if (key) room.keys.set(`${userId}/${key}`, m)
-    this.#add(channelId, { type: 'message', channel_id: channelId, rev: 0, message: { ...m } })
+    this.append(channelId, { type: 'message', channel_id: channelId, rev: 0, message: { ...m } })
+const parent = this.messages.get(root)
+if (parent) for (const user of room.members) this.account(user).onReply(parent, m)
     return m
   }
 
-  #room(id: string): Room {
+  room(id: string): Room {
     const r = this.rooms.get(id)
     if (!r) throw new Error(`unknown channel ${id}`)
     return r
@@ -166,36 +211,37 @@ export class Server {
     return new Date(this.now()).toISOString().replace('Z', '000Z')
   }
 
-  #add(id: string, c: Change & { rev: number }): void {
-    const room = this.#room(id)
+  append(id: string, c: Change & { rev: number }): void {
+    const room = this.room(id)
     c.rev = room.log.length + 1
     room.log.push(c)
     for (const s of this.sockets) s.follow(id)
   }
 
   state(id: string, userId: string): WireReadState {
-    const room = this.#room(id)
+    const room = this.room(id)
     const last = room.read.get(userId) ?? ''
     const name = this.users.get(userId)?.name ?? ''
     const since = room.messages.slice(room.joined.get(userId) ?? 0)
-    const others = since.filter((m) => m.user_id !== userId && m.message_id > last)
+    const others = since.filter((m) => m.user_id !== userId && !m.deleted && m.message_id > last)
     return {
       channel_id: id,
       unread_count: others.length,
       mention_count: others.filter((m) => m.text.includes(`@${name}`)).length,
       last_read_message_id: last || null,
+read_version: this.account(userId).readVersions.get(id),
     }
   }
 
   mark(id: string, userId: string, messageId: string): void {
-    const room = this.#room(id)
+    const room = this.room(id)
     const isReply = !room.messages.some((m) => m.message_id === messageId)
     if (!isReply && messageId > (room.read.get(userId) ?? '')) room.read.set(userId, messageId)
-    for (const s of this.sockets) if (s.userId === userId) s.emit({ type: 'read_state', ...this.state(id, userId) })
+    this.emit(userId, { type: 'read_state', ...this.state(id, userId) })
   }
 
   #show(room: Room, userId: string): WireChannel {
-    return { ...room.info, is_member: room.members.has(userId), member_count: room.members.size }
+    return { ...room.info, is_member: room.members.has(userId), member_count: room.members.size, closed: this.account(userId).closed.has(room.info.id) }
   }
 
   /** Closes all sockets, or those of one edge, as a process crash would. Both sides see the close. */
@@ -227,8 +273,10 @@ export class Server {
       new Headers(init?.headers),
       JSON.parse(String(init?.body ?? '{}')),
     )
-    const status = 'kind' in response ? (statuses[response.kind as string] ?? 400) : 200
-    return new Response(JSON.stringify(response), { status })
+const status = 'detail' in response && 'kind' in response ? (statuses[response.kind as string] ?? 400) : 200
+const json = JSON.stringify(response)
+if (network.responseMs) await new Promise((resolve) => setTimeout(resolve, network.responseMs))
+return new Response(json, { status })
   }
 
   #handle(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
@@ -246,7 +294,10 @@ export class Server {
     if (what === 'sessions' && method === 'DELETE') return (this.signOut(id), {})
     if (what === 'sessions') return { key: `key-${id}`, expires_ts: new Date(this.now() + 3_600_000).toISOString() }
     if (what === 'tickets') return { ticket: session }
-    if (what === 'unread') return { channels: this.#mine(userId).map((r) => this.state(r.info.id, userId)) }
+const personal = this.account(userId).handle(method, parts, body)
+if (personal) return personal
+if (what === 'dms') return this.#directs(userId, body.user_ids as string[] | undefined)
+if (what === 'unread') return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }
     if (what === 'users') return this.#listUsers(id, q)
     if (what === 'search') return this.#search(userId, q.get('q') ?? '')
     if (what !== 'channels') return { kind: 'not_found', detail: u.pathname }
@@ -258,17 +309,31 @@ export class Server {
     if (part === 'join') return (this.join(id, userId), { rev: 1 })
     if (part === 'leave') return (this.leave(id, userId), { rev: 1 })
     if (part === 'members') return { user_ids: [...room.members] }
+if (part === 'close') return this.setClosed(id, userId, true)
+if (part === 'pins') return { messages: room.messages.filter((m) => m.pinned_by) }
     if (!messageId) return page(room.messages, q)
-    if (replies) return page(room.replies.get(messageId) ?? [], new URLSearchParams([['after', '0'], ...q]))
-    return room.messages.find((m) => m.message_id === messageId) ?? { kind: 'not_found', detail: 'message not found' }
-  }
+const m = this.messages.get(messageId)
+if (!m) return { kind: 'not_found', detail: 'message not found' }
+if (method === 'GET') return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
+if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
+return this.amend.handle(method, m, parts.slice(4), userId, body)
+}
 
-  #mine(userId: string): Room[] {
-    return [...this.rooms.values()].filter((r) => r.members.has(userId))
-  }
+channelsOf(userId: string, closed = false): Room[] {
+return [...this.rooms.values()].filter((r) => r.members.has(userId) && this.account(userId).closed.has(r.info.id) === closed)
+}
+
+/** Lists the open conversations, or opens an existing one. */
+#directs(userId: string, others?: string[]): object {
+if (!others) return { channels: this.channelsOf(userId).filter((r) => r.info.kind).map((r) => this.#show(r, userId)) }
+const room = [...this.rooms.values()].find((r) => String(r.info.user_ids) === String([userId, ...others].sort()))
+return this.setClosed(room?.info.id ?? '', userId, false)
+}
 
   #listUsers(id: string, q: URLSearchParams): object {
     if (id) return {}
+const names = q.get('names')?.toLowerCase().split(',')
+if (names) return { users: [...this.users.values()].filter((u) => names.includes(u.name)) }
     const ids = this.old ? undefined : q.get('ids')?.split(',')
     const want = q.get('q') ?? ''
     const all = [...this.users.values()].filter((u) => (ids ? ids.includes(u.id) : u.name.startsWith(want)))
@@ -279,16 +344,17 @@ export class Server {
     if (method === 'POST') {
       const id = this.channel(`C${++this.#ids}`, String(body.name), [], body.private === true)
       this.join(id, userId)
-      return this.#show(this.#room(id), userId)
+      return this.#show(this.room(id), userId)
     }
     const all = [...this.rooms.values()].filter(
       (r) => r.members.has(userId) || (!r.info.private && (this.old || !q.has('mine'))),
     )
-    return { channels: all.filter((r) => r.info.name.includes(q.get('q') ?? '')).map((r) => this.#show(r, userId)) }
+    return { channels: all.filter((r) => !r.info.kind && r.info.name.includes(q.get('q') ?? '')).map((r) => this.#show(r, userId)) }
   }
 
   #search(userId: string, text: string): object {
-    const messages = this.#mine(userId)
+if (text.startsWith('from:')) return { kind: 'invalid', field: 'q', detail: 'q: unknown user' }
+    const messages = this.channelsOf(userId)
       .flatMap((r) => [...r.messages, ...[...r.replies.values()].flat()])
       .filter((m) => m.text.includes(text))
       .map((m) => ({ ...m, highlights: [{ start: m.text.indexOf(text), end: m.text.indexOf(text) + text.length }] }))
@@ -313,125 +379,3 @@ function page(all: readonly WireMessage[], q: URLSearchParams): WirePage {
   return { messages: messages.reverse(), has_more: rest.length > limit }
 }
 
-/** A fake WebSocket that also implements the edge's side of the connection. */
-export class Socket {
-  readyState = 0
-  onopen?: () => void
-  onmessage?: (e: { data: string }) => void
-  onclose?: () => void
-  onerror?: () => void
-  readonly edge: string
-  readonly session: string
-  userId = ''
-  urev = 1
-  /** The last rev delivered for each channel. Empty until the client resumes. */
-  readonly cursors = new Map<string, number>()
-  /** If true, silently drops traffic in both directions, as after a network change. */
-  dead = false
-
-  constructor(
-    readonly server: Server,
-    url: string,
-  ) {
-    const u = new URL(url.replace(/^ws/, 'http'))
-    this.edge = u.origin
-    this.session = u.searchParams.get('session') ?? u.searchParams.get('ticket') ?? ''
-    const network = server.network(this.edge)
-    if (!network.hangs) setTimeout(() => this.#open(), network.ms)
-  }
-
-  #open(): void {
-    const userId = this.server.sessions.get(this.session)?.user.id
-    if (this.readyState !== 0) return
-    if (this.server.network(this.edge).down || !userId) return this.end()
-    this.userId = userId
-    this.readyState = 1
-    this.server.sockets.add(this)
-    this.onopen?.()
-    const mine = [...this.server.rooms.values()].filter((r) => r.members.has(userId))
-    const channels = mine.map((r) => ({ id: r.info.id, rev: r.log.length }))
-    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev: this.urev, channels })
-  }
-
-  emit(e: Event): void {
-    const data = JSON.stringify(e)
-    setTimeout(() => {
-      if (this.readyState === 1 && !this.dead) this.onmessage?.({ data })
-    }, this.server.network(this.edge).ms)
-  }
-
-  /** Sends a channel's changes after the client's cursor. */
-  follow(id: string): void {
-    const room = this.server.rooms.get(id)
-    const at = this.cursors.get(id)
-    if (!room?.members.has(this.userId) || at === undefined) return
-    for (const c of room.log.slice(at)) this.emit(c)
-    this.cursors.set(id, room.log.length)
-  }
-
-  refuse(kind: string, detail: string): void {
-    this.emit({ type: 'error', kind, detail })
-    setTimeout(() => this.end(), this.server.network(this.edge).ms + 1)
-  }
-
-  /** Called by the page. */
-  send(data: string): void {
-    if (this.dead) return
-    const f = JSON.parse(data) as Record<string, string> & { cursors?: Record<string, number> }
-    setTimeout(() => this.readyState === 1 && this.#handleFrame(f), this.server.network(this.edge).ms)
-  }
-
-  #handleFrame(f: Record<string, string> & { cursors?: Record<string, number> }): void {
-    const { id = '', channel_id = '' } = f
-    switch (f.type) {
-      case 'resume':
-        return this.#resume(f.cursors ?? {})
-      case 'ping':
-        return this.emit({ type: 'pong', id })
-      case 'typing_start':
-        for (const s of this.server.sockets)
-          if (s.userId !== this.userId) s.emit({ type: 'typing', channel_id, user_id: this.userId })
-        return
-      case 'mark_read':
-        this.server.mark(channel_id, this.userId, f.last_read_message_id ?? '')
-        return this.emit({ type: 'ack', id })
-      case 'post': {
-        if (this.server.rejectWith)
-          return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
-        const m = this.server.post(channel_id, this.userId, f.text ?? '', f.thread_root, f.client_msg_id)
-        if (this.server.dropsAcks) return this.end()
-        const log = this.server.rooms.get(channel_id)?.log ?? []
-        const rev = log.findIndex((c) => c.type === 'message' && c.message.message_id === m.message_id) + 1
-        return this.emit({ type: 'ack', id, message_id: m.message_id, ts: m.ts, seq: m.seq, rev })
-      }
-    }
-  }
-
-  #resume(cursors: Record<string, number>): void {
-    for (const [id, at] of Object.entries(cursors)) {
-      const room = this.server.rooms.get(id)
-      if (id === '@user') this.emit({ type: 'resumed', channel_id: id, rev: at })
-      if (!room?.members.has(this.userId)) continue
-      const rev = room.log.length
-      const tooOld = at > rev || rev - at > this.server.maxReplay
-      this.cursors.set(id, tooOld ? rev : at)
-      if (tooOld) this.emit({ type: 'reset', channel_id: id, rev })
-      this.follow(id)
-      this.emit({ type: 'resumed', channel_id: id, rev })
-    }
-    for (const id of this.cursors.keys()) this.emit({ type: 'read_state', ...this.server.state(id, this.userId) })
-  }
-
-  /** Called by the page. */
-  close(): void {
-    this.readyState = 3
-    this.server.sockets.delete(this)
-  }
-
-  /** Closes the socket from the edge's side and notifies the page. */
-  end(): void {
-    if (this.readyState === 3) return
-    this.close()
-    this.onclose?.()
-  }
-}

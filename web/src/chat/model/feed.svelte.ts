@@ -1,0 +1,97 @@
+import { createSubscriber } from 'svelte/reactivity'
+import { toApiError } from './problem'
+import type { Entry, Feed, Page } from './types'
+
+const refreshDelayMs = 300
+/** The maximum number of pages in memory, and of consecutive empty pages to skip. */
+const pagesMax = 40
+
+interface State<E> {
+  entries: readonly E[]
+  pages: number
+  next?: string
+  problem?: string
+}
+
+/** A paginated list that is loaded and refreshed only while a component displays it. */
+export class FeedModel<E extends Entry> implements Feed<E> {
+  #state = $state.raw<State<E>>({ entries: [], pages: 0 })
+  /** Set while the feed is displayed. */
+  #notify?: () => void
+  #queue: Promise<void> = Promise.resolve()
+  #refreshScheduled = false
+
+  readonly #subscribe = createSubscriber((notify) => {
+    this.#notify = notify
+    void this.reload()
+    return () => {
+      this.#notify = undefined
+      this.#state = { entries: [], pages: 0 }
+    }
+  })
+
+  /** `select` adjusts the loaded entries to changes that the next refresh will confirm. */
+  constructor(
+    readonly fetchPage: (cursor?: string) => Promise<Page<E>>,
+    readonly select: (entries: readonly E[]) => readonly E[],
+  ) {}
+
+  get #displayed(): State<E> {
+    this.#subscribe()
+    return this.#state
+  }
+
+  get items() {
+    return this.select(this.#displayed.entries)
+  }
+  get loading() {
+    return this.#displayed.pages === 0 && !this.problem
+  }
+  get problem() {
+    return this.#displayed.problem
+  }
+  get hasMore() {
+    return !!this.#displayed.next && this.#state.pages < pagesMax
+  }
+
+  more(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.hasMore) await this.#load(this.#state, this.#state.pages + 1)
+    })
+  }
+
+  reload(): Promise<void> {
+    return this.#enqueue(() => {
+      this.#refreshScheduled = false
+      return this.#load({ entries: [], pages: 0 }, this.#state.pages)
+    }).catch((err) => this.#set({ ...this.#state, problem: toApiError(err).message }))
+  }
+
+  /** Schedules a reload if the feed is displayed. */
+  invalidate(): void {
+    if (!this.#notify || this.#refreshScheduled) return
+    this.#refreshScheduled = true
+    setTimeout(() => void this.reload(), refreshDelayMs)
+  }
+
+  #enqueue(work: () => Promise<void>): Promise<void> {
+    return (this.#queue = this.#queue.then(work, work))
+  }
+
+  /** Extends a state to the given number of pages, and further until it has a new entry. */
+  async #load({ entries, pages, next }: State<E>, wanted: number): Promise<void> {
+    const all = new Map(entries.map((e) => [e.message.id, e]))
+    do {
+      const page = await this.fetchPage(next)
+      for (const e of page.items) all.set(e.message.id, e)
+      next = page.next
+      pages++
+    } while (next && pages < pagesMax && (pages < wanted || all.size === entries.length))
+    this.#set({ entries: [...all.values()], pages, next })
+  }
+
+  #set(state: State<E>): void {
+    this.#state = state
+    this.#notify?.()
+  }
+}

@@ -1,0 +1,113 @@
+import type { ChannelModel } from './channel.svelte'
+import { FeedModel } from './feed.svelte'
+import type { MessageModel } from './message.svelte'
+import { channelPath } from './paths'
+import type { Page } from './types'
+import type { Change, WireMessage, WireThreadState } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
+
+interface Item {
+  message: MessageModel
+  channel: ChannelModel
+  unread: boolean
+}
+
+/** The response of a list endpoint, which sets one of the arrays. */
+interface WireList {
+  messages?: WireMessage[]
+  mentions?: { message: WireMessage; unread: boolean }[]
+  threads?: (WireThreadState & { root: WireMessage })[]
+  next?: string
+}
+
+const pinListsMax = 12
+const recentMentionsMax = 20
+
+/** The lists of threads, mentions, saved messages and pins. */
+export class Feeds {
+  readonly threads = new FeedModel<Item>(
+    (after) => this.#page('/api/v1/threads', after),
+    (items) => items.filter((e) => e.channel.isMember),
+  )
+  readonly mentions = new FeedModel<Item>(
+    (after) => this.#page('/api/v1/mentions', after),
+    (items) => this.#withRecent(items).filter((e) => e.channel.isMember && !e.message.deleted),
+  )
+  readonly saved = new FeedModel<Item>(
+    (after) => this.#savedPage(after),
+    (items) => items.filter((e) => e.message.saved && !e.message.deleted),
+  )
+  readonly #pins = new Map<string, FeedModel<Item>>()
+  /** Mentions in top-level messages from the stream. No event reports when the server has indexed them. */
+  #recent = $state.raw<readonly Omit<Item, 'unread'>[]>([])
+
+  constructor(readonly ws: WorkspaceModel) {}
+
+  pins(channelId: string): FeedModel<Item> {
+    const feed =
+      this.#pins.get(channelId) ??
+      new FeedModel<Item>(
+        () => this.#page(`${channelPath(channelId)}/pins`),
+        (items) => items.filter((e) => e.message.wire.pinned_by),
+      )
+    this.#pins.delete(channelId)
+    this.#pins.set(channelId, feed)
+    if (this.#pins.size > pinListsMax) this.#pins.delete(this.#pins.keys().next().value ?? '')
+    return feed
+  }
+
+  /** Refreshes the feeds whose entries an event may have changed. */
+  onEvent(e: Change): void {
+    if (e.type === 'pin_added') this.#pins.get(e.channel_id)?.invalidate()
+    if (e.type === 'inbox') this.saved.invalidate()
+    if (e.type === 'inbox' || e.type === 'thread_state') this.threads.invalidate()
+    if (e.type === 'inbox' || e.type === 'thread_state' || e.type === 'read_state') this.mentions.invalidate()
+  }
+
+  onMention(message: MessageModel, channel: ChannelModel): void {
+    const others = this.#recent.filter((e) => e.message !== message)
+    this.#recent = [{ message, channel }, ...others].slice(0, recentMentionsMax)
+    this.mentions.invalidate()
+  }
+
+  /** Refreshes all feeds, because the stream has skipped events. */
+  invalidate(): void {
+    this.#recent = this.#recent.filter((e) => !e.message.stale)
+    for (const feed of [this.threads, this.mentions, this.saved, ...this.#pins.values()]) feed.invalidate()
+  }
+
+  #withRecent(items: readonly Item[]): Item[] {
+    const missing = this.#recent
+      .filter((e) => e.message.mentionsMe && !items.some((i) => i.message === e.message))
+      .map((e) => ({ ...e, unread: e.message.id > e.channel.lastRead }))
+    return [...missing, ...items].sort((a, b) => b.message.time - a.message.time)
+  }
+
+  async #savedPage(after?: string): Promise<Page<Item>> {
+    const page = await this.#page('/api/v1/saved', after)
+    // Deleted messages are hidden, but would count toward the server's limit.
+    for (const { message } of page.items) if (message.deleted && message.saved) void message.save(false).catch(() => undefined)
+    return page
+  }
+
+  async #page(path: string, after?: string): Promise<Page<Item>> {
+    const { api, messages, threads, channelList } = this.ws
+    const { found, next } = await messages.load(
+      undefined,
+      () => api.get<WireList>(path, { after }),
+      (page, model) => {
+        for (const { root, ...state } of page.threads ?? []) if (!threads.get(root.message_id)) threads.apply(stateOf(state))
+        const plain = page.messages ?? page.threads?.map((t) => t.root) ?? []
+        const entries = page.mentions ?? plain.map((message) => ({ message, unread: false }))
+        return { found: entries.map((e) => ({ ...e, message: model(e.message) })), next: page.next }
+      },
+    )
+    return { items: await channelList.attach(found), next }
+  }
+}
+
+/** Copies only the state from a list entry. Thread states are stored, so they must not hold message text. */
+function stateOf(entry: WireThreadState): WireThreadState {
+  const { channel_id, thread_root, following, last_read_seq, unread_count, mention_count } = entry
+  return { channel_id, thread_root, following, last_read_seq, unread_count, mention_count }
+}

@@ -1,0 +1,104 @@
+import { channelNames, linkChannels } from '../messages/complete'
+import { sleep } from './api'
+import { channelPath } from './paths'
+import { fold, spans } from './spans'
+import type * as T from './types'
+import type { WireUser } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
+
+const findTimeoutMs = 250
+/** A message is sent without links to unjoined channels if resolving their names takes longer. */
+const linkTimeoutMs = 2_000
+const linkNamesMax = 10
+/** The server's limit on IDs per request. */
+const idsMax = 200
+
+/** Finds users, channels and members by name, for autocomplete, browsing and the text of outgoing messages. */
+export class Lookup {
+  /** The known memberships of the channel that autocomplete last ranked for. */
+  #ranked = { channelId: '', isMember: new Map<string, boolean>() }
+
+  constructor(readonly ws: WorkspaceModel) {}
+
+  async find(text: string, options: T.FindOptions): Promise<T.Found> {
+    const { limit = 10, kinds = ['channel', 'person'], channelId = '' } = options
+    const { userCache, channelList } = this.ws
+    const name = text.replace(/^@/, '')
+    if (this.#ranked.channelId !== channelId) this.#ranked = { channelId, isMember: new Map() }
+    const { isMember } = this.#ranked
+    const channels = () => (kinds.includes('channel') ? channelList.find(text, limit) : [])
+    const users = () => (kinds.includes('person') ? userCache.find(name, idsMax) : [])
+    const loadUsers = async () => {
+      if (channelId || users().length < limit) await this.users({ query: name })
+      const unknown = users().map((u) => u.id).filter((id) => channelId && !isMember.has(id))
+      const members = await this.#membersAmong(channelId, unknown)
+      for (const id of unknown) isMember.set(id, members.has(id))
+    }
+    if (!options.known) {
+      const requests = Promise.allSettled([
+        kinds.includes('person') && loadUsers(),
+        kinds.includes('channel') && text && channels().length < limit && this.browse({ query: text.replace(/^#/, '') }),
+      ])
+      await Promise.race([requests, sleep(findTimeoutMs)])
+    }
+    // An exact username stays first, so that Enter does not replace it with a member's longer name.
+    const rank = (u: T.User) => (fold(u.name) === fold(name) ? 0 : isMember.get(u.id) ? 1 : 2)
+    return { channels: channels(), users: users().sort((a, b) => rank(a) - rank(b)).slice(0, limit) }
+  }
+
+  onMembersChanged(channelId: string): void {
+    if (this.#ranked.channelId === channelId) this.#ranked.isMember.clear()
+  }
+
+  async users({ query = '', cursor = '' } = {}): Promise<T.Page<T.User>> {
+    const { api, userCache } = this.ws
+    const request = { q: query || undefined, after: cursor || undefined, limit: idsMax }
+    const page = await api.get<{ users: WireUser[]; next?: string }>('/api/v1/users', request)
+    const users = userCache.update(page.users)
+    return { items: query ? userCache.find(query, idsMax, users) : users, next: page.next }
+  }
+
+  async browse({ query = '', cursor = '' } = {}): Promise<T.Page<T.ChannelInfo>> {
+    const page = await this.ws.channelList.page('channels', { q: query || undefined, after: cursor || undefined })
+    return { ...page, items: page.items.filter((c) => fold(c.name).includes(fold(query))) }
+  }
+
+  async members(channelId: string, after?: string): Promise<T.Page<T.User>> {
+    const page = await this.#memberPage(channelId, { after, limit: 100 })
+    return { items: page.user_ids.map((id) => this.ws.user(id)), next: page.next }
+  }
+
+  async #membersAmong(channelId: string, ids: readonly string[]): Promise<Set<string>> {
+    if (ids.length === 0) return new Set()
+    return new Set((await this.#memberPage(channelId, { ids: ids.join(','), limit: idsMax })).user_ids)
+  }
+
+  #memberPage(channelId: string, query: { after?: string; ids?: string; limit: number }) {
+    return this.ws.api.get<{ user_ids: string[]; next?: string }>(`${channelPath(channelId)}/members`, query)
+  }
+
+  /** Returns the active users whom a text mentions but who are not in the channel. */
+  async nonMembers(channelId: string, text: string): Promise<T.User[]> {
+    const { userCache } = this.ws
+    const parts = spans(text)
+    await userCache.loadNames(parts.flatMap((s) => (s.kind === 'name' ? s.names : [])))
+    const mentioned = parts.flatMap((s) => {
+      if (s.kind === 'name') return s.names.map(userCache.resolveUser).find(Boolean) ?? []
+      return s.kind === 'person' ? s.id : []
+    })
+    const ids = [...new Set(mentioned)].slice(0, idsMax)
+    const members = await this.#membersAmong(channelId, ids)
+    const users = await Promise.all(ids.filter((id) => !members.has(id)).map((id) => userCache.getOrFetch(id)))
+    return users.filter((u) => u.known && !u.inactive)
+  }
+
+  /** Converts #names to links, including those of public channels that the user has not joined. */
+  async linkChannels(text: string): Promise<string> {
+    const names = channelNames(text).slice(0, linkNamesMax)
+    if (names.length === 0) return text
+    const channels: T.ChannelInfo[] = [...this.ws.channels]
+    const requests = names.map(async (query) => channels.push(...(await this.browse({ query })).items))
+    await Promise.race([Promise.allSettled(requests), sleep(linkTimeoutMs)])
+    return linkChannels(text, { channels })
+  }
+}

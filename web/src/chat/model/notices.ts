@@ -1,0 +1,45 @@
+import type { MessageModel } from './message.svelte'
+import type { Notice } from './types'
+import type { WorkspaceModel } from './workspace.svelte'
+
+/** Messages older than this do not trigger notifications. */
+const maxAgeMs = 60_000
+const waitingMax = 200
+
+/** Decides which messages from other users trigger a notification. */
+export class Notices {
+  readonly #listeners = new Set<(n: Notice) => void>()
+  /** Recent replies in threads that the user is not known to follow. The thread's state can arrive after the reply. */
+  #waiting: MessageModel[] = []
+
+  constructor(readonly ws: WorkspaceModel) {}
+
+  subscribe(listener: (notice: Notice) => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  async onMessage(m: MessageModel): Promise<void> {
+    if (m.broadcastOf || Date.now() - m.time > maxAgeMs) return
+    const channel = await this.ws.channelList.getOrFetch(m.channelId).catch(() => undefined)
+    if (channel?.direct && (!m.threadRoot || m.broadcast || m.mentionsMe)) return this.#notify('direct', m)
+    if (m.mentionsMe) return this.#notify('mention', m)
+    if (!m.threadRoot) return
+    this.#waiting = [...this.#waiting.slice(1 - waitingMax), m]
+    this.onThreadState(m.threadRoot)
+  }
+
+  onThreadState(rootId: string): void {
+    const state = this.ws.threads.get(rootId)
+    if (!state?.following || state.unread_count === 0) return
+    for (const m of this.#waiting) if (m.threadRoot === rootId && m.seq > state.last_read_seq) void this.#notify('reply', m)
+    this.#waiting = this.#waiting.filter((m) => m.threadRoot !== rootId)
+  }
+
+  async #notify(kind: Notice['kind'], message: MessageModel): Promise<void> {
+    const [paused] = await Promise.all([this.ws.account.isPaused(), this.ws.userCache.getOrFetch(message.author.id)])
+    const channel = this.ws.channel(message.channelId)
+    if (paused || !channel || channel.muted || message.deleted || Date.now() - message.time > maxAgeMs) return
+    for (const listener of this.#listeners) listener({ kind, message, channel })
+  }
+}

@@ -1,0 +1,33 @@
+import { browserTimeZone } from './account.svelte'
+import { parseBody } from './body'
+import { toApiError } from './problem'
+import type { SearchOptions, SearchPage } from './types'
+import type { WireSearch } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
+
+/** Searches messages. The results follow later edits and deletions. */
+export async function search(ws: WorkspaceModel, q: string, options: SearchOptions): Promise<SearchPage> {
+  const query = { q, cursor: options.cursor, sort: options.sort, channel_id: options.channelId, limit: 20 }
+  const request = () =>
+    ws.api.get<WireSearch>('/api/v1/search', { ...query, tz: browserTimeZone() }).catch((err) => {
+      // Fall back to UTC if the server does not know the browser's time zone.
+      if (toApiError(err).field !== 'tz') throw err
+      return ws.api.get<WireSearch>('/api/v1/search', query)
+    })
+  const { page, found } = await ws.messages.load(undefined, request, (page, model) => ({
+    page,
+    found: page.messages.map(({ highlights, ...m }) => ({ message: model(m), text: m.text, highlights })),
+  }))
+  return {
+    items: (await ws.channelList.attach(found)).map(({ message, channel, text, highlights }) => ({
+      message,
+      channel,
+      get body() {
+        return parseBody(message.text, ws.userCache.resolveOrLoad, message.text === text ? highlights : [])
+      },
+    })),
+    next: page.has_more ? page.next_cursor : undefined,
+    degraded: page.degraded ?? false,
+    coveredFrom: page.covered_from ? Date.parse(page.covered_from) : undefined,
+  }
+}

@@ -1,0 +1,185 @@
+import type { Listener } from './stream'
+import type { Status } from './types'
+import { isMessageChange, userCursor, type Change, type ChannelChange, type Hello, type MessageChange } from './wire'
+import type { WorkspaceModel } from './workspace.svelte'
+
+/** Shorter disconnects are not shown to the user. Messages are queued and sent after reconnecting. */
+const disconnectGraceMs = 3_000
+/** The maximum number of changes to replay per channel and in total. Channels over a limit are reloaded when opened. */
+const maxReplayPerChannel = 500
+const maxReplayTotal = 5_000
+/** How often to check whether the failover key needs renewal. */
+const keyCheckIntervalMs = 5 * 60_000
+
+/** Runs a workspace's stream, tracks its status and routes its events to the other parts of the model. */
+export class Sync implements Listener {
+  #status = $state<Status>('starting')
+  /** True between the browser's `offline` and `online` events. */
+  browserOffline = $state(false)
+  #disconnectTimer?: ReturnType<typeof setTimeout>
+  #keyTimer?: ReturnType<typeof setInterval>
+
+  constructor(readonly ws: WorkspaceModel) {}
+
+  get status(): Status {
+    return this.browserOffline && this.#status !== 'signedout' ? 'offline' : this.#status
+  }
+
+  start(hasCachedData: boolean): void {
+    if (hasCachedData) this.#status = 'online'
+    this.setConnected(false)
+    this.#keyTimer = setInterval(() => void this.ws.api.renewKey().catch(() => undefined), keyCheckIntervalMs)
+    this.ws.stream.start()
+  }
+
+  stop(): void {
+    clearTimeout(this.#disconnectTimer)
+    clearInterval(this.#keyTimer)
+    this.ws.stream.stop()
+  }
+
+  onSessionEnded(): void {
+    this.stop()
+    this.#status = 'signedout'
+  }
+
+  hello(hello: Hello): Map<string, number> {
+    const { cache, stream, channelList, readState } = this.ws
+    const cursors = new Map([[userCursor, hello.urev]])
+    let sum = 0
+    let skipped = false
+    // Spend the replay budget on cached channels first.
+    const kept = (id: string) => (cache.revs.has(id) ? 0 : 1)
+    for (const { id, rev } of [...hello.channels].sort((a, b) => kept(a.id) - kept(b.id))) {
+      const at = cache.revs.get(id) ?? stream.rev(id)
+      const behind = at === undefined ? 0 : rev - at
+      if (at !== undefined && behind >= 0 && behind <= maxReplayPerChannel && sum + behind <= maxReplayTotal) {
+        sum += behind
+        cursors.set(id, at)
+        continue
+      }
+      cursors.set(id, rev)
+      if (at !== undefined) cache.drop(id)
+      skipped ||= at !== undefined
+      this.#reload(id)
+    }
+    // The cache cannot follow deletions in channels that are not on the stream.
+    for (const id of [...cache.revs.keys()]) if (!cursors.has(id)) cache.drop(id)
+    void channelList.setMemberships(new Set(hello.channels.map((c) => c.id)), skipped).catch(() => undefined)
+    // A closed conversation can only get messages by reopening, which advances urev.
+    if (hello.urev !== stream.rev(userCursor)) void readState.loadClosed().catch(() => undefined)
+    return cursors
+  }
+
+  /** Reloads the messages in memory of a channel whose earlier changes the stream will not deliver. */
+  #reload(channelId: string): void {
+    const { messages, outbox, timelines } = this.ws
+    messages.invalidate(channelId)
+    outbox.dropAcked(channelId)
+    for (const t of timelines.of(channelId)) t.invalidate()
+  }
+
+  setConnected(live: boolean): void {
+    if (!live) {
+      this.#disconnectTimer ??= setTimeout(() => {
+        this.#status = 'reconnecting'
+        this.browserOffline = !navigator.onLine
+      }, disconnectGraceMs)
+      return
+    }
+    clearTimeout(this.#disconnectTimer)
+    this.#disconnectTimer = undefined
+    this.#status = 'online'
+    this.browserOffline = false
+    const { ws } = this
+    void ws.outbox.drain()
+    ws.readState.resend()
+    ws.presence.resend()
+    ws.userCache.retry()
+void ws.userCache.refresh(ws.me.id)
+    ws.threads.invalidate()
+    ws.feeds.invalidate()
+    void ws.inbox.load().catch(() => undefined)
+    void ws.api.renewKey().catch(() => undefined)
+    for (const t of ws.timelines.all) t.retry()
+  }
+
+  change(e: Change, replayed: boolean): void {
+    const { ws } = this
+    ws.feeds.onEvent(e)
+    if (isMessageChange(e)) return this.#message(e, replayed)
+    switch (e.type) {
+      case 'channel':
+        return this.#channel(e)
+      case 'read_state':
+        return ws.readState.onEvent(e)
+      case 'inbox':
+        return ws.inbox.onEvent(e)
+      case 'thread_state':
+        ws.inbox.onEvent(e)
+        return ws.notices.onThreadState(e.thread_root)
+      case 'typing':
+        return ws.timelines.onTyping(e.channel_id, e.user_id)
+      case 'presence':
+        return ws.userCache.presence(e.status, e.user_id)
+      case 'presence_batch':
+        return ws.presence.apply(e.users)
+      case 'presence_settings':
+        return ws.account.apply(e)
+      case 'user_updated':
+        return void ws.userCache.update([e.user])
+      case 'reset':
+        ws.cache.drop(e.channel_id)
+        this.#reload(e.channel_id)
+        ws.feeds.invalidate()
+        return void ws.channelList.load().catch(() => undefined)
+      default: {
+        // Never store a cursor past a change that only a later client can apply.
+        const { channel_id, rev } = e as { channel_id?: string; rev?: number }
+        if (channel_id && rev) ws.cache.drop(channel_id)
+      }
+    }
+  }
+
+  #message(e: MessageChange, replayed: boolean): void {
+    const { ws } = this
+    const c = ws.channelList.getOrPlaceholder(e.channel_id)
+    if (c.noAccess) return
+    ws.cache.recordChange(c.id, e.rev, e)
+    ws.messages.apply(e)
+    if (e.type === 'message_deleted') void ws.cache.erase(c.id, e.thread_root ?? '', e.message_id)
+    if (e.type !== 'message') return
+    const m = ws.messages.intern(e.message)
+    ws.timelines.onMessage(m)
+    if (!m.threadRoot) c.lastActivity = Math.max(c.lastActivity, m.time)
+    ws.channelList.markDirty(c)
+    if (m.mine || m.imported || m.deleted) return
+    void ws.notices.onMessage(m)
+    // The server counts replies, and it sends totals after catch-up.
+    if (m.threadRoot || replayed) return
+    const mention = m.mentionsMe && !m.broadcastOf
+    ws.readState.onMessage(m, c, mention)
+    if (mention) ws.feeds.onMention(m, c)
+  }
+
+  #channel(e: ChannelChange): void {
+    const { ws } = this
+    if (e.rev) ws.cache.recordChange(e.channel_id, e.rev)
+    ws.channelList.onEvent(e)
+    if (e.user_ids) ws.lookup.onMembersChanged(e.channel_id)
+    if (e.event === 'lost' || e.event === 'gained') ws.cache.drop(e.channel_id)
+    if (e.event !== 'gained') return
+    this.#reload(e.channel_id)
+    ws.feeds.invalidate()
+    ws.readState.scheduleRefetch()
+  }
+
+  /** Removes a channel's messages from memory and from the cache. */
+  onAccessLost(channelId: string): void {
+    const { cache, messages, outbox, timelines } = this.ws
+    cache.drop(channelId)
+    messages.erase(channelId)
+    outbox.dropAcked(channelId)
+    for (const t of timelines.of(channelId)) t.clear()
+  }
+}

@@ -1,0 +1,128 @@
+import type { Event } from '../wire'
+import type { Server } from './server'
+
+/** A fake WebSocket that also implements the edge's side of the connection. */
+export class Socket {
+  readyState = 0
+  onopen?: () => void
+  onmessage?: (e: { data: string }) => void
+  onclose?: () => void
+  onerror?: () => void
+  readonly edge: string
+  readonly session: string
+  userId = ''
+subscribed: string[] = []
+  /** The last rev delivered for each channel. Empty until the client resumes. */
+  readonly cursors = new Map<string, number>()
+  /** If true, silently drops traffic in both directions, as after a network change. */
+  dead = false
+
+  constructor(
+    readonly server: Server,
+    url: string,
+  ) {
+    const u = new URL(url.replace(/^ws/, 'http'))
+    this.edge = u.origin
+    this.session = u.searchParams.get('session') ?? u.searchParams.get('ticket') ?? ''
+    const network = server.network(this.edge)
+    if (!network.hangs) setTimeout(() => this.#open(), network.ms)
+  }
+
+  #open(): void {
+    const userId = this.server.sessions.get(this.session)?.user.id
+    if (this.readyState !== 0) return
+    if (this.server.network(this.edge).down || !userId) return this.end()
+    this.userId = userId
+    this.readyState = 1
+    this.server.sockets.add(this)
+    this.onopen?.()
+    const mine = this.server.channelsOf(userId)
+    const channels = mine.map((r) => ({ id: r.info.id, rev: r.log.length }))
+    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev: this.server.account(userId).urev, channels })
+  }
+
+  emit(e: Event): void {
+    const data = JSON.stringify(e)
+    setTimeout(() => {
+      if (this.readyState === 1 && !this.dead) this.onmessage?.({ data })
+    }, this.server.network(this.edge).ms)
+  }
+
+  /** Sends a channel's changes after the client's cursor. */
+  follow(id: string): void {
+    const room = this.server.rooms.get(id)
+    const at = this.cursors.get(id)
+    if (!room?.members.has(this.userId) || at === undefined) return
+    for (const c of room.log.slice(at)) this.emit(c)
+    this.cursors.set(id, room.log.length)
+  }
+
+  refuse(kind: string, detail: string): void {
+    this.emit({ type: 'error', kind, detail })
+    setTimeout(() => this.end(), this.server.network(this.edge).ms + 1)
+  }
+
+  /** Called by the page. */
+  send(data: string): void {
+    if (this.dead) return
+    const f = JSON.parse(data) as Record<string, string> & { cursors?: Record<string, number> }
+    setTimeout(() => this.readyState === 1 && this.#handleFrame(f), this.server.network(this.edge).ms)
+  }
+
+  #handleFrame(f: Record<string, string> & { cursors?: Record<string, number> }): void {
+    const { id = '', channel_id = '' } = f
+    switch (f.type) {
+      case 'resume':
+        return this.#resume(f.cursors ?? {})
+case 'presence_subscribe':
+this.subscribed = [...(f.user_ids ?? [])]
+return this.emit({ type: 'presence_batch', users: this.subscribed.map((user_id) => ({ user_id, status: 'online', profile_version: this.server.users.get(user_id)?.profile_version })) })
+      case 'ping':
+        return this.emit({ type: 'pong', id })
+      case 'typing_start':
+        for (const s of this.server.sockets)
+          if (s.userId !== this.userId) s.emit({ type: 'typing', channel_id, user_id: this.userId })
+        return
+      case 'mark_read':
+        this.server.mark(channel_id, this.userId, f.last_read_message_id ?? '')
+        return this.emit({ type: 'ack', id })
+      case 'post': {
+        if (this.server.rejectWith)
+          return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
+        const m = this.server.post(channel_id, this.userId, f.text ?? '', f.thread_root, f.client_msg_id)
+        if (this.server.dropsAcks) return this.end()
+        const log = this.server.rooms.get(channel_id)?.log ?? []
+        const rev = log.findIndex((c) => c.type === 'message' && c.message.message_id === m.message_id) + 1
+        return this.emit({ type: 'ack', id, message_id: m.message_id, ts: m.ts, seq: m.seq, rev })
+      }
+    }
+  }
+
+  #resume(cursors: Record<string, number>): void {
+    for (const [id, at] of Object.entries(cursors)) {
+      const room = this.server.rooms.get(id)
+      if (id === '@user') this.emit({ type: 'resumed', channel_id: id, rev: at })
+      if (!room?.members.has(this.userId)) continue
+      const rev = room.log.length
+      const tooOld = at > rev || rev - at > this.server.maxReplay
+      this.cursors.set(id, tooOld ? rev : at)
+      if (tooOld) this.emit({ type: 'reset', channel_id: id, rev })
+      this.follow(id)
+      this.emit({ type: 'resumed', channel_id: id, rev })
+    }
+    for (const id of this.cursors.keys()) this.emit({ type: 'read_state', ...this.server.state(id, this.userId) })
+  }
+
+  /** Called by the page. */
+  close(): void {
+    this.readyState = 3
+    this.server.sockets.delete(this)
+  }
+
+  /** Closes the socket from the edge's side and notifies the page. */
+  end(): void {
+    if (this.readyState === 3) return
+    this.close()
+    this.onclose?.()
+  }
+}
