@@ -99,6 +99,8 @@ type NoticeKind uint8
 const (
 	NoticeURev      NoticeKind = 1 // the user's list of channels changed
 	NoticeReadState NoticeKind = 2 // the user's read state in Channel changed
+	NoticeThread    NoticeKind = 3 // the user's state in Thread changed
+	NoticeInbox     NoticeKind = 4 // the user's unread threads, mutes, saved messages or preferences changed
 )
 
 // Notice prompts a user's gateways to reload some state. It carries no state itself, so losing one
@@ -106,11 +108,16 @@ const (
 type Notice struct {
 	Kind    NoticeKind
 	Channel topology.ChannelID
+	Thread  topology.MessageID // the thread's root, for NoticeThread only
 }
 
 // Encode returns the notice's wire encoding.
 func (n Notice) Encode() []byte {
-	return appendString([]byte{codecVersion, byte(n.Kind)}, []byte(n.Channel))
+	b := appendString([]byte{codecVersion, byte(n.Kind)}, []byte(n.Channel))
+	if n.Kind == NoticeThread {
+		b = appendString(b, []byte(n.Thread))
+	}
+	return b
 }
 
 // DecodeNotice decodes the output of Notice.Encode.
@@ -118,6 +125,9 @@ func DecodeNotice(b []byte) (Notice, error) {
 	d := decoder{buf: b}
 	d.version()
 	n := Notice{Kind: NoticeKind(d.byte()), Channel: topology.ChannelID(d.bytes(idBytesMax))}
+	if n.Kind == NoticeThread {
+		n.Thread = topology.MessageID(d.bytes(idBytesMax))
+	}
 	return n, d.finish("notice")
 }
 

@@ -103,6 +103,9 @@ const MovesTopic = "moves"
 // is an encoded Arrivals.
 const ArrivalsTopic = "arrivals"
 
+// MembersTopic carries notices for all members of a channel. The payload is an encoded Notice.
+const MembersTopic = "members"
+
 // ChannelTopic returns the topic for a channel's events.
 func ChannelTopic(ch topology.ChannelID) string { return "channel:" + string(ch) }
 
