@@ -63,7 +63,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{cfg: cfg}
 	log := cfg.Dir + ".log"
 	c.Process = process.New(process.Config{
-		Name: "parley dev", Binary: cfg.Binary, Args: args, LogFile: log, Ready: process.Line(log, "Ctrl-C", new(string)),
+		Name: "parley dev", Binary: cfg.Binary, Args: args, LogFile: log, Ready: bannerPrinted(log),
 	})
 	serve, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -76,6 +76,17 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// bannerPrinted returns a readiness probe for the last line of the startup banner, which older
+// builds word differently.
+func bannerPrinted(log string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if process.Line(log, "Ctrl-C", new(string))(ctx) == nil {
+			return nil
+		}
+		return process.Line(log, "Press Ctrl-C", new(string))(ctx)
+	}
 }
 
 // Stop stops the cluster, killing it if necessary. Errors are ignored because its data is
