@@ -34,7 +34,7 @@ func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[
 		return nil, err
 	}
 	a.log.Info("account status changed", "workspace", c.Place.Workspace, "user", in.User, "standing", in.Body.Standing, "by", c.User)
-	return respond(toChatUser(c.Place.Workspace, u)), nil
+	return respond(u.Wire(c.Place.Workspace, a.now())), nil
 }
 
 func (a *API) revokeServiceTokens(ctx context.Context, _ *struct{}) (*struct{}, error) {

@@ -2,7 +2,10 @@ package api
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -15,6 +18,7 @@ import (
 
 // People provides access to users and their account status.
 type People interface {
+	Profiles
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
 	PutPeople(ctx context.Context, p topology.Place, users []directory.Person, dryRun bool) ([]directory.Placed, error)
@@ -22,30 +26,26 @@ type People interface {
 	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
 }
 
+// Profiles finds users and changes their profiles.
+type Profiles interface {
+	FindUsers(ctx context.Context, p topology.Place, query string, limit int) ([]directory.User, error)
+	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
+	UsersByID(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]directory.User, error)
+	UpdateProfile(ctx context.Context, p topology.Place, u topology.UserID, edit func(*directory.User)) (directory.User, error)
+}
+
 type usersIn struct {
 	After topology.UserID   `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit int               `query:"limit" minimum:"1" maximum:"1000" default:"200"`
 	IDs   []topology.UserID `query:"ids" maxItems:"200" doc:"comma-separated IDs of the users to return, without pagination; unknown IDs are ignored"`
-	Query string            `query:"q" maxLength:"80" doc:"name search: each word must be a prefix of a word in the name or display name; results are sorted by name, and new users can take 30 s to appear"`
+	Query string            `query:"q" maxLength:"80" doc:"name search: each word must be a prefix of a word in the name or display name; results are sorted by name"`
+	Names []string          `query:"names" maxItems:"200" doc:"comma-separated names, resolved like mentions and returned without pagination; unknown names are ignored"`
 }
 
 func (a *API) registerUsers(doc huma.API) {
-	route(a, doc, http.MethodGet, "/api/v1/users/me", "get-me", "Get the authenticated user", http.StatusOK, 0, a.me)
+	a.registerProfiles(doc)
+	route(a, doc, http.MethodGet, "/api/v1/presence", "list-presence", "List the presence of the connected users", http.StatusOK, 0, a.listPresence)
 	route(a, doc, http.MethodGet, "/api/v1/users", "list-users", "List the workspace's users", http.StatusOK, 0, a.listUsers)
-}
-
-func (a *API) me(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
-	c := callerOf(ctx)
-	if c.User == "" {
-		return nil, problem.New(problem.NotFound, "a service token has no user")
-	}
-	u, err := a.directory.User(ctx, c.Place, c.User)
-	if err != nil {
-		return nil, err
-	}
-	out := toChatUser(c.Place.Workspace, u)
-	out.Admin = c.Admin // permissions come from the token, not the user record
-	return respond(out), nil
 }
 
 func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage], error) {
@@ -60,7 +60,7 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 			out.Next = string(rows[i-1].ID)
 			break
 		}
-		out.Users = append(out.Users, toChatUser(c.Place.Workspace, row))
+		out.Users = append(out.Users, row.Wire(c.Place.Workspace, a.now()))
 	}
 	return respond(out), nil
 }
@@ -70,7 +70,9 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]directory.User, error) {
 	switch {
 	case in.Query != "":
-		return a.names.find(ctx, a.directory, p, in.Query, in.Limit, a.now())
+		return a.directory.FindUsers(ctx, p, in.Query, in.Limit)
+	case len(in.Names) > 0:
+		return a.usersByName(ctx, p, in.Names, in.Limit)
 	case len(in.IDs) == 0:
 		return a.directory.Users(ctx, p, in.After, in.Limit+1)
 	}
@@ -87,6 +89,21 @@ func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]
 	return out, nil
 }
 
-func toChatUser(ws topology.WorkspaceID, u directory.User) chat.User {
-	return chat.User{ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Inactive: u.Inactive}
+// usersByName returns the users that the names would mention, sorted by name.
+func (a *API) usersByName(ctx context.Context, p topology.Place, names []string, limit int) ([]directory.User, error) {
+	resolved, err := a.directory.UsersByName(ctx, p, names)
+	if err != nil {
+		return nil, err
+	}
+	var ids []topology.UserID
+	for _, name := range names { // resolved may also hold other users with similar names
+		if id, ok := resolved[name]; ok {
+			ids = append(ids, id)
+		}
+	}
+	users, err := a.directory.UsersByID(ctx, p, ids)
+	out := slices.SortedFunc(maps.Values(users), func(a, b directory.User) int { return strings.Compare(a.Name, b.Name) })
+	return out[:min(len(out), limit)], err
 }
+
+func toChatUser(ws topology.WorkspaceID, u directory.User) chat.User { return u.Wire(ws, time.Now()) }

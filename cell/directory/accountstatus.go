@@ -83,7 +83,7 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 	return user, err
 }
 
-// Standings returns the users whose account status has ever been changed in this cell.
+// Standings returns the users whose account status or profile has ever changed in this cell.
 func (d *Directory) Standings(ctx context.Context, p topology.Place) ([]User, error) {
 	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND entry > 0`, p.Workspace, p.Generation)
 }
@@ -103,8 +103,10 @@ func (d *Directory) SignOutTools(ctx context.Context, p topology.Place, now time
 	})
 }
 
-// OnStanding calls do shortly after any process changes a user's account status, until stop is
-// called. An empty user ID means that any user may have changed. do must not block.
+// OnStanding calls do shortly after any process changes a user's account status or profile, until
+// stop is called.
+//
+// An empty user ID means that any user may have changed. do must not block.
 func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop func()) {
 	return c.OnChange(func(inv Invalidation) {
 		if inv.All {

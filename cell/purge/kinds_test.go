@@ -44,7 +44,7 @@ func sources() map[string]source {
 		"directory": {"directory/migrations/*.sql", `CREATE TABLE (\w+)`, map[string]way{
 			"workspaces": workspaces,
 			"users":      rows, "channels": rows, "members": rows, "outbox": rows, "user_changes": rows, "origins": rows, "addresses": rows, "looks": rows, "purges": purges,
-			"links": rows, "signins": rows, "signin_keys": rows, "user_prefixes": rows,
+			"links": rows, "signins": rows, "signin_keys": rows, "user_prefixes": rows, "row_changes": rows,
 			"counters": kept, "leases": kept,
 		}},
 		"Cassandra": {"cassandra/migrations/*.cql", `CREATE TABLE IF NOT EXISTS (\w+)`, map[string]way{
