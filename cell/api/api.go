@@ -92,7 +92,6 @@ type API struct {
 	log       *slog.Logger
 	tracer    *tracing.Tracer
 	tickets   token.Tickets
-	names     nameCache
 	presence  presence.Store
 	snapshots snapshotCache
 	dnd       dnd.Evaluator
