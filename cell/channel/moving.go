@@ -3,6 +3,7 @@ package channel
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"parley/cell/change"
@@ -14,7 +15,7 @@ import (
 
 // This file implements the channel server's part of a workspace move. The target cell commits
 // copied changes unmodified (Adopt). The source cell stops writes and reports each channel's final
-// head (Shut).
+// head (Changed, or Shut for a list of channels).
 
 // Copied holds consecutive changes of one channel, copied to this cell during a move. Changes that
 // are already in the log are skipped.
@@ -105,25 +106,35 @@ func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
 	if len(cs) == 0 {
 		return result{}, d.head.Rev > d.baseRev, nil // another request may have staged some of them in this draft
 	}
-	if cs[0].Rev != d.head.Rev+1 {
-		return result{}, false, problem.New(problem.Conflict, "cannot copy rev %d: the channel is at rev %d; copy the missing changes first", cs[0].Rev, d.head.Rev)
+	if err := checkContinues(d.head, cs); err != nil {
+		return result{}, false, err
 	}
 	d.entries = slices.Grow(d.entries, len(cs))
 	for i := range cs {
 		c := &cs[i]
-		seq := d.head.Seq
-		if c.Kind == change.Message {
-			seq++
-		}
-		if c.HeadSeq != seq {
-			return result{}, false, problem.New(problem.Unsupported, "rev %d expects %d messages but %d were copied: the source cell has lost messages", c.Rev, c.HeadSeq, seq)
-		}
 		d.entries = append(d.entries, entry{Change: *c})
 		d.head = Head{Rev: c.Rev, Seq: c.HeadSeq, TS: c.TS}
 		d.deleted = c.Kind == change.Deleted
 	}
 	d.publishAfter, op.head = d.head.Rev, d.head
 	return result{}, true, nil
+}
+
+// checkContinues returns an error unless cs is a valid continuation of a log that ends at head.
+func checkContinues(head Head, cs []change.Change) error {
+	for i := range cs {
+		c := &cs[i]
+		if c.Rev != head.Rev+1 {
+			return problem.New(problem.Conflict, "cannot copy rev %d: the channel is at rev %d; copy the missing changes first", c.Rev, head.Rev)
+		}
+		if head.Rev++; c.Kind == change.Message {
+			head.Seq++
+		}
+		if c.HeadSeq != head.Seq {
+			return problem.New(problem.Unsupported, "rev %d expects %d messages but %d were copied: the source cell has lost messages", c.Rev, c.HeadSeq, head.Seq)
+		}
+	}
+	return nil
 }
 
 // errReadmit is returned for a request that was admitted before some workspace was closed to
@@ -161,24 +172,43 @@ func (c *admissionCache) revokeAdmissions(p topology.Place) {
 //
 // A server that acquires one of the shards later rereads the directory.
 func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
-	s.deps.Pacer.Pause()
-	out := make([]OwnedHead, len(chs))
 	seen := map[topology.Place]bool{}
-	var shards []topology.Shard
 	held := map[topology.Shard]*shard{}
 	for _, ch := range chs {
 		if !seen[ch.Place] {
 			seen[ch.Place] = true
 			s.admission.revokeAdmissions(ch.Place)
 		}
-		if sh := s.held[ch.Shard()].Load(); sh != nil && held[sh.id] == nil {
+		if sh := s.held[ch.Shard()].Load(); sh != nil {
 			held[sh.id] = sh
-			shards = append(shards, sh.id)
 		}
 	}
-	if len(shards) == 0 {
-		return out, nil
+	if err := s.drainAndConfirm(ctx, held); err != nil {
+		return nil, err
 	}
+	return exactHeads(ctx, chs, held)
+}
+
+// exactHeads returns the heads of the channels in the held shards. A shard that closes meanwhile
+// counts as not owned: it has dropped its open channels, and their history checkpoints may lag.
+func exactHeads(ctx context.Context, chs []topology.ChannelRef, held map[topology.Shard]*shard) ([]OwnedHead, error) {
+	heads, err := headsOf(ctx, chs, true, func(ch topology.ChannelRef) *shard { return held[ch.Shard()] })
+	if err != nil {
+		return nil, err
+	}
+	for i := range heads {
+		if sh := held[chs[i].Shard()]; sh != nil {
+			sh.mu.Lock()
+			heads[i].Owned = heads[i].Owned && !sh.closed
+			sh.mu.Unlock()
+		}
+	}
+	return heads, nil
+}
+
+// drainAndConfirm performs steps 2 and 3 of Shut.
+func (s *Server) drainAndConfirm(ctx context.Context, held map[topology.Shard]*shard) error {
+	s.deps.Pacer.Pause()
 	inFlight := map[*commitPipeline]commitSnapshot{} // snapshot all pipelines before waiting for any
 	for _, sh := range held {
 		if _, ok := inFlight[sh.pipeline]; !ok {
@@ -190,19 +220,18 @@ func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHe
 			break
 		}
 		if err := cp.waitForCommits(ctx, commits); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := s.confirm(ctx, shards, held); err != nil {
-		return nil, err
-	}
-	return headsOf(ctx, chs, true, func(ch topology.ChannelRef) *shard { return held[ch.Shard()] })
+	return s.confirm(ctx, held)
 }
 
-// confirm reads the fence rows of shards and removes from held those that this server no longer
-// owns.
-func (s *Server) confirm(ctx context.Context, shards []topology.Shard, held map[topology.Shard]*shard) error {
-	fences, err := s.fences.Fences(ctx, shards...)
+// confirm reads the fence rows and removes from held the shards that this server no longer owns.
+func (s *Server) confirm(ctx context.Context, held map[topology.Shard]*shard) error {
+	if len(held) == 0 {
+		return nil
+	}
+	fences, err := s.fences.Fences(ctx, slices.Collect(maps.Keys(held))...)
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "the message store is unavailable; try again")
 	}
