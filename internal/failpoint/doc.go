@@ -45,6 +45,7 @@ const (
 	WriteClosing = "mutant.write-closing" // a closed directory accepts new changes
 	OldKeys      = "mutant.old-keys"      // outbox entries use the same keys in every cell
 	LeaveMarks   = "mutant.leave-marks"   // the final copy of read positions from a fenced workspace is skipped
+	NoTracking   = "mutant.no-tracking"   // shard owners do not record which channels changed
 )
 
 // Order is a fault injection rule: it selects a failpoint and the action to perform there.
