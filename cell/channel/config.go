@@ -152,8 +152,8 @@ type Directory interface {
 	Open(ctx context.Context, p topology.Place, fresh bool) (bool, error)
 	// Copying reports whether the workspace generation is being copied to this cell.
 	Copying(ctx context.Context, p topology.Place) (bool, error)
-	// ChannelInfo returns the channel's row, or NotFound. The server caches the row for as long as
-	// it owns its shards, because the row does not change once an import has finished.
+	// ChannelInfo returns the channel's row, or NotFound. The server caches the row until it is
+	// invalidated; see Rules.
 	ChannelInfo(ctx context.Context, ch topology.ChannelRef) (Info, error)
 	// IsMember reports whether the user is a member of the channel.
 	IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error)
@@ -171,4 +171,7 @@ type Info struct {
 	Importing bool
 	Deleting  bool // a deletion is in progress; writes fail until it completes or is rejected
 	Private   bool
+	Rules
+
+	admitted
 }

@@ -35,6 +35,8 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 		return memberPayload(ch, c, chat.MemberJoined)
 	case change.Left:
 		return memberPayload(ch, c, chat.MemberLeft)
+	case change.Updated:
+		return updatedPayload(ch, c)
 	case change.Deleted:
 		return memberPayload(ch, c, chat.ChannelDeleted)
 	default: // a kind from a newer release; clients must still receive its rev
