@@ -127,7 +127,8 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	}
 	b := s.db.pebble.NewBatch()
 	for _, u := range us {
-		for _, prefix := range []byte{prefixRead, prefixMention} {
+		err = errors.Join(err, deleteUserRecords(b, it, p, u, chs))
+		for _, prefix := range []byte{prefixRead, prefixMention, prefixChannelRecord} {
 			user := appendName(appendPlace([]byte{prefix}, p), u)
 			if chs == nil {
 				err = errors.Join(err, deletePrefixIfPresent(b, it, user))
@@ -145,7 +146,7 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 
 // EachReading implements purge.Reading.
 func (s *readStateStore) EachReading(ctx context.Context, found func(topology.ChannelRef) error) error {
-	for _, prefix := range []byte{prefixRead, prefixMention} {
+	for _, prefix := range []byte{prefixRead, prefixMention, prefixChannelRecord} {
 		err := s.db.eachRef(ctx, prefix, func(b []byte) (topology.ChannelRef, []byte, bool) {
 			user, rest, ok := cutRef(b) // the key is workspace, generation, user, channel
 			ch, rest, chOK := cutName(rest)
@@ -155,7 +156,7 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 			return err
 		}
 	}
-	return nil
+	return s.eachUserRecordChannel(ctx, found)
 }
 
 func deletePrefix(b *pebble.Batch, prefix []byte) error {
