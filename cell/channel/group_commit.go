@@ -336,6 +336,7 @@ func (sh *shard) afterCommit(drafts []*draft) {
 	defer sh.mu.Unlock()
 	for _, d := range drafts {
 		sh.changed[d.channel.ref] = d.head
+		sh.trackers.record(d.channel.ref, d.baseRev, d.head.Rev)
 		if d.deleted {
 			sh.deleted = append(sh.deleted, d.channel)
 		}

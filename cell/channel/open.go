@@ -122,6 +122,7 @@ func (sh *shard) open(c *openChannel) {
 	}
 	t.redact(checkpoint.Applied)
 	c.tail, c.topic = t, topicOf(c.ref)
+	sh.trackers.record(c.ref, checkpoint.Applied, t.head.Rev) // may include a previous owner's delayed write
 	sh.mu.Lock()
 	_, wasDirty := sh.dirty[c.ref]
 	delete(sh.dirty, c.ref)

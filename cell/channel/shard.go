@@ -28,6 +28,7 @@ type shard struct {
 	token    topology.Token
 	hold     *msglog.Hold
 	members  membershipCache
+	trackers changeTrackers
 
 	ctx         context.Context //nolint:containedctx // canceled when the shard is lost; used for work shared between requests
 	cancel      context.CancelFunc
