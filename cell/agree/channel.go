@@ -13,6 +13,7 @@ import (
 func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m workspaceMentions) error {
 	c.report.Channels++
 	l := &logSummary{ref: ref, replies: map[topology.Seq][]digest{}, report: &c.report, mentions: m.addChannel(ref.Channel)}
+	l.amended = map[topology.MessageID]*amendedMessage{}
 	if err := c.readLog(ctx, l); err != nil {
 		return err
 	}
@@ -37,6 +38,9 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 		return err
 	}
 	if err := c.compareThreads(ctx, l); err != nil {
+		return err
+	}
+	if err := c.compareAmendments(ctx, l, mark); err != nil {
 		return err
 	}
 	return c.compareIndex(ctx, l)
@@ -77,14 +81,25 @@ const checkpointPollInterval = 500 * time.Millisecond
 
 // digest is a compact fingerprint of a message's body, author, idempotency key, ID and timestamp.
 type digest struct {
-	body [16]byte
+	body [16]byte // everything but the text
+	text [16]byte
 	ts   int64
 	id   topology.MessageID
+
+	redacted bool
+	isCopy   bool // the top-level copy of a broadcast reply
+	amended  bool // the message has an edit, deletion, reaction or pin change
 }
 
 func digestOf(ch *change.Change) digest {
-	body := history.HashBody(ch.Root, string(ch.Author)+"\x00"+ch.ClientMsgID+"\x00"+ch.Text)
-	return digest{body, ch.TS, ch.ID}
+	body := history.HashBody(ch.Root, string(ch.Author)+"\x00"+ch.ClientMsgID)
+	return digest{body: body, text: history.HashBody("", ch.Text), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
+}
+
+func storedDigest(m *history.Message) digest {
+	d := digestOf(&m.Change)
+	d.amended = len(m.CurrentChanges()) > 0
+	return d
 }
 
 // logSummary holds the expected contents of a channel, computed from its log.
@@ -98,6 +113,7 @@ type logSummary struct {
 	top      []digest     // top[i] is the message with seq before+1+i
 	replies  map[topology.Seq][]digest
 	mentions *channelMentions
+	amended  map[topology.MessageID]*amendedMessage
 }
 
 // readLog reads a channel's retained log and checks that revs and seqs have no gaps.
@@ -157,7 +173,9 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		}
 		l.replies[root.Seq] = append(l.replies[root.Seq], digestOf(ch))
 		l.mentions.add(ch, root.Seq)
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten: // not messages
+	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
+		l.amend(ch)
+	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated: // not messages
 	}
 }
 
@@ -194,7 +212,7 @@ func (l *logSummary) compare(m *history.Message) {
 		l.report.add(InHistory, l.ref.Channel, "the log has no message with seq %d", m.Seq)
 		return
 	}
-	if digestOf(&m.Change) != l.top[m.Seq-l.before-1] {
+	if storedDigest(m) != l.expected(l.top[m.Seq-l.before-1]) {
 		l.report.add(InHistory, l.ref.Channel, "the message with seq %d differs from the log", m.Seq)
 	}
 	if n := uint64(len(l.replies[m.Seq])); l.before == 0 && m.ReplyCount != n {
@@ -218,7 +236,7 @@ func (c *checker) compareThreads(ctx context.Context, l *logSummary) error {
 			continue
 		}
 		for i, older := 0, len(got)-len(want); i < len(want); i++ {
-			if got[older+i] != want[i] {
+			if got[older+i] != l.expected(want[i]) {
 				c.report.add(InHistory, l.ref.Channel, "reply %d in the thread at seq %d differs from the log", older+i+1, root)
 			}
 		}
@@ -234,7 +252,7 @@ func (c *checker) thread(ctx context.Context, ref topology.ChannelRef, root topo
 			return all, err
 		}
 		for i := range ms {
-			all = append(all, digestOf(&ms[i].Change))
+			all = append(all, storedDigest(&ms[i]))
 			after = ms[i].Seq
 		}
 	}

@@ -231,6 +231,10 @@ func (l ownLog) Oldest(ctx context.Context, ch topology.ChannelRef) (topology.Re
 	return l.Store.Oldest(ctx, l.in.own(ch))
 }
 
+func (l ownLog) Redact(ctx context.Context, ch topology.ChannelRef, rev topology.Rev, blob []byte) error {
+	return l.Store.Redact(ctx, l.in.own(ch), rev, blob)
+}
+
 type historyInstance struct{ *instance }
 
 func (in historyInstance) Store() history.Store { return ownHistory{in.db.History(), in.instance} }
@@ -247,7 +251,7 @@ type ownHistory struct {
 func (h ownHistory) Apply(ctx context.Context, bs []history.Batch) error {
 	own := make([]history.Batch, len(bs))
 	for i, b := range bs {
-		own[i] = history.Batch{Channel: h.in.own(b.Channel), Changes: b.Changes}
+		own[i] = history.Batch{Channel: h.in.own(b.Channel), Changes: b.Changes, Tombstones: b.Tombstones}
 	}
 	return h.Store.Apply(ctx, own)
 }
@@ -274,6 +278,10 @@ func (h ownHistory) Get(ctx context.Context, ch topology.ChannelRef, seq topolog
 
 func (h ownHistory) Deduped(ctx context.Context, ch topology.ChannelRef, author topology.UserID, key string, now time.Time) (history.Deduped, bool, error) {
 	return h.Store.Deduped(ctx, h.in.own(ch), author, key, now)
+}
+
+func (h ownHistory) Index(ctx context.Context, ch topology.ChannelRef, index history.Index, after uint64, limit int) ([]history.IndexEntry, error) {
+	return h.Store.Index(ctx, h.in.own(ch), index, after, limit)
 }
 
 // TestCassandra_History runs the history conformance suite with small buckets.

@@ -69,7 +69,7 @@ func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
 	}
 	db := openTest(t, cfg)
 	n := 0
-	if err := db.Session().Query("SELECT count(*) FROM schema_version").Scan(&n); err != nil || n != 1 {
+	if err := db.Session().Query("SELECT count(*) FROM schema_version").Scan(&n); err != nil || n != 2 {
 		t.Errorf("%d migrations are recorded, %v; want 1", n, err)
 	}
 }
@@ -84,7 +84,7 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 			t.Fatalf("%s: %v", cql, err)
 		}
 	}
-	exec("DELETE FROM schema_version WHERE step = 1") // simulate a migration in progress
+	exec("DELETE FROM schema_version WHERE step = 2") // simulate a migration in progress
 	exec("INSERT INTO schema_lock (id, holder) VALUES (1, uuid()) IF NOT EXISTS USING TTL 180")
 	opened := make(chan error, 1)
 	go func() {
@@ -99,7 +99,7 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 		t.Fatalf("Open returned during the migration: %v", err)
 	case <-time.After(3 * time.Second):
 	}
-	exec("INSERT INTO schema_version (step, name) VALUES (1, '0001_tables')")
+	exec("INSERT INTO schema_version (step, name) VALUES (2, '0002_amendments')")
 	select {
 	case err := <-opened:
 		if err != nil {
@@ -134,7 +134,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		kind           problem.Kind
 	}{
 		{
-			name: "schema from the future", want: "has tables of version 99, but this release supports up to 1", kind: problem.Unsupported,
+			name: "schema from the future", want: "has tables of version 99, but this release supports up to 2", kind: problem.Unsupported,
 			do: "INSERT INTO schema_version (step, name) VALUES (99, 'later')", undo: "DELETE FROM schema_version WHERE step = 99",
 		},
 		{

@@ -44,6 +44,8 @@ type cell struct {
 	ca    *pki.Authority
 	log   *slog.Logger
 
+	outdated string // name of a process that runs the previous release
+
 	mu      sync.Mutex
 	entries map[topology.ServerID]regions.Server
 }
@@ -127,10 +129,16 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 			Cell: cellID, Process: name, Listen: listen, Identity: identity, Known: c.dir.Known, Log: log,
 		}, p.cluster)
 		must(c.tb, err)
+		if name == c.outdated {
+			s.SetLevel(0)
+		}
 		parts = append(parts, part{run: s.Run})
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{Cell: cellID, Process: name, Self: self, Identity: identity, Log: log}, p.cluster, c.table)
 	must(c.tb, err)
+	if name == c.outdated {
+		peers.SetLevel(0)
+	}
 	parts = append(parts, part{run: peers.Run})
 	for _, id := range ids {
 		s := p.newServer(id, log)

@@ -53,6 +53,8 @@ func Run(t *testing.T, h Harness) {
 		{"C7_DedupeWindow", dedupeWindow},
 		{"C7_DedupeKeyIsPerAuthorAndChannel", dedupeScope},
 		{"C7_SweepKeepsTheWindow", sweepKeepsWindow},
+		{"C8_C9_AmendmentsAndIndexes", amendments},
+		{"C10_TombstonesReplaceBodies", tombstones},
 		{"NoLeakBetweenPartitions", partitionsAreIsolated},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })

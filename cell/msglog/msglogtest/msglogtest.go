@@ -59,6 +59,7 @@ func Run(t *testing.T, h Harness) {
 		{"C6_DirtyNamesWhatWasWritten", dirtyListsWrittenChannels},
 		{"C6_CleanRespectsNewRows", cleanRespectsNewRows},
 		{"C7_OldestIsTheFirst", oldestIsTheFirst},
+		{"C8_RedactionIsPermanent", redactionIsPermanent},
 		{"JoinedAppends", multiShardAppends},
 		{"EndedContext", canceledContext},
 	} {

@@ -127,3 +127,24 @@ func cleanRespectsNewRows(t *testing.T, in Instance) {
 		t.Fatal("the channel was written to after Clean but is not on the dirty list")
 	}
 }
+
+// redactionIsPermanent checks that a takeover that read a row before its redaction cannot restore
+// it.
+func redactionIsPermanent(t *testing.T, in Instance) {
+	t.Helper()
+	s, ch := in.Store(), channel(0)
+	tok := claimShard(t, s, "old")
+	mustAppend(t, s, tok, write(ch, rows(1, tok, 1, "a", "secret", "c"))...)
+	tok = claimShard(t, s, "new")
+	for range 2 {
+		if err := s.Redact(testContext(t), ch, 2, []byte("erased")); err != nil {
+			t.Fatalf("Redact: %v", err)
+		}
+	}
+	crash(t, in)
+	s = in.Store()
+	want := rows(1, tok, 1, "a", "secret", "c")
+	mustRepair(t, s, tok, msglog.Seal{Channel: ch, Rows: want, Above: 3, Time: msglog.Time(tok, 0)})
+	want[1] = msglog.Row{Rev: 2, Time: msglog.RedactedTime, Blob: []byte("erased")}
+	wantTail(t, s, ch, want)
+}

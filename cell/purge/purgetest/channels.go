@@ -89,6 +89,7 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref))
 		late := []msglog.Write{{Channel: ref, Rows: []msglog.Row{{Rev: 4, Time: msglog.Time(1, 9), Blob: []byte("late")}}}}
 		_ = s.Append(callContext(t), shard, 1, late) // the write may be rejected, or accepted but never visible
+		must(t, s.Redact(callContext(t), ref, 2, []byte("late")))
 		if rows, err := s.Tail(callContext(t), ref, 1, 10); err != nil || len(rows) > 0 {
 			t.Errorf("the deleted log has %d rows, want 0; err = %v", len(rows), err)
 		}
@@ -116,7 +117,8 @@ func History(t *testing.T, h historytest.Harness) {
 		in, err := h()
 		must(t, err)
 		t.Cleanup(func() { must(t, in.Close()) })
-		refs, cs := neighbours(), changes(5000)
+		refs, cs := neighbours(), append(changes(4998), change.Change{Rev: 4999, Kind: change.Pinned}, change.Change{Rev: 5000, Kind: change.MessageDeleted})
+		cs[4998].Target, cs[4999].Target = cs[2].AsTarget(), cs[3].AsTarget()
 		for _, ref := range refs {
 			for from := 0; from < len(cs); from += 1000 {
 				must(t, in.Store().Apply(callContext(t), []history.Batch{{Channel: ref, Changes: cs[from : from+1000]}}))
@@ -146,6 +148,11 @@ func wantHistory(t *testing.T, s history.Store, refs []topology.ChannelRef) {
 		page, err := s.Page(callContext(t), ref, history.PageQuery{Limit: 10})
 		if err != nil || (len(page) == 0) != (i == 0) {
 			t.Errorf("%v: %d messages, %v", ref, len(page), err)
+		}
+		for _, index := range []history.Index{history.PinIndex, history.DeletedIndex} {
+			if es, err := s.Index(callContext(t), ref, index, 0, 10); err != nil || (len(es) == 0) != (i == 0) {
+				t.Errorf("%v: %d entries in index %d, %v", ref, len(es), index, err)
+			}
 		}
 		thread, err := s.Thread(callContext(t), ref, 1, 0, 10)
 		if err != nil || (len(thread) == 0) != (i == 0) {

@@ -1,0 +1,59 @@
+package agree_test
+
+import (
+	"slices"
+	"testing"
+
+	"parley/cell/agree"
+	"parley/cell/change"
+	"parley/cell/history"
+	"parley/cell/msglog"
+	"parley/internal/topology"
+)
+
+func TestCompare_VerifiesAmendments(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lost, unredacted topology.Rev // a change that history lacks, and one that keeps its text
+		in               string
+	}{
+		"consistent":      {},
+		"lost edit":       {lost: 5, in: agree.InHistory},
+		"lost reaction":   {lost: 6, in: agree.InHistory},
+		"lost pin":        {lost: 7, in: agree.InHistory},
+		"lost deletion":   {lost: 9, in: agree.InHistory},
+		"unredacted post": {unredacted: 4, in: agree.InLog},
+		"unredacted edit": {unredacted: 8, in: agree.InLog},
+	} {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			s, ctx, reply, message := stores(t), t.Context(), changes()[2].AsTarget(), changes()[3].AsTarget()
+			cs := []change.Change{
+				{Rev: 5, Kind: change.Edited, Author: "bob", Target: reply, Text: "new"},
+				{Rev: 6, Kind: change.Reacted, Author: "ann", Target: reply, Emoji: "tada", Count: 1},
+				{Rev: 7, Kind: change.Pinned, Author: "ann", Target: reply},
+				{Rev: 8, Kind: change.Edited, Author: "ann", Target: message, Text: "secret"},
+				{Rev: 9, Kind: change.MessageDeleted, Author: "ann", Target: message},
+			}
+			holds, err := msglog.NewLog(s.Log, "cs").Take(ctx, []topology.Shard{ref.Shard()})
+			must(err)
+			must(holds[0].Commit(ctx, []msglog.Batch{{Channel: ref, Changes: cs}}))
+			must(holds[0].Redact(ctx, ref, without([]topology.Rev{4, 8}, func(r topology.Rev) bool { return r == tc.unredacted })))
+			if tc.lost != 0 {
+				cs[tc.lost-5] = change.Change{Rev: tc.lost, Kind: change.Forgotten}
+			}
+			must(s.History.Apply(ctx, []history.Batch{{Channel: ref, Changes: cs}}))
+			r, err := agree.Compare(ctx, s, nil)
+			must(err)
+			for _, store := range []string{agree.InLog, agree.InHistory} { // no worker has updated the other stores
+				if slices.ContainsFunc(r.Differences, func(d agree.Difference) bool { return d.Store == store }) != (store == tc.in) {
+					t.Errorf("wrong result for %s: %+v", store, r.Differences)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,92 @@
+package pebbledb
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"parley/cell/change"
+	"parley/cell/history"
+	"parley/cell/msglog"
+	"parley/internal/topology"
+)
+
+// The text of a deleted message and its edit leaves every file on schedule, whether it was in an
+// sstable or in a WAL that awaits reuse, and also if the process restarts first.
+func TestEraser_RemovesTextFromAllFiles(t *testing.T) {
+	for _, name := range []string{"in the WAL", "flushed", "compacted", "restarted"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) { testErasure(t, dir, name) })
+		})
+	}
+}
+
+func testErasure(t *testing.T, dir, name string) {
+	t.Helper()
+	// The texts repeat no four bytes, so compression leaves them intact.
+	const posted, edited, kept = "q7Zp2Lx9Vw4Rt8Yb", "H3mK6dJ1sF5gN0cU", "eA9iO2uT7yW4hB6n"
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	filesWith := func(text string) (names []string) {
+		synctest.Wait()
+		files, err := os.ReadDir(dir)
+		must(err)
+		for _, f := range files {
+			b, err := os.ReadFile(filepath.Join(dir, f.Name()))
+			must(err)
+			if bytes.Contains(b, []byte(text)) {
+				names = append(names, f.Name())
+			}
+		}
+		return names
+	}
+	ctx, ch := t.Context(), topology.ChannelRef{Place: topology.Place{Workspace: "W", Generation: 1}, Channel: "C"}
+	db, err := Open(Config{Dir: dir})
+	must(err)
+	defer func() { must(db.Close()) }()
+	holds, err := msglog.NewLog(db.Log(), "cs").Take(ctx, []topology.Shard{ch.Shard()})
+	must(err)
+	write := func(cs ...change.Change) {
+		must(holds[0].Commit(ctx, []msglog.Batch{{Channel: ch, Changes: cs}}))
+		e, err := history.PlanErasure(ctx, db.History(), history.Batch{Channel: ch, Changes: cs})
+		must(err)
+		must(holds[0].Redact(ctx, ch, e.Revs))
+		must(db.History().Apply(ctx, []history.Batch{{Channel: ch, Changes: cs, Tombstones: e.Tombstones}}))
+	}
+	m := change.Change{Rev: 2, Kind: change.Message, Seq: 2, ID: change.NewID(1, 1, 2, 0), Text: posted}
+	padding := strings.Repeat(".", 50_000) // later writes to a reused WAL do not reach past it
+	write(change.Change{Rev: 1, Kind: change.Message, Seq: 1, Text: kept + padding}, m, change.Change{Rev: 3, Kind: change.Edited, Target: m.AsTarget(), Text: edited})
+	switch name {
+	case "flushed":
+		must(db.pebble.Flush())
+	case "compacted", "restarted":
+		must(db.pebble.Compact(ctx, []byte{0}, []byte{255}, false))
+	}
+	write(change.Change{Rev: 4, Kind: change.MessageDeleted, Target: m.AsTarget()})
+	delay := eraseDelay
+	if name == "restarted" {
+		must(db.Close())
+		db, err = Open(Config{Dir: dir})
+		must(err)
+		delay = eraseDelayOnOpen
+	}
+	if filesWith(posted) == nil || filesWith(edited) == nil {
+		t.Fatal("the test cannot find the text before its erasure")
+	}
+	<-time.After(delay + time.Second)
+	if names := append(filesWith(posted), filesWith(edited)...); names != nil {
+		t.Errorf("the deleted text is still in %v", names)
+	}
+	if pending, err := db.eraser.pending(); err != nil || len(pending) > 0 || filesWith(kept) == nil {
+		t.Errorf("%d erasures are pending (%v), and the other message is in %v", len(pending), err, filesWith(kept))
+	}
+}
