@@ -147,7 +147,9 @@ it('keeps the displayed lists of pinned and saved messages current', async () =>
   server.post('C1', 'U1', 'rules')
   const { ws, room } = await visit()
   const m = message(room, 'rules')
-  const view = await settled(display(() => [ws.pins('C1'), ws.savedList].map((f) => f.items.map((e) => e.message.text))))
+  const view = await settled(
+    display(() => [ws.pins('C1'), ws.savedList].map((f) => f.items.map((e) => e.message.text))),
+  )
   await settled(Promise.all([m.pin(true), m.save(true)]))
   expect(view.value).toEqual([['rules'], ['rules']])
   await settled(m.delete())

@@ -216,7 +216,7 @@ const kinds: Record<number, string> = {
 
 /** Returns a header that lets the server recognize the retries of one request. */
 export function idempotencyKey(): Record<string, string> {
-return { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') }
+  return { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') }
 }
 
 export function sleep(ms: number): Promise<void> {

@@ -52,7 +52,7 @@ export class AppModel implements T.App {
 
   async start(): Promise<void> {
     globalThis.addEventListener?.('online', this.#onNetworkChange)
-globalThis.addEventListener?.('offline', this.#onNetworkChange)
+    globalThis.addEventListener?.('offline', this.#onNetworkChange)
     globalThis.addEventListener?.('pageshow', this.#wake)
     globalThis.document?.addEventListener('visibilitychange', this.#onVisibilityChange)
     await Promise.all(savedSessions().map((f) => this.#openWorkspace(f)))
@@ -174,10 +174,10 @@ globalThis.addEventListener?.('offline', this.#onNetworkChange)
     await this.env.deleteStore(nameOf(w.sessionInfo))
   }
 
-#onNetworkChange = ({ type }: Event): void => {
-for (const w of this.workspaces) w.sync.browserOffline = type === 'offline'
-if (type === 'online') this.#wake()
-}
+  #onNetworkChange = ({ type }: Event): void => {
+    for (const w of this.workspaces) w.sync.browserOffline = type === 'offline'
+    if (type === 'online') this.#wake()
+  }
 
   #wake = (): void => {
     for (const w of this.workspaces) w.stream.wake()
@@ -199,7 +199,7 @@ if (type === 'online') this.#wake()
     this.#closed = true
     clearTimeout(this.#awayTimer)
     globalThis.removeEventListener?.('online', this.#onNetworkChange)
-globalThis.removeEventListener?.('offline', this.#onNetworkChange)
+    globalThis.removeEventListener?.('offline', this.#onNetworkChange)
     globalThis.removeEventListener?.('pageshow', this.#wake)
     globalThis.document?.removeEventListener('visibilitychange', this.#onVisibilityChange)
     for (const w of this.workspaces) void w.stop()

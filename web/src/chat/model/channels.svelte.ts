@@ -19,13 +19,19 @@ const saveDelayMs = 500
 /** The channel cache. */
 export class Channels {
   #all = $state.raw<ReadonlyMap<string, ChannelModel>>(new Map())
-/** All of the user's known channels and direct conversations. */
-readonly mine: readonly ChannelModel[] = $derived([...this.#all.values()].filter((c) => c.isMember))
-readonly joined: readonly ChannelModel[] = $derived(this.mine.filter((c) => !c.direct && !c.archived).sort((a, b) => order.compare(a.name, b.name)))
-/** The server closes conversations beyond its limit, so unread ones are listed even if they are closed. */
-readonly directs: readonly ChannelModel[] = $derived(this.mine.filter((c) => c.direct && (!c.closed || c.unread > 0)).sort((a, b) => (b.lastActivity || b.created) - (a.lastActivity || a.created)))
-readonly #journal = new Journal<ChannelChange>()
-readonly #fetching = new Map<string, Promise<ChannelModel>>()
+  /** All of the user's known channels and direct conversations. */
+  readonly mine: readonly ChannelModel[] = $derived([...this.#all.values()].filter((c) => c.isMember))
+  readonly joined: readonly ChannelModel[] = $derived(
+    this.mine.filter((c) => !c.direct && !c.archived).sort((a, b) => order.compare(a.name, b.name)),
+  )
+  /** The server closes conversations beyond its limit, so unread ones are listed even if they are closed. */
+  readonly directs: readonly ChannelModel[] = $derived(
+    this.mine
+      .filter((c) => c.direct && (!c.closed || c.unread > 0))
+      .sort((a, b) => (b.lastActivity || b.created) - (a.lastActivity || a.created)),
+  )
+  readonly #journal = new Journal<ChannelChange>()
+  readonly #fetching = new Map<string, Promise<ChannelModel>>()
   /** Placeholders for channels that were referenced before their metadata loaded. */
   #placeholders = new Map<string, ChannelModel>()
   #loaded = false
@@ -33,165 +39,173 @@ readonly #fetching = new Map<string, Promise<ChannelModel>>()
   #dirty = new Set<ChannelModel>()
   #timer?: ReturnType<typeof setTimeout>
 
-constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: WorkspaceModel) {}
 
-async open(): Promise<void> {
-const rows = await this.ws.store.all<ChannelRow>('channels')
-this.#all = new Map(rows.map((r) => [r.id, new ChannelModel(this.ws, r.id).restore(r)]))
-for (const c of this.#all.values()) {
-c.hasDraft = this.ws.drafts.get(c.id).trim() !== ''
-if (c.private && !c.isMember) this.#revoke(c)
-}
-}
+  async open(): Promise<void> {
+    const rows = await this.ws.store.all<ChannelRow>('channels')
+    this.#all = new Map(rows.map((r) => [r.id, new ChannelModel(this.ws, r.id).restore(r)]))
+    for (const c of this.#all.values()) {
+      c.hasDraft = this.ws.drafts.get(c.id).trim() !== ''
+      if (c.private && !c.isMember) this.#revoke(c)
+    }
+  }
 
-get(id: string): ChannelModel | undefined {
-return this.#all.get(id)
-}
+  get(id: string): ChannelModel | undefined {
+    return this.#all.get(id)
+  }
 
-update(infos: readonly WireChannel[]): ChannelModel[] {
-const channels = infos.map((info) => Object.assign(this.getOrPlaceholder(info.id), { info, noAccess: false }))
-this.#add(channels)
-return channels
-}
+  update(infos: readonly WireChannel[]): ChannelModel[] {
+    const channels = infos.map((info) => Object.assign(this.getOrPlaceholder(info.id), { info, noAccess: false }))
+    this.#add(channels)
+    return channels
+  }
 
-#add(channels: readonly ChannelModel[]): void {
-const fresh = channels.filter((c) => this.#placeholders.delete(c.id))
-if (fresh.length > 0) this.#all = new Map([...this.#all, ...fresh.map((c): [string, ChannelModel] => [c.id, c])])
-for (const c of channels) this.markDirty(c)
-}
+  #add(channels: readonly ChannelModel[]): void {
+    const fresh = channels.filter((c) => this.#placeholders.delete(c.id))
+    if (fresh.length > 0) this.#all = new Map([...this.#all, ...fresh.map((c): [string, ChannelModel] => [c.id, c])])
+    for (const c of channels) this.markDirty(c)
+  }
 
-/** Returns a channel, or a placeholder that collects updates until its metadata loads. */
-getOrPlaceholder(id: string): ChannelModel {
-let c = this.#all.get(id) ?? this.#placeholders.get(id)
-if (!c) this.#placeholders.set(id, (c = new ChannelModel(this.ws, id)))
-return c
-}
+  /** Returns a channel, or a placeholder that collects updates until its metadata loads. */
+  getOrPlaceholder(id: string): ChannelModel {
+    let c = this.#all.get(id) ?? this.#placeholders.get(id)
+    if (!c) this.#placeholders.set(id, (c = new ChannelModel(this.ws, id)))
+    return c
+  }
 
-/** Returns a channel, fetching it if it is not cached. */
-async getOrFetch(id: string): Promise<ChannelModel> {
-return this.#all.get(id) ?? this.fetch(id)
-}
+  /** Returns a channel, fetching it if it is not cached. */
+  async getOrFetch(id: string): Promise<ChannelModel> {
+    return this.#all.get(id) ?? this.fetch(id)
+  }
 
-/** Fetches a channel in the background unless the channel list provides it. */
-prefetch(id: string): void {
-if (!this.#all.has(id)) void Promise.resolve(this.#loading).then(() => this.getOrFetch(id)).catch(() => undefined)
-}
+  /** Fetches a channel in the background unless the channel list provides it. */
+  prefetch(id: string): void {
+    if (!this.#all.has(id))
+      void Promise.resolve(this.#loading)
+        .then(() => this.getOrFetch(id))
+        .catch(() => undefined)
+  }
 
-/** Fetches a channel. If the server denies access, the result has `noAccess` set. */
-fetch(id: string): Promise<ChannelModel> {
-const request = async () => {
-try {
-return await this.ws.api.get<WireChannel>(channelPath(id))
-} catch (err) {
-if (!['not_found', 'denied'].includes(toApiError(err).kind)) throw err
-}
-}
-const apply = (info: WireChannel | undefined, events: readonly ChannelChange[]) => {
-const c = this.getOrPlaceholder(id)
-if (!info && !events.some((e) => e.event === 'gained')) this.#revoke(c)
-this.#applyResponse(info ? [info] : [], events)
-return c
-}
-const fetching = this.#fetching.get(id) ?? this.#journal.run(request, apply, id).finally(() => this.#fetching.delete(id))
-this.#fetching.set(id, fetching)
-return fetching
-}
+  /** Fetches a channel. If the server denies access, the result has `noAccess` set. */
+  fetch(id: string): Promise<ChannelModel> {
+    const request = async () => {
+      try {
+        return await this.ws.api.get<WireChannel>(channelPath(id))
+      } catch (err) {
+        if (!['not_found', 'denied'].includes(toApiError(err).kind)) throw err
+      }
+    }
+    const apply = (info: WireChannel | undefined, events: readonly ChannelChange[]) => {
+      const c = this.getOrPlaceholder(id)
+      if (!info && !events.some((e) => e.event === 'gained')) this.#revoke(c)
+      this.#applyResponse(info ? [info] : [], events)
+      return c
+    }
+    const fetching =
+      this.#fetching.get(id) ?? this.#journal.run(request, apply, id).finally(() => this.#fetching.delete(id))
+    this.#fetching.set(id, fetching)
+    return fetching
+  }
 
-/** Adds each message's channel, and omits the messages that the user can no longer read. */
-async attach<E extends { message: Message }>(entries: readonly E[]): Promise<(E & { channel: ChannelModel })[]> {
-const all = await Promise.all(entries.map(async (e) => ({ ...e, channel: await this.getOrFetch(e.message.channelId) })))
-return all.filter((e) => !e.channel.noAccess)
-}
+  /** Adds each message's channel, and omits the messages that the user can no longer read. */
+  async attach<E extends { message: Message }>(entries: readonly E[]): Promise<(E & { channel: ChannelModel })[]> {
+    const all = await Promise.all(
+      entries.map(async (e) => ({ ...e, channel: await this.getOrFetch(e.message.channelId) })),
+    )
+    return all.filter((e) => !e.channel.noAccess)
+  }
 
-/** Sends an idempotent request that returns a channel. */
-request(method: string, path: string, body?: unknown): Promise<ChannelModel> {
-return this.#journal.run(
-() => this.ws.api.call<WireChannel>(method, path, { body }),
-(info, events) => this.#applyResponse([info], events)[0] as ChannelModel)
-}
+  /** Sends an idempotent request that returns a channel. */
+  request(method: string, path: string, body?: unknown): Promise<ChannelModel> {
+    return this.#journal.run(
+      () => this.ws.api.call<WireChannel>(method, path, { body }),
+      (info, events) => this.#applyResponse([info], events)[0] as ChannelModel,
+    )
+  }
 
-page(list: 'channels' | 'dms', query: RequestOptions['query'], limit = pageSize): Promise<Page<ChannelModel>> {
-return this.#journal.run(
-() => this.ws.api.get<{ channels: WireChannel[]; next?: string }>(`/api/v1/${list}`, { ...query, limit }),
-(page, events) => ({ items: this.#applyResponse(page.channels, events), next: page.next }))
-}
+  page(list: 'channels' | 'dms', query: RequestOptions['query'], limit = pageSize): Promise<Page<ChannelModel>> {
+    return this.#journal.run(
+      () => this.ws.api.get<{ channels: WireChannel[]; next?: string }>(`/api/v1/${list}`, { ...query, limit }),
+      (page, events) => ({ items: this.#applyResponse(page.channels, events), next: page.next }),
+    )
+  }
 
-#applyResponse(infos: readonly WireChannel[], events: readonly ChannelChange[]): ChannelModel[] {
-const channels = this.update(infos)
-const ids = new Set(infos.map((c) => c.id))
-for (const e of events) if (ids.has(e.channel_id)) this.#apply(e)
-return channels
-}
+  #applyResponse(infos: readonly WireChannel[], events: readonly ChannelChange[]): ChannelModel[] {
+    const channels = this.update(infos)
+    const ids = new Set(infos.map((c) => c.id))
+    for (const e of events) if (ids.has(e.channel_id)) this.#apply(e)
+    return channels
+  }
 
-/** Applies the stream's list of the user's channels. It reloads their metadata if any is missing or `stale` is set. */
-async setMemberships(ids: ReadonlySet<string>, stale: boolean): Promise<void> {
-const reconcile = (c: ChannelModel) => {
-if (c.live === ids.has(c.id)) return
-stale = true
-this.onEvent({ type: 'channel', channel_id: c.id, event: c.live ? 'lost' : 'gained', closed: c.direct })
-}
-this.#all.forEach(reconcile)
-await this.#loading?.catch(() => undefined)
-// Always load once, because cached names may be stale.
-if (stale || !this.#loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
-}
+  /** Applies the stream's list of the user's channels. It reloads their metadata if any is missing or `stale` is set. */
+  async setMemberships(ids: ReadonlySet<string>, stale: boolean): Promise<void> {
+    const reconcile = (c: ChannelModel) => {
+      if (c.live === ids.has(c.id)) return
+      stale = true
+      this.onEvent({ type: 'channel', channel_id: c.id, event: c.live ? 'lost' : 'gained', closed: c.direct })
+    }
+    this.#all.forEach(reconcile)
+    await this.#loading?.catch(() => undefined)
+    // Always load once, because cached names may be stale.
+    if (stale || !this.#loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
+  }
 
-onEvent(e: ChannelChange): void {
-const c = this.getOrPlaceholder(e.channel_id)
-if (e.event === 'member_joined' || e.event === 'member_left') {
-const count = e.user_ids?.length ?? 0
-if (!c.direct) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
-return
-}
-this.#journal.record(e, c.id)
-if (e.channel) this.update([e.channel])
-this.#apply(e)
-if (e.event === 'gained' && !c.info) void this.fetch(c.id).catch(() => undefined)
-}
+  onEvent(e: ChannelChange): void {
+    const c = this.getOrPlaceholder(e.channel_id)
+    if (e.event === 'member_joined' || e.event === 'member_left') {
+      const count = e.user_ids?.length ?? 0
+      if (!c.direct) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
+      return
+    }
+    this.#journal.record(e, c.id)
+    if (e.channel) this.update([e.channel])
+    this.#apply(e)
+    if (e.event === 'gained' && !c.info) void this.fetch(c.id).catch(() => undefined)
+  }
 
-#apply(e: ChannelChange): void {
-const c = this.getOrPlaceholder(e.channel_id)
-switch (e.event) {
-case 'updated':
-return this.#patch(c, e.settings ?? {})
-case 'gained':
-c.noAccess = false
-return this.#patch(c, { is_member: true, closed: false })
-case 'lost':
-if (e.closed) return this.#patch(c, { closed: true })
-return c.private ? this.#revoke(c) : this.#patch(c, { is_member: false })
-case 'deleted':
-return this.#revoke(c)
-}
-}
+  #apply(e: ChannelChange): void {
+    const c = this.getOrPlaceholder(e.channel_id)
+    switch (e.event) {
+      case 'updated':
+        return this.#patch(c, e.settings ?? {})
+      case 'gained':
+        c.noAccess = false
+        return this.#patch(c, { is_member: true, closed: false })
+      case 'lost':
+        if (e.closed) return this.#patch(c, { closed: true })
+        return c.private ? this.#revoke(c) : this.#patch(c, { is_member: false })
+      case 'deleted':
+        return this.#revoke(c)
+    }
+  }
 
-#patch(c: ChannelModel, change: Partial<WireChannel>): void {
-if (c.info) c.info = { ...c.info, ...change }
-this.markDirty(c)
-}
+  #patch(c: ChannelModel, change: Partial<WireChannel>): void {
+    if (c.info) c.info = { ...c.info, ...change }
+    this.markDirty(c)
+  }
 
-#revoke(c: ChannelModel): void {
-Object.assign(c, { noAccess: true, unread: 0, topLevelMentions: 0 })
-this.#patch(c, { is_member: false, topic: '' })
-this.#add([c])
-this.ws.sync.onAccessLost(c.id)
-}
+  #revoke(c: ChannelModel): void {
+    Object.assign(c, { noAccess: true, unread: 0, topLevelMentions: 0 })
+    this.#patch(c, { is_member: false, topic: '' })
+    this.#add([c])
+    this.ws.sync.onAccessLost(c.id)
+  }
 
-/** Fetches the current metadata of the user's channels and open conversations. */
-load(): Promise<void> {
-this.#loading ??= Promise.all([this.#loadAll('channels', { mine: true }), this.#loadAll('dms', { open: true })])
-.then(() => void (this.#loaded = true))
-.finally(() => (this.#loading = undefined))
-return this.#loading
-}
+  /** Fetches the current metadata of the user's channels and open conversations. */
+  load(): Promise<void> {
+    this.#loading ??= Promise.all([this.#loadAll('channels', { mine: true }), this.#loadAll('dms', { open: true })])
+      .then(() => void (this.#loaded = true))
+      .finally(() => (this.#loading = undefined))
+    return this.#loading
+  }
 
-async #loadAll(list: 'channels' | 'dms', query: RequestOptions['query']): Promise<void> {
-let after: string | undefined
-for (let n = 0; n < pagesMax; n++) {
-after = (await this.page(list, { ...query, after }, maxPageSize)).next
-if (!after) break
-}
-}
+  async #loadAll(list: 'channels' | 'dms', query: RequestOptions['query']): Promise<void> {
+    let after: string | undefined
+    for (let n = 0; n < pagesMax; n++) {
+      after = (await this.page(list, { ...query, after }, maxPageSize)).next
+      if (!after) break
+    }
+  }
 
   /** Returns the cached channels whose names contain the text, best match first. */
   find(text: string, limit: number): ChannelModel[] {
@@ -201,7 +215,7 @@ if (!after) break
       return at < 0 ? 9 : name === want ? 0 : at === 0 ? 1 : /[-_.]/.test(name[at - 1] ?? '') ? 2 : 3
     }
     return [...this.#all.values()]
-.filter((c) => !c.direct && !c.noAccess)
+      .filter((c) => !c.direct && !c.noAccess)
       .map((c) => ({ c, rank: rank(fold(c.name)) + (c.isMember && !c.archived ? 0 : 4) }))
       .filter((x) => x.rank < 9)
       .sort((a, b) => a.rank - b.rank || b.c.lastActivity - a.c.lastActivity || order.compare(a.c.name, b.c.name))
@@ -217,11 +231,11 @@ if (!after) break
   async save(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
-const rows = [...this.#dirty].flatMap((c) => c.row() ?? []).filter((r) => !this.get(r.id)?.noAccess)
-const lost = [...this.#dirty].filter((c) => c.noAccess)
-this.#dirty.clear()
-const writes: Writes = { put: rows.map((r) => ['channels', r]), drop: lost.map((c) => ['channels', c.id]) }
-// If the write fails, the next start shows older names and counts until it has connected.
-if (rows.length + lost.length > 0) await this.ws.store.transact([], () => writes).catch(() => undefined)
-}
+    const rows = [...this.#dirty].flatMap((c) => c.row() ?? []).filter((r) => !this.get(r.id)?.noAccess)
+    const lost = [...this.#dirty].filter((c) => c.noAccess)
+    this.#dirty.clear()
+    const writes: Writes = { put: rows.map((r) => ['channels', r]), drop: lost.map((c) => ['channels', c.id]) }
+    // If the write fails, the next start shows older names and counts until it has connected.
+    if (rows.length + lost.length > 0) await this.ws.store.transact([], () => writes).catch(() => undefined)
+  }
 }

@@ -15,7 +15,13 @@ describe('removal from a private channel', () => {
     expect(await browser.stored()).toContain('secret for')
     if (state === 'disconnected') server.cut()
     await settled(server.leave('C2', 'U1'))
-    expect([room.channel.noAccess, room.items, thread.items, thread.root, ws.unreadThreads]).toEqual([true, [], [], undefined, 0])
+    expect([room.channel.noAccess, room.items, thread.items, thread.root, ws.unreadThreads]).toEqual([
+      true,
+      [],
+      [],
+      undefined,
+      0,
+    ])
     expect(hits.map((h) => h.message.text)).toEqual(['', ''])
     expect(await browser.stored()).not.toMatch(/secret|plans/)
     app.close()

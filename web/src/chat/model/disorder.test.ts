@@ -47,9 +47,9 @@ it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   const root = server.post('C1', 'U2', 'a thread')
   await advance(200)
 
-// Favors recent messages, which are in memory and in the cache.
-const pick = () => [...server.messages.values()].at(-1 - roll([5, 150][roll(2)] ?? 1)) ?? root
-let other: typeof app | undefined
+  // Favors recent messages, which are in memory and in the cache.
+  const pick = () => [...server.messages.values()].at(-1 - roll([5, 150][roll(2)] ?? 1)) ?? root
+  let other: typeof app | undefined
   const steps: (() => unknown)[] = [
     () => server.post('C1', 'U2', 'one'),
     () => server.post('C2', 'U2', 'other'),
@@ -57,22 +57,22 @@ let other: typeof app | undefined
     () => server.post('C1', 'U2', 'reply', root.message_id),
     () => rooms[0]?.post(`p${posted++}`),
     () => rooms[0]?.post(`p${posted++}`),
-(m = pick()) => m.user_id === 'U2' && server.amend.edit(m, `edit ${roll(1_000)}`),
-async (m = pick()) => {
-if (m.user_id !== 'U2') return
-server.amend.edit(m, 'hunter2')
-await advance(roll(1_000))
-server.amend.delete(m)
-},
-() => server.amend.react(pick(), `U${1 + roll(2)}`, 'eyes', roll(3) > 0),
-() => server.amend.pin(pick(), 'U2', roll(3) > 0),
-() => server.edges.forEach((e) => (server.network(e).responseMs = roll(1_500))),
-() => app.workspaces[0]?.thread('C1', root.message_id),
-async () => {
-other?.close()
-other = await browser.open()
-other.workspaces[0]?.open('C1')
-},
+    (m = pick()) => m.user_id === 'U2' && server.amend.edit(m, `edit ${roll(1_000)}`),
+    async (m = pick()) => {
+      if (m.user_id !== 'U2') return
+      server.amend.edit(m, 'hunter2')
+      await advance(roll(1_000))
+      server.amend.delete(m)
+    },
+    () => server.amend.react(pick(), `U${1 + roll(2)}`, 'eyes', roll(3) > 0),
+    () => server.amend.pin(pick(), 'U2', roll(3) > 0),
+    () => server.edges.forEach((e) => (server.network(e).responseMs = roll(1_500))),
+    () => app.workspaces[0]?.thread('C1', root.message_id),
+    async () => {
+      other?.close()
+      other = await browser.open()
+      other.workspaces[0]?.open('C1')
+    },
     () => server.cut(),
     () => [...server.sockets].forEach((s) => (s.dead = true)),
     () => (server.network(server.edges[roll(server.edges.length)] ?? '').down = true),
@@ -101,8 +101,9 @@ other.workspaces[0]?.open('C1')
   await advance(90_000)
   const ws = first(app)
   expect(ws.status).toBe('online')
-expect(await browser.stored()).not.toContain('hunter2')
-for (const m of rooms.flatMap((r) => r.items)) expect([shown(m)]).toEqual(expected([server.messages.get(m.id) ?? root]))
+  expect(await browser.stored()).not.toContain('hunter2')
+  for (const m of rooms.flatMap((r) => r.items))
+    expect([shown(m)]).toEqual(expected([server.messages.get(m.id) ?? root]))
   for (const id of ['C1', 'C2']) {
     const room = ws.open(id)
     await advance(500)
@@ -122,12 +123,12 @@ for (const m of rooms.flatMap((r) => r.items)) expect([shown(m)]).toEqual(expect
 })
 
 function shown(m: Message) {
-return [m.id, m.text, m.replyCount, m.pinnedBy?.id, m.reactions[0]?.userIds]
+  return [m.id, m.text, m.replyCount, m.pinnedBy?.id, m.reactions[0]?.userIds]
 }
 
 function expected(messages: readonly WireMessage[]) {
-return messages.flatMap((m) => {
-const replies = m.reply_count - (m.deleted_reply_count ?? 0)
-return m.deleted && !replies ? [] : [[m.message_id, m.text, replies, m.pinned_by, m.reactions?.[0]?.user_ids]]
-})
+  return messages.flatMap((m) => {
+    const replies = m.reply_count - (m.deleted_reply_count ?? 0)
+    return m.deleted && !replies ? [] : [[m.message_id, m.text, replies, m.pinned_by, m.reactions?.[0]?.user_ids]]
+  })
 }

@@ -21,10 +21,10 @@ export class EmojiModel implements EmojiTable {
   )
   #loading?: Promise<void>
 
-get groups() {
-void this.load()
-return this.#groups
-}
+  get groups() {
+    void this.load()
+    return this.#groups
+  }
 
   load(): Promise<void> {
     this.#loading ??= this.#load().catch(() => {
@@ -51,9 +51,9 @@ return this.#groups
 
   symbol(name: string): string {
     void this.load()
-const [base = '', tone] = name.split('::skin-tone-')
-const entry = this.#byName.get(base)
-return (tone ? entry?.skins.find((s) => toneOf(s.unicode) === tone)?.unicode : entry?.symbol) ?? ''
+    const [base = '', tone] = name.split('::skin-tone-')
+    const entry = this.#byName.get(base)
+    return (tone ? entry?.skins.find((s) => toneOf(s.unicode) === tone)?.unicode : entry?.symbol) ?? ''
   }
 
   find(query: string, limit = 30): readonly Emoji[] {
@@ -75,6 +75,6 @@ return (tone ? entry?.skins.find((s) => toneOf(s.unicode) === tone)?.unicode : e
 
 /** Returns an emoji's skin tones as Slack numbers them: `2` to `6`, or a pair such as `2-5`. */
 function toneOf(symbol: string): string {
-const modifiers = new Set(symbol.match(/\p{Emoji_Modifier}/gu))
-return [...modifiers].map((m) => (m.codePointAt(0) ?? 0) - 0x1f3fb + 2).join('-')
+  const modifiers = new Set(symbol.match(/\p{Emoji_Modifier}/gu))
+  return [...modifiers].map((m) => (m.codePointAt(0) ?? 0) - 0x1f3fb + 2).join('-')
 }

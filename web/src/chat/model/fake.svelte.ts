@@ -63,7 +63,7 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
   get items(): T.Message[] {
     void this.version
     if (this.channel.noAccess) return []
-return this.all.slice(this.from, this.to).filter((m) => !m.deleted || m.replyCount > 0)
+    return this.all.slice(this.from, this.to).filter((m) => !m.deleted || m.replyCount > 0)
   }
   get atStart() {
     return this.from === 0
@@ -112,8 +112,8 @@ return this.all.slice(this.from, this.to).filter((m) => !m.deleted || m.replyCou
     const ws = this.workspace
     const m = ws.message(this.channel, ws.me, text, this.root?.id ?? '', Date.now())
     if (broadcast) ws.open(this.channel.id).add(ws.broadcast(m))
-// Priya is treated as a non-member of every channel.
-this.nonMembers = text.includes('@priya') ? [ws.user('U0015')] : []
+    // Priya is treated as a non-member of every channel.
+    this.nonMembers = text.includes('@priya') ? [ws.user('U0015')] : []
     const id = m.id
     m.id = ''
     const send = () => {
@@ -171,18 +171,19 @@ class FakeWorkspace implements T.Workspace {
       const id = `U${String(i).padStart(4, '0')}`
       const p = new FakeUser(id, name, name[0]!.toUpperCase() + name.slice(1))
       p.presence = (['online', 'away', 'offline'] as const)[i % 3]!
-if (i === 3) p.presence = 'dnd'
-if (i === 1) p.status = { text: 'Reviewing the release', emoji: 'eyes', expires: 0 }
-p.title = ['Engineering manager', 'Site reliability engineer', ''][i % 3]!
-p.timeZone = ['Europe/Berlin', 'America/Los_Angeles', ''][i % 3]!
+      if (i === 3) p.presence = 'dnd'
+      if (i === 1) p.status = { text: 'Reviewing the release', emoji: 'eyes', expires: 0 }
+      p.title = ['Engineering manager', 'Site reliability engineer', ''][i % 3]!
+      p.timeZone = ['Europe/Berlin', 'America/Los_Angeles', ''][i % 3]!
       this.userCache.set(id, p)
     }
     const users = [...this.userCache.values()]
     this.me = users[0]!
-this.me.admin = true
-this.account = new FakeAccount(this.me)
+    this.me.admin = true
+    this.account = new FakeAccount(this.me)
     for (let i = 0; i < size.channels; i++) {
-      const c = new FakeChannel(this.me, 
+      const c = new FakeChannel(
+        this.me,
         `C${String(i).padStart(4, '0')}`,
         channelNames[i % channelNames.length]! +
           (i < channelNames.length ? '' : `-${Math.floor(i / channelNames.length) + 1}`),
@@ -250,14 +251,20 @@ this.account = new FakeAccount(this.me)
     const others = userIds.filter((id) => id !== this.me.id).sort()
     const users = others.length > 0 ? others.map((id) => this.user(id)) : [this.me]
     const id = `D${users.map((u) => u.id).join('')}`
-    if (!this.channel(id)) this.all.push(Object.assign(new FakeChannel(this.me, id, users.map((u) => u.label).join(', '), true), { users }))
+    if (!this.channel(id))
+      this.all.push(Object.assign(new FakeChannel(this.me, id, users.map((u) => u.label).join(', '), true), { users }))
     return Object.assign(this.channel(id)!, { memberCount: others.length + 1, closed: false })
   }
   entries(matches: (m: FakeMessage) => boolean) {
     return this.all
       .flatMap((c) => c.all.slice(-page).flatMap((m) => [m, ...m.replies]))
       .filter(matches)
-      .map((message) => ({ message, channel: message.channel, unread: message.channel.unread > 0 }))
+      .map((message) => ({
+        message,
+        channel: message.channel,
+        unread: message.channel.unread > 0,
+        latest: message.replies.slice(-3),
+      }))
       .reverse()
   }
   threadList = fakeFeed(() => this.entries((m) => m.following))
@@ -346,7 +353,7 @@ this.account = new FakeAccount(this.me)
   }
   async search(query: string): Promise<T.SearchPage> {
     await simulateLatency()
-if (query.includes('from:nobody')) throw new ApiError('invalid', 'no user is named nobody', 'q')
+    if (query.includes('from:nobody')) throw new ApiError('invalid', 'no user is named nobody', 'q')
     const items: T.SearchHit[] = []
     for (const channel of this.channels) {
       for (const message of channel.all) {

@@ -10,13 +10,14 @@ interface Item {
   message: MessageModel
   channel: ChannelModel
   unread: boolean
+  latest: MessageModel[]
 }
 
 /** The response of a list endpoint, which sets one of the arrays. */
 interface WireList {
   messages?: WireMessage[]
   mentions?: { message: WireMessage; unread: boolean }[]
-  threads?: (WireThreadState & { root: WireMessage })[]
+  threads?: (WireThreadState & { root: WireMessage; latest_replies?: WireMessage[] })[]
   next?: string
 }
 
@@ -27,7 +28,8 @@ const recentMentionsMax = 20
 export class Feeds {
   readonly threads = new FeedModel<Item>(
     (after) => this.#page('/api/v1/threads', after),
-    (items) => items.filter((e) => e.channel.isMember),
+    (items) =>
+      items.filter((e) => e.channel.isMember).map((e) => ({ ...e, latest: e.latest.filter((m) => !m.deleted) })),
   )
   readonly mentions = new FeedModel<Item>(
     (after) => this.#page('/api/v1/mentions', after),
@@ -39,7 +41,7 @@ export class Feeds {
   )
   readonly #pins = new Map<string, FeedModel<Item>>()
   /** Mentions in top-level messages from the stream. No event reports when the server has indexed them. */
-  #recent = $state.raw<readonly Omit<Item, 'unread'>[]>([])
+  #recent = $state.raw<readonly Pick<Item, 'message' | 'channel'>[]>([])
 
   constructor(readonly ws: WorkspaceModel) {}
 
@@ -79,14 +81,15 @@ export class Feeds {
   #withRecent(items: readonly Item[]): Item[] {
     const missing = this.#recent
       .filter((e) => e.message.mentionsMe && !items.some((i) => i.message === e.message))
-      .map((e) => ({ ...e, unread: e.message.id > e.channel.lastRead }))
+      .map((e) => ({ ...e, unread: e.message.id > e.channel.lastRead, latest: [] }))
     return [...missing, ...items].sort((a, b) => b.message.time - a.message.time)
   }
 
   async #savedPage(after?: string): Promise<Page<Item>> {
     const page = await this.#page('/api/v1/saved', after)
     // Deleted messages are hidden, but would count toward the server's limit.
-    for (const { message } of page.items) if (message.deleted && message.saved) void message.save(false).catch(() => undefined)
+    for (const { message } of page.items)
+      if (message.deleted && message.saved) void message.save(false).catch(() => undefined)
     return page
   }
 
@@ -96,10 +99,17 @@ export class Feeds {
       undefined,
       () => api.get<WireList>(path, { after }),
       (page, model) => {
-        for (const { root, ...state } of page.threads ?? []) if (!threads.get(root.message_id)) threads.apply(stateOf(state))
-        const plain = page.messages ?? page.threads?.map((t) => t.root) ?? []
-        const entries = page.mentions ?? plain.map((message) => ({ message, unread: false }))
-        return { found: entries.map((e) => ({ ...e, message: model(e.message) })), next: page.next }
+        for (const t of page.threads ?? []) if (!threads.get(t.thread_root)) threads.apply(stateOf(t))
+        const entry = (m: WireMessage, unread = false, latest: WireMessage[] = []) => ({
+          message: model(m),
+          unread,
+          latest: latest.map(model),
+        })
+        const found =
+          page.messages?.map((m) => entry(m)) ??
+          page.mentions?.map((e) => entry(e.message, e.unread)) ??
+          page.threads?.map((t) => entry(t.root, t.unread_count > 0, t.latest_replies ?? []))
+        return { found: found ?? [], next: page.next }
       },
     )
     return { items: await channelList.attach(found), next }

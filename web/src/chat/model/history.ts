@@ -4,66 +4,71 @@ import type { MessageRange } from './timeline.svelte'
 import type { WireMessage, WirePage } from './wire'
 
 /** The ID of the message that a range ends before, starts after or surrounds. The default is the newest range. */
-export interface Position { before?: string; after?: string; around?: string }
+export interface Position {
+  before?: string
+  after?: string
+  around?: string
+}
 
 /** The page size and page limit for threads, which the API only paginates forward. */
 const repliesPage = 200
 const repliesPagesMax = 50
 
-  /** Loads a range of top-level messages. */
+/** Loads a range of top-level messages. */
 export async function loadHistory(
-    api: Api,
-    channelId: string,
-    p: Position,
-    limit: number,
-  ): Promise<MessageRange<WireMessage>> {
-    const path = `${channelPath(channelId)}/messages`
-    if (p.around) {
-      const [older, own, newer] = await Promise.all([
-        api.get<WirePage>(path, { before: p.around, limit: limit / 2 }),
-        api.get<WireMessage>(messagePath(channelId, p.around)),
-        api.get<WirePage>(path, { after: p.around, limit }),
-      ])
-      return {
-        messages: [...older.messages.reverse(), own, ...newer.messages],
-        before: older.has_more,
-        after: newer.has_more,
-      }
+  api: Api,
+  channelId: string,
+  p: Position,
+  limit: number,
+): Promise<MessageRange<WireMessage>> {
+  const path = `${channelPath(channelId)}/messages`
+  if (p.around) {
+    const [older, own, newer] = await Promise.all([
+      api.get<WirePage>(path, { before: p.around, limit: limit / 2 }),
+      api.get<WireMessage>(messagePath(channelId, p.around)),
+      api.get<WirePage>(path, { after: p.around, limit }),
+    ])
+    return {
+      messages: [...older.messages.reverse(), own, ...newer.messages],
+      before: older.has_more,
+      after: newer.has_more,
     }
-    const page = await api.get<WirePage>(path, { before: p.before, after: p.after, limit })
-    if (p.after) return { messages: page.messages, before: true, after: page.has_more }
-    return { messages: page.messages.reverse(), before: page.has_more, after: p.before !== undefined }
   }
+  const page = await api.get<WirePage>(path, { before: p.before, after: p.after, limit })
+  if (p.after) return { messages: page.messages, before: true, after: page.has_more }
+  return { messages: page.messages.reverse(), before: page.has_more, after: p.before !== undefined }
+}
 
-  /** Loads a range of replies. The API only paginates forward, so this scans the thread and discards earlier pages. */
-  export async function loadReplies(
-    api: Api, channelId: string, rootId: string,
-    p: Position,
-    limit: number,
-  ): Promise<MessageRange<WireMessage>> {
-    const path = `${messagePath(channelId, rootId)}/replies`
-    let run: WireMessage[] = []
-    let before = p.after !== undefined
-    let after: string | undefined = p.after
-    let behind = 0
-    for (let n = 0; n < repliesPagesMax; n++) {
-      const page = await api.get<WirePage>(path, { after, limit: p.after ? limit : repliesPage })
-      run.push(...page.messages)
-      after = run.at(-1)?.message_id
-      const goal = p.before ?? p.around
-      const at = goal ? run.findIndex((m) => m.message_id >= goal) : -1
-      if (p.before && at >= 0) {
-        return { messages: run.slice(Math.max(0, at - limit), at), before: before || at > limit, after: true }
-      }
-      if (at >= 0) behind = run.length - at
-      if (!page.has_more || p.after || (at >= 0 && behind >= limit / 2)) {
-        return { messages: run, before, after: page.has_more }
-      }
-      if (run.length > repliesPage) {
-        run = run.slice(-repliesPage)
-        before = true
-      }
+/** Loads a range of replies. The API only paginates forward, so this scans the thread and discards earlier pages. */
+export async function loadReplies(
+  api: Api,
+  channelId: string,
+  rootId: string,
+  p: Position,
+  limit: number,
+): Promise<MessageRange<WireMessage>> {
+  const path = `${messagePath(channelId, rootId)}/replies`
+  let run: WireMessage[] = []
+  let before = p.after !== undefined
+  let after: string | undefined = p.after
+  let behind = 0
+  for (let n = 0; n < repliesPagesMax; n++) {
+    const page = await api.get<WirePage>(path, { after, limit: p.after ? limit : repliesPage })
+    run.push(...page.messages)
+    after = run.at(-1)?.message_id
+    const goal = p.before ?? p.around
+    const at = goal ? run.findIndex((m) => m.message_id >= goal) : -1
+    if (p.before && at >= 0) {
+      return { messages: run.slice(Math.max(0, at - limit), at), before: before || at > limit, after: true }
     }
-    return { messages: run, before, after: true }
+    if (at >= 0) behind = run.length - at
+    if (!page.has_more || p.after || (at >= 0 && behind >= limit / 2)) {
+      return { messages: run, before, after: page.has_more }
+    }
+    if (run.length > repliesPage) {
+      run = run.slice(-repliesPage)
+      before = true
+    }
   }
-
+  return { messages: run, before, after: true }
+}

@@ -25,7 +25,12 @@ export class Inbox {
   #timer?: ReturnType<typeof setTimeout>
 
   readonly preferences: Preferences = $derived(
-    Object.assign({ enterSends: true }, this.#local, validPreferences(this.#settings.preferences), ...this.#choosing.all.map((c) => c.value)),
+    Object.assign(
+      { enterSends: true },
+      this.#local,
+      validPreferences(this.#settings.preferences),
+      ...this.#choosing.all.map((c) => c.value),
+    ),
   )
 
   constructor(readonly ws: WorkspaceModel) {}
@@ -136,7 +141,11 @@ function validPreferences({ enterSends, notices, theme, language }: Record<strin
 
 function localPreferences(): Partial<Preferences> {
   try {
-    return validPreferences({...JSON.parse(localStorage.getItem('parley.preferences') ?? '{}'), theme: localStorage.getItem('parley.theme'), language: localStorage.getItem('parley.language')})
+    return validPreferences({
+      ...JSON.parse(localStorage.getItem('parley.preferences') ?? '{}'),
+      theme: localStorage.getItem('parley.theme'),
+      language: localStorage.getItem('parley.language'),
+    })
   } catch {
     return {}
   }

@@ -64,7 +64,8 @@ describe('mutes and preferences', () => {
     const [one, two] = [await visit(), await visit()]
     await settled(Promise.all([one.ws.mute('C1', true), one.ws.account.setPreferences({ enterSends: false })]))
     network().down = true
-    for (const { ws } of [two, await visit()]) expect([ws.channel('C1')?.muted, ws.account.preferences.enterSends]).toEqual([true, false])
+    for (const { ws } of [two, await visit()])
+      expect([ws.channel('C1')?.muted, ws.account.preferences.enterSends]).toEqual([true, false])
   })
 
   it('are not reverted by a slow response', async () => {
@@ -79,7 +80,9 @@ describe('mutes and preferences', () => {
   it('from an earlier client are uploaded once, without replacing those on the server', async () => {
     const { app, ws } = await visit()
     await settled(app.close())
-    await ws.store.transact([['channels', 'C1']], ([row]) => ({ put: row && [['channels', Object.assign(row, { muted: true })]] }))
+    await ws.store.transact([['channels', 'C1']], ([row]) => ({
+      put: row && [['channels', Object.assign(row, { muted: true })]],
+    }))
     localStorage.setItem('parley.preferences', '{"enterSends":false,"notices":"none"}')
     const account = server.account('U1')
     account.preferences.notices = 'mentions'

@@ -33,7 +33,11 @@ export class Journal<E> {
   }
 
   /** Runs an idempotent request, then calls `apply` before any further event. Without a scope, it records all events. */
-  async run<A, R>(request: () => Promise<A>, apply: (response: A, events: readonly E[]) => R, scope?: string): Promise<R> {
+  async run<A, R>(
+    request: () => Promise<A>,
+    apply: (response: A, events: readonly E[]) => R,
+    scope?: string,
+  ): Promise<R> {
     for (let n = 0; n < attemptsMax; n++) {
       const recording: Recording<E> = { scope, events: [], complete: true }
       this.#open.add(recording)

@@ -24,7 +24,10 @@ describe('users', () => {
     const { ws } = await visit()
     const subscribed = () => [...server.sockets].flatMap((s) => s.subscribed)
     const view = await settled(display(() => [ws.user('U3').label, ws.user('U3').presence]))
-    expect([view.value, subscribed()]).toEqual([['Bea', 'online'], ['U1', 'U3']])
+    expect([view.value, subscribed()]).toEqual([
+      ['Bea', 'online'],
+      ['U1', 'U3'],
+    ])
     server.users.set('U3', { id: 'U3', name: 'bea', display_name: 'Beatrice', profile_version: 1 })
     await settled(server.cut())
     expect(view.value).toEqual(['Beatrice', 'online'])

@@ -30,20 +30,30 @@ export class Lookup {
     const users = () => (kinds.includes('person') ? userCache.find(name, idsMax) : [])
     const loadUsers = async () => {
       if (channelId || users().length < limit) await this.users({ query: name })
-      const unknown = users().map((u) => u.id).filter((id) => channelId && !isMember.has(id))
+      const unknown = users()
+        .map((u) => u.id)
+        .filter((id) => channelId && !isMember.has(id))
       const members = await this.#membersAmong(channelId, unknown)
       for (const id of unknown) isMember.set(id, members.has(id))
     }
     if (!options.known) {
       const requests = Promise.allSettled([
         kinds.includes('person') && loadUsers(),
-        kinds.includes('channel') && text && channels().length < limit && this.browse({ query: text.replace(/^#/, '') }),
+        kinds.includes('channel') &&
+          text &&
+          channels().length < limit &&
+          this.browse({ query: text.replace(/^#/, '') }),
       ])
       await Promise.race([requests, sleep(findTimeoutMs)])
     }
     // An exact username stays first, so that Enter does not replace it with a member's longer name.
     const rank = (u: T.User) => (fold(u.name) === fold(name) ? 0 : isMember.get(u.id) ? 1 : 2)
-    return { channels: channels(), users: users().sort((a, b) => rank(a) - rank(b)).slice(0, limit) }
+    return {
+      channels: channels(),
+      users: users()
+        .sort((a, b) => rank(a) - rank(b))
+        .slice(0, limit),
+    }
   }
 
   onMembersChanged(channelId: string): void {

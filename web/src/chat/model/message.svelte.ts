@@ -135,15 +135,15 @@ export class MessageModel implements Message {
   }
 
   async edit(text: string, version = this.version): Promise<void> {
-const body = { text: await this.#ws.lookup.linkChannels(text), version: version || undefined }
-try {
-await this.#amend('PATCH', '', body)
-} catch (err) {
-// Load the competing edit, so that the user can review it and try again.
-if (toApiError(err).kind === 'conflict') await this.#refetch()
-throw err
-}
-}
+    const body = { text: await this.#ws.lookup.linkChannels(text), version: version || undefined }
+    try {
+      await this.#amend('PATCH', '', body)
+    } catch (err) {
+      // Load the competing edit, so that the user can review it and try again.
+      if (toApiError(err).kind === 'conflict') await this.#refetch()
+      throw err
+    }
+  }
 
   async delete(): Promise<void> {
     await this.#ws.api.call('DELETE', messagePath(this.channelId, this.id))
@@ -152,7 +152,9 @@ throw err
   }
 
   react(name: string, on: boolean): Promise<void> {
-    return this.#reacting.set(name, on, () => this.#amend(on ? 'PUT' : 'DELETE', `/reactions/${encodeURIComponent(name)}`))
+    return this.#reacting.set(name, on, () =>
+      this.#amend(on ? 'PUT' : 'DELETE', `/reactions/${encodeURIComponent(name)}`),
+    )
   }
 
   pin(on: boolean): Promise<void> {
@@ -164,10 +166,10 @@ throw err
     const path = messagePath(this.channelId, this.id) + suffix
     const { rev } = await this.#ws.api.call<{ rev: number }>(method, path, { body, headers: idempotencyKey() })
     if ((this.wire.rev ?? 0) < rev) await this.#refetch()
-}
+  }
 
-async #refetch(): Promise<void> {
-await this.#ws.messages.fetch(this.channelId, this.id).catch(() => undefined)
+  async #refetch(): Promise<void> {
+    await this.#ws.messages.fetch(this.channelId, this.id).catch(() => undefined)
   }
 
   save(on: boolean): Promise<void> {

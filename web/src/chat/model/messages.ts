@@ -54,7 +54,11 @@ export class Messages {
         // After a restore from backup, the server's copy can have a lower rev than the stale one.
         return m.stale ? Object.assign(m, { wire, stale: false }) : m
       }
-      return build(response, model, changes.flatMap((e) => (e.type === 'message' ? e.message : [])))
+      return build(
+        response,
+        model,
+        changes.flatMap((e) => (e.type === 'message' ? e.message : [])),
+      )
     }
     return this.#journal.run(request, apply, channelId)
   }

@@ -32,7 +32,8 @@ export class Notices {
   onThreadState(rootId: string): void {
     const state = this.ws.threads.get(rootId)
     if (!state?.following || state.unread_count === 0) return
-    for (const m of this.#waiting) if (m.threadRoot === rootId && m.seq > state.last_read_seq) void this.#notify('reply', m)
+    for (const m of this.#waiting)
+      if (m.threadRoot === rootId && m.seq > state.last_read_seq) void this.#notify('reply', m)
     this.#waiting = this.#waiting.filter((m) => m.threadRoot !== rootId)
   }
 

@@ -20,28 +20,32 @@ export class Outbox {
   /** The messages that have not appeared in their channel yet, in send order. */
   items = $state.raw<readonly MessageModel[]>([])
   #draining = false
-/** Set if the queue may have grown since the running drain last read it. */
-#drainAgain = false
-#count = 0
-readonly #queue: Queue
+  /** Set if the queue may have grown since the running drain last read it. */
+  #drainAgain = false
+  #count = 0
+  readonly #queue: Queue
 
-constructor(readonly ws: WorkspaceModel) {
-this.#queue = new Queue(ws.store)
-}
+  constructor(readonly ws: WorkspaceModel) {
+    this.#queue = new Queue(ws.store)
+  }
 
-#notifyTabs(): void {
-this.ws.tabs.broadcast('outbox')
-}
+  #notifyTabs(): void {
+    this.ws.tabs.broadcast('outbox')
+  }
 
   /** Loads the stored queue, including messages added by other tabs, and starts sending. */
   async load(): Promise<void> {
-const rows = await this.#queue.all()
+    this.#show(await this.#queue.all())
+    void this.drain()
+  }
+
+  #show(rows: readonly QueuedMessage[]): void {
     const existing = new Map(this.items.map((m) => [m.key, m]))
     const acked = this.items.filter((m) => m.id)
     this.items = [
       ...acked,
       ...rows.filter((r) => !existing.get(r.id)?.id).map((r) => this.#toModel(r, existing.get(r.id))),
-]
+    ]
   }
 
   #toModel(r: QueuedMessage, m?: MessageModel): MessageModel {
@@ -55,8 +59,8 @@ const rows = await this.#queue.all()
       thread_root: r.root || null,
       reply_count: 0,
       last_reply_ts: null,
-client_msg_id: r.id,
-broadcast: r.broadcast,
+      client_msg_id: r.id,
+      broadcast: r.broadcast,
     })
     m.state = r.problem ? 'failed' : 'sending'
     m.problem = r.problem
@@ -66,8 +70,8 @@ broadcast: r.broadcast,
   }
 
   /** Updates or removes a queued message and notifies other tabs. */
-async #change(id: string, change?: (row: QueuedMessage) => QueuedMessage): Promise<void> {
-await (change ? this.#queue.update(id, change) : this.#queue.set(id, undefined))
+  async #change(id: string, change?: (row: QueuedMessage) => QueuedMessage): Promise<void> {
+    await (change ? this.#queue.update(id, change) : this.#queue.set(id, undefined))
     await this.load()
     this.#notifyTabs()
   }
@@ -79,7 +83,10 @@ await (change ? this.#queue.update(id, change) : this.#queue.set(id, undefined))
     const row: QueuedMessage = { id, channel, root, text, broadcast, time: now }
     const m = this.#toModel(row)
     this.items = [...this.items, m]
-void this.#queue.set(id, row).then(() => this.drain()).then(() => this.#notifyTabs())
+    void this.#queue
+      .set(id, row)
+      .then(() => this.drain())
+      .then(() => this.#notifyTabs())
     return m
   }
 
@@ -90,7 +97,7 @@ void this.#queue.set(id, row).then(() => this.drain()).then(() => this.#notifyTa
     if (!existing) return undefined
     this.items = this.items.filter((i) => i !== existing)
     existing.wire = m
-existing.state = 'sent'
+    existing.state = 'sent'
     existing.problem = undefined
     void this.#queue.set(key, undefined)
     return existing
@@ -105,32 +112,32 @@ existing.state = 'sent'
 
   /** Sends the queued messages while holding the cross-tab lock. */
   async drain(): Promise<void> {
-this.#drainAgain = true
+    this.#drainAgain = true
     if (this.#draining || !this.ws.stream.isLive) return
     this.#draining = true
     try {
       await this.ws.tabs.lock(async () => {
         while (this.ws.stream.isLive) {
           this.#drainAgain = false
-const rows = await this.#queue.all()
+          const rows = await this.#queue.all()
           const next = rows.find((r) => !r.problem)
           // Another tab may have sent messages that this tab's stream has skipped.
-if (!next) return this.#show(rows)
+          if (!next) return this.#show(rows)
           await this.#send(next)
         }
       })
     } finally {
       this.#draining = false
     }
-if (this.#drainAgain) await this.drain()
+    if (this.#drainAgain) await this.drain()
   }
 
-/** Fixes a message's text before the first attempt, because the server rejects a retry with different text. */
-async #prepare(r: QueuedMessage): Promise<QueuedMessage | undefined> {
-if (r.tried) return r
-const text = r.linked ? r.text : await this.ws.lookup.linkChannels(r.text)
-return this.#queue.update(r.id, (row) => (row.tried ? row : { ...row, text, linked: true, tried: Date.now() }))
-}
+  /** Fixes a message's text before the first attempt, because the server rejects a retry with different text. */
+  async #prepare(r: QueuedMessage): Promise<QueuedMessage | undefined> {
+    if (r.tried) return r
+    const text = r.linked ? r.text : await this.ws.lookup.linkChannels(r.text)
+    return this.#queue.update(r.id, (row) => (row.tried ? row : { ...row, text, linked: true, tried: Date.now() }))
+  }
 
   async #send(r: QueuedMessage): Promise<void> {
     const m = this.items.find((i) => i.key === r.id)
@@ -138,9 +145,16 @@ return this.#queue.update(r.id, (row) => (row.tried ? row : { ...row, text, link
       if (r.tried && Date.now() - r.tried > retryWindowMs) {
         throw new ApiError('conflict', 'this message may already have been sent; check the channel before retrying')
       }
-const ready = await this.#prepare(r)
-if (!ready) return
-const posted = await this.ws.stream.request({ type: 'post', channel_id: r.channel, text: ready.text, client_msg_id: r.id, thread_root: r.root || undefined, broadcast: r.broadcast || undefined })
+      const ready = await this.#prepare(r)
+      if (!ready) return
+      const posted = await this.ws.stream.request({
+        type: 'post',
+        channel_id: r.channel,
+        text: ready.text,
+        client_msg_id: r.id,
+        thread_root: r.root || undefined,
+        broadcast: r.broadcast || undefined,
+      })
       m?.acked(posted)
       // An earlier attempt succeeded, and the stream has already passed its rev.
       if (posted.rev <= (this.ws.stream.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)

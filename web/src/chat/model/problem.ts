@@ -13,8 +13,8 @@ export class ApiError extends Error implements Problem {
     message: string,
     readonly field?: string,
   ) {
-// The API prefixes the parameter's name, which means nothing to the user.
-super(field && message.startsWith(`${field}: `) ? message.slice(field.length + 2) : message)
+    // The API prefixes the parameter's name, which means nothing to the user.
+    super(field && message.startsWith(`${field}: `) ? message.slice(field.length + 2) : message)
   }
 
   /** Reports whether the error is transient, so that a retry may succeed. */

@@ -20,22 +20,22 @@ const initialLoadTimeoutMs = 600
  */
 export class ReadState {
   #sending = new Map<string, Promise<void>>()
-readonly #journal = new Journal<WireReadState>()
+  readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
 
-constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: WorkspaceModel) {}
 
   /** Marks a message and all earlier ones as read. */
   mark(t: TimelineModel, messageId: string): void {
     const c = t.channel
-if (!c.isMember) return
+    if (!c.isMember) return
     if (t.rootId) {
       const m = t.sent.find((m) => m.id === messageId)
       if (!m || !this.ws.threads.mark(t, m.seq)) return
     } else {
       if (messageId <= c.lastRead) return
-c.lastRead = messageId
-this.count(c)
+      c.lastRead = messageId
+      this.count(c)
     }
     c.marks.set(t.rootId, messageId)
     this.ws.channelList.markDirty(c)
@@ -46,16 +46,16 @@ this.count(c)
    * Sends a read position, one request at a time per channel or thread. Later updates are coalesced into the next
    * request.
    */
-#send(c: ChannelModel, rootId: string): void {
-const key = `${c.id}/${rootId}`
-if (!this.#sending.has(key)) this.#sending.set(key, this.#sendLoop(c, rootId, key))
-}
+  #send(c: ChannelModel, rootId: string): void {
+    const key = `${c.id}/${rootId}`
+    if (!this.#sending.has(key)) this.#sending.set(key, this.#sendLoop(c, rootId, key))
+  }
 
-async #sendLoop(c: ChannelModel, rootId: string, key: string): Promise<void> {
+  async #sendLoop(c: ChannelModel, rootId: string, key: string): Promise<void> {
     for (let id = c.marks.get(rootId); id; id = c.marks.get(rootId)) {
       try {
         if (rootId) await this.ws.threads.sendMark(c.id, rootId, id)
-else await this.ws.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
+        else await this.ws.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
       } catch (err) {
         const t = toApiError(err)
         if (t.retryable && !this.ws.stream.isLive) break // resent after reconnecting
@@ -66,42 +66,47 @@ else await this.ws.stream.request({ type: 'mark_read', channel_id: c.id, last_re
       }
       if (c.marks.get(rootId) === id) c.marks.delete(rootId)
     }
-if (!c.marks.has(rootId)) this.ws.threads.settle(rootId)
+    if (!c.marks.has(rootId)) this.ws.threads.settle(rootId)
     this.#sending.delete(key)
     this.ws.channelList.markDirty(c)
   }
 
-/** Moves the read position of a message's channel or thread to just before it. */
-async markUnread(m: MessageModel): Promise<void> {
-const c = this.ws.channelList.getOrPlaceholder(m.channelId)
-const t = this.ws.timelines.get(c.id, m.threadRoot)
-if (t) t.keepUnread = true
-// An earlier read position must not reach the server after this request.
-c.marks.delete(m.threadRoot)
-await this.#sending.get(`${c.id}/${m.threadRoot}`)
-this.ws.threads.settle(m.threadRoot)
-try {
-await this.#request(async () => [await this.ws.api.post<WireReadState>(`${channelPath(c.id)}/mark_unread`, { message_id: m.id })])
-} catch (err) {
-if (t) t.keepUnread = false
-throw err
-}
-if (m.threadRoot) await this.ws.threads.load(c.id, m.threadRoot).catch(() => undefined)
-t?.onMarkedUnread()
-}
+  /** Moves the read position of a message's channel or thread to just before it. */
+  async markUnread(m: MessageModel): Promise<void> {
+    const c = this.ws.channelList.getOrPlaceholder(m.channelId)
+    const t = this.ws.timelines.get(c.id, m.threadRoot)
+    if (t) t.keepUnread = true
+    // An earlier read position must not reach the server after this request.
+    c.marks.delete(m.threadRoot)
+    await this.#sending.get(`${c.id}/${m.threadRoot}`)
+    this.ws.threads.settle(m.threadRoot)
+    try {
+      await this.#request(async () => [
+        await this.ws.api.post<WireReadState>(`${channelPath(c.id)}/mark_unread`, { message_id: m.id }),
+      ])
+    } catch (err) {
+      if (t) t.keepUnread = false
+      throw err
+    }
+    if (m.threadRoot) await this.ws.threads.load(c.id, m.threadRoot).catch(() => undefined)
+    t?.onMarkedUnread()
+  }
 
-/** Marks a channel as read without loading its timeline. */
-async markChannelRead(channelId: string): Promise<void> {
-const path = channelPath(channelId)
-const id = (await this.ws.api.get<WirePage>(`${path}/messages`, { limit: 1 })).messages[0]?.message_id
-if (id) await this.#request(async () => [await this.ws.api.post<WireReadState>(`${path}/mark_read`, { last_read_message_id: id })])
-}
+  /** Marks a channel as read without loading its timeline. */
+  async markChannelRead(channelId: string): Promise<void> {
+    const path = channelPath(channelId)
+    const id = (await this.ws.api.get<WirePage>(`${path}/messages`, { limit: 1 })).messages[0]?.message_id
+    if (id)
+      await this.#request(async () => [
+        await this.ws.api.post<WireReadState>(`${path}/mark_read`, { last_read_message_id: id }),
+      ])
+  }
 
-async markAllRead(): Promise<void> {
-await this.ws.api.post('/api/v1/mark_all_read')
-for (const t of this.ws.timelines.all) t.keepUnread = false
-await Promise.allSettled([this.load(), this.loadClosed(), this.ws.inbox.load()])
-}
+  async markAllRead(): Promise<void> {
+    await this.ws.api.post('/api/v1/mark_all_read')
+    for (const t of this.ws.timelines.all) t.keepUnread = false
+    await Promise.allSettled([this.load(), this.loadClosed(), this.ws.inbox.load()])
+  }
 
   /** Resends unacknowledged read positions after a reconnect. */
   resend(): void {
@@ -115,37 +120,38 @@ await Promise.allSettled([this.load(), this.loadClosed(), this.ws.inbox.load()])
   count(c: ChannelModel): boolean {
     const room = this.ws.timelines.get(c.id)
     const first = room?.sent[0]
-    if (!c.live || !room?.atEnd || room.stale || !first || !c.lastRead || (!room.atStart && first.id > c.lastRead)) return false
-const unread = room.sent.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
-c.unread = unread.length
-c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
-return true
-}
+    if (!c.live || !room?.atEnd || room.stale || !first || !c.lastRead || (!room.atStart && first.id > c.lastRead))
+      return false
+    const unread = room.sent.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
+    c.unread = unread.length
+    c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
+    return true
+  }
 
-onEvent(s: WireReadState): void {
-this.#journal.record(s)
-this.#apply(s)
-}
+  onEvent(s: WireReadState): void {
+    this.#journal.record(s)
+    this.#apply(s)
+  }
 
-/** Applies a read state from the server. */
-#apply(s: WireReadState): void {
-const c = this.ws.channelList.getOrPlaceholder(s.channel_id)
-const markedUnread = c.hasReadState && (s.read_version ?? 0) > c.readVersion
-c.applyReadState(s)
-if (markedUnread) this.ws.timelines.get(c.id)?.onMarkedUnread()
-if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.scheduleRefetch()
-if (c.unread > 0) this.ws.channelList.prefetch(c.id)
-this.ws.channelList.markDirty(c)
-}
+  /** Applies a read state from the server. */
+  #apply(s: WireReadState): void {
+    const c = this.ws.channelList.getOrPlaceholder(s.channel_id)
+    const markedUnread = c.hasReadState && (s.read_version ?? 0) > c.readVersion
+    c.applyReadState(s)
+    if (markedUnread) this.ws.timelines.get(c.id)?.onMarkedUnread()
+    if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.scheduleRefetch()
+    if (c.unread > 0) this.ws.channelList.prefetch(c.id)
+    this.ws.channelList.markDirty(c)
+  }
 
-/** Counts a new top-level message from another user. */
-onMessage(m: MessageModel, c: ChannelModel, mention: boolean): void {
-if (m.id <= c.lastRead) return
-c.lastReceivedAt = Date.now()
-c.unread++
-if (mention) c.topLevelMentions++
-this.count(c)
-}
+  /** Counts a new top-level message from another user. */
+  onMessage(m: MessageModel, c: ChannelModel, mention: boolean): void {
+    if (m.id <= c.lastRead) return
+    c.lastReceivedAt = Date.now()
+    c.unread++
+    if (mention) c.topLevelMentions++
+    this.count(c)
+  }
 
   /** Schedules a refetch of counts that may have raced with incoming messages. */
   scheduleRefetch(): void {
@@ -164,35 +170,38 @@ this.count(c)
    */
   countsReady(): Promise<void> | undefined {
     if (this.#loaded) return undefined
-    this.#first ??= Promise.race([Promise.allSettled([this.load(), this.ws.inbox.load()]), sleep(initialLoadTimeoutMs)]).then(
-      () => void (this.#loaded = true),
-    )
+    this.#first ??= Promise.race([
+      Promise.allSettled([this.load(), this.ws.inbox.load()]),
+      sleep(initialLoadTimeoutMs),
+    ]).then(() => void (this.#loaded = true))
     return this.#first
   }
 
-load(): Promise<void> {
-return this.#request(async () => (await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: false })).channels)
-}
+  load(): Promise<void> {
+    return this.#request(
+      async () => (await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: false })).channels,
+    )
+  }
 
-/** Loads the counts of closed direct conversations. The response omits those without unread messages. */
-loadClosed(): Promise<void> {
-const closed = this.ws.channelList.mine.filter((c) => c.closed)
-return this.#request(async () => {
-const { channels } = await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: true })
-for (const c of closed) {
-if (c.closed) c.unread = c.topLevelMentions = 0
-this.ws.channelList.markDirty(c)
-}
-return channels
-})
-}
+  /** Loads the counts of closed direct conversations. The response omits those without unread messages. */
+  loadClosed(): Promise<void> {
+    const closed = this.ws.channelList.mine.filter((c) => c.closed)
+    return this.#request(async () => {
+      const { channels } = await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: true })
+      for (const c of closed) {
+        if (c.closed) c.unread = c.topLevelMentions = 0
+        this.ws.channelList.markDirty(c)
+      }
+      return channels
+    })
+  }
 
-#request(request: () => Promise<WireReadState[]>): Promise<void> {
-return this.#journal.run(request, (states, events) => {
-const ids = new Set(states.map((s) => s.channel_id))
-for (const s of [...states, ...events.filter((e) => ids.has(e.channel_id))]) this.#apply(s)
-})
-}
+  #request(request: () => Promise<WireReadState[]>): Promise<void> {
+    return this.#journal.run(request, (states, events) => {
+      const ids = new Set(states.map((s) => s.channel_id))
+      for (const s of [...states, ...events.filter((e) => ids.has(e.channel_id))]) this.#apply(s)
+    })
+  }
 
   stop(): void {
     clearTimeout(this.#check)

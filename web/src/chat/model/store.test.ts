@@ -45,7 +45,8 @@ describe('while the database fails, posts', () => {
 
   async function withoutDatabase() {
     const page = await visit()
-    for (const method of ['get', 'all', 'transact'] as const) vi.spyOn(page.ws.store, method).mockRejectedValue(new Error('closed'))
+    for (const method of ['get', 'all', 'transact'] as const)
+      vi.spyOn(page.ws.store, method).mockRejectedValue(new Error('closed'))
     return page
   }
   const posted = () => server.room('C1').messages.map((m) => m.text)

@@ -12,7 +12,7 @@ export interface Row {
 export interface Writes {
   put?: readonly [Table, Row][]
   drop?: readonly [Table, string][]
-/** Deletes all rows whose keys start with a prefix. */
+  /** Deletes all rows whose keys start with a prefix. */
   dropPrefix?: readonly [Table, string][]
 }
 
@@ -149,10 +149,10 @@ export class MemoryStore implements Store {
   async transact(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
     const w = write(reads.map(([t, id]) => structuredClone(this.#tables.get(t)?.get(id))))
     for (const [t, id] of w.drop ?? []) this.#tables.get(t)?.delete(id)
-for (const [t, prefix] of w.dropPrefix ?? []) {
-const rows = this.#tables.get(t)
-for (const id of rows?.keys() ?? []) if (id.startsWith(prefix)) rows?.delete(id)
-}
+    for (const [t, prefix] of w.dropPrefix ?? []) {
+      const rows = this.#tables.get(t)
+      for (const id of rows?.keys() ?? []) if (id.startsWith(prefix)) rows?.delete(id)
+    }
     for (const [t, row] of w.put ?? []) this.#tables.get(t)?.set(row.id, structuredClone(row))
   }
 

@@ -96,7 +96,7 @@ export class Sync implements Listener {
     ws.readState.resend()
     ws.presence.resend()
     ws.userCache.retry()
-void ws.userCache.refresh(ws.me.id)
+    void ws.userCache.refresh(ws.me.id)
     ws.threads.invalidate()
     ws.feeds.invalidate()
     void ws.inbox.load().catch(() => undefined)

@@ -21,7 +21,10 @@ export class Threads {
   )
   /** The number of unread mentions in replies, by channel ID. */
   readonly mentions: ReadonlyMap<string, number> = $derived(
-    this.unread.reduce((sums, s) => sums.set(s.channel_id, (sums.get(s.channel_id) ?? 0) + s.mention_count), new Map<string, number>()),
+    this.unread.reduce(
+      (sums, s) => sums.set(s.channel_id, (sums.get(s.channel_id) ?? 0) + s.mention_count),
+      new Map<string, number>(),
+    ),
   )
 
   constructor(readonly ws: WorkspaceModel) {}
@@ -47,7 +50,8 @@ export class Threads {
   }
 
   replaceUnread(states: readonly WireThreadState[]): void {
-    for (const [id, s] of this.#all) if (s.unread_count > 0) this.#all.set(id, { ...s, unread_count: 0, mention_count: 0 })
+    for (const [id, s] of this.#all)
+      if (s.unread_count > 0) this.#all.set(id, { ...s, unread_count: 0, mention_count: 0 })
     for (const s of states) this.apply(s)
   }
 

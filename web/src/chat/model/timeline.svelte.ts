@@ -25,10 +25,10 @@ export interface Source {
   countsReady(t: TimelineModel): Promise<void> | undefined
   /** Returns the newest messages from the cache. */
   tail(t: TimelineModel): Promise<MessageRange | undefined>
-/** Loads a thread's root message. */
-loadRoot(t: TimelineModel): void
-/** Returns the seq of a thread's last read reply, or undefined if it has no unread replies. */
-lastReadReply(t: TimelineModel): number | undefined
+  /** Loads a thread's root message. */
+  loadRoot(t: TimelineModel): void
+  /** Returns the seq of a thread's last read reply, or undefined if it has no unread replies. */
+  lastReadReply(t: TimelineModel): number | undefined
   pending(t: TimelineModel): readonly MessageModel[]
   send(t: TimelineModel, text: string, broadcast: boolean): void
   sendTyping(t: TimelineModel): void
@@ -60,13 +60,13 @@ export class TimelineModel implements ChannelTimeline, Thread {
   loading = $state(true)
   problem = $state<string>()
   firstUnread = $state('')
-root = $state.raw<MessageModel>()
-nonMembers = $state.raw<readonly User[]>([])
-/** Suspends `markRead` after the user has marked a message as unread. */
-keepUnread = false
-/** True from when the stream skips changes until the window has been reloaded. */
-stale = false
-#refreshing = false
+  root = $state.raw<MessageModel>()
+  nonMembers = $state.raw<readonly User[]>([])
+  /** Suspends `markRead` after the user has marked a message as unread. */
+  keepUnread = false
+  /** True from when the stream skips changes until the window has been reloaded. */
+  stale = false
+  #refreshing = false
   #draft = $state('')
   atBottom = true
   /** The ID of the last message before the user joined, if they have read nothing since. Empty if unknown. */
@@ -90,12 +90,12 @@ stale = false
 
   /** Not a `$derived`, which would stop updating once the component that first opened the timeline is destroyed. */
   get items(): readonly Message[] {
-if (this.channel.noAccess) return []
-const pending = this.atEnd || this.#sent.length === 0 ? this.source.pending(this) : []
-return [...this.#sent.filter(isVisible), ...pending]
-}
+    if (this.channel.noAccess) return []
+    const pending = this.atEnd || this.#sent.length === 0 ? this.source.pending(this) : []
+    return [...this.#sent.filter(isVisible), ...pending]
+  }
 
-/** The acknowledged messages, including the tombstones that `items` omits. */
+  /** The acknowledged messages, including the tombstones that `items` omits. */
   get sent(): readonly MessageModel[] {
     return this.#sent
   }
@@ -124,26 +124,26 @@ return [...this.#sent.filter(isVisible), ...pending]
    */
   async open(): Promise<void> {
     this.atBottom = true
-this.keepUnread = false
-this.source.loadRoot(this)
-const countsReady = this.source.countsReady(this)
-if (!countsReady && this.#loaded && !this.stale && this.atEnd && this.#findUnread()) return this.#fill()
+    this.keepUnread = false
+    this.source.loadRoot(this)
+    const countsReady = this.source.countsReady(this)
+    if (!countsReady && this.#loaded && !this.stale && this.atEnd && this.#findUnread()) return this.#fill()
     // Clear the window, because the list picks its scroll position as soon as it has messages.
     this.#sent = []
     this.#loaded = false
-this.stale = false
+    this.stale = false
     this.loading = true
     const generation = ++this.#generation
     await countsReady
     if (generation !== this.#generation) return
-if (this.channel.noAccess) return this.clear()
-if (!this.channel.isMember) return this.reload().then(() => this.#fill())
+    if (this.channel.noAccess) return this.clear()
+    if (!this.channel.isMember) return this.reload().then(() => this.#fill())
     const tail = await this.source.tail(this).catch(() => undefined)
     if (generation !== this.#generation) return
     const end = tail && (tail.messages.length > 0 || !tail.before) ? tail : undefined
     if (end && this.#reaches(end)) this.#show(end, false)
-else if (!(await this.#toUnread())) {
-if (this.channel.noAccess) return
+    else if (!(await this.#toUnread())) {
+      if (this.channel.noAccess) return
       if (end) this.#show(end, false)
       else await this.reload()
     }
@@ -200,12 +200,12 @@ if (this.channel.noAccess) return
     const { unread } = this.channel
     const lastRead = this.channel.lastRead || this.#joinedAfter
     this.firstUnread = ''
-if (this.rootId) {
-const read = this.source.lastReadReply(this) ?? Infinity
-this.firstUnread = this.#sent.find((m) => m.seq > read && !m.mine && !m.deleted)?.id ?? ''
-return true
-}
-if (unread === 0) return true
+    if (this.rootId) {
+      const read = this.source.lastReadReply(this) ?? Infinity
+      this.firstUnread = this.#sent.find((m) => m.seq > read && !m.mine && !m.deleted)?.id ?? ''
+      return true
+    }
+    if (unread === 0) return true
     const others = this.#sent.filter((m) => !m.mine && !m.deleted && m.id > lastRead)
     if (!lastRead) {
       // The user has read nothing since joining, so count back from the end.
@@ -234,14 +234,17 @@ if (unread === 0) return true
     this.#fill()
   }
 
-/** Loads older messages if there are too few to fill the screen, such as after many deletions. */
-#fill(): void {
-const { length } = this.#sent
-if (this.#sent.filter(isVisible).length >= pageSize / 2) return
-void this.older().then(() => {
-if (this.#sent.length > length && this.#sent.length < tombstonesMax) this.#fill()
-}, () => undefined)
-}
+  /** Loads older messages if there are too few to fill the screen, such as after many deletions. */
+  #fill(): void {
+    const { length } = this.#sent
+    if (this.#sent.filter(isVisible).length >= pageSize / 2) return
+    void this.older().then(
+      () => {
+        if (this.#sent.length > length && this.#sent.length < tombstonesMax) this.#fill()
+      },
+      () => undefined,
+    )
+  }
 
   older(): Promise<void> {
     this.#older ??= this.#extendUp().finally(() => (this.#older = undefined))
@@ -279,7 +282,7 @@ if (this.#sent.length > length && this.#sent.length < tombstonesMax) this.#fill(
 
   /** Replaces the window with a range, or merges the two if `join` is set and they are contiguous. */
   #show(s: MessageRange, join: boolean): void {
-const page = s.messages
+    const page = s.messages
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
     const touches = join && this.#sent.some((m) => m.seq === from - 1) // the window adjoins or overlaps the page
     const before = touches ? this.#sent.filter((m) => m.seq < from) : []
@@ -293,25 +296,25 @@ const page = s.messages
     this.#setAtEnd(!s.after)
     // Set `firstUnread` in the same update, because the list scrolls to it as soon as it has messages.
     if (first) this.#findUnread()
-if (page.some((m) => m.stale)) this.invalidate()
+    if (page.some((m) => m.stale)) this.invalidate()
   }
 
   /** Records whether the window reaches the newest message and, if so, appends messages received during the load. */
   #setAtEnd(atEnd: boolean): void {
     this.atEnd = atEnd
-for (const m of this.#recent) this.#append(m)
-}
+    for (const m of this.#recent) this.#append(m)
+  }
 
-/** Handles a new message from the stream. */
-onMessage(m: MessageModel): void {
-this.#recent = [...this.#recent.slice(1 - recentMax), m]
-if (this.#loaded) this.#append(m)
-if (this.stale) this.retry()
-}
+  /** Handles a new message from the stream. */
+  onMessage(m: MessageModel): void {
+    this.#recent = [...this.#recent.slice(1 - recentMax), m]
+    if (this.#loaded) this.#append(m)
+    if (this.stale) this.retry()
+  }
 
-#append(m: MessageModel): void {
-const last = this.#sent.at(-1)?.seq ?? 0
-if (m.seq <= last || !this.atEnd) return
+  #append(m: MessageModel): void {
+    const last = this.#sent.at(-1)?.seq ?? 0
+    if (m.seq <= last || !this.atEnd) return
     if (m.seq !== last + 1) return void this.fillGap()
     if (!this.atBottom && this.#sent.length >= capacity(this.#sent)) {
       this.atEnd = false // keep the messages that the user scrolled up to; newer ones load on demand
@@ -330,63 +333,63 @@ if (m.seq <= last || !this.atEnd) return
     await (this.atBottom ? this.reload() : this.newer()).catch(() => undefined)
   }
 
-/** Reloads the window, because the stream has skipped changes that may affect any message in it. */
-invalidate(): void {
-this.#recent = []
-this.stale = this.#loaded
-this.retry()
-}
+  /** Reloads the window, because the stream has skipped changes that may affect any message in it. */
+  invalidate(): void {
+    this.#recent = []
+    this.stale = this.#loaded
+    this.retry()
+  }
 
-/** Repeats the loads that have failed or become stale. */
-retry(): void {
-if (this.channel.noAccess) return
-this.source.loadRoot(this)
-if (!this.#loaded && !this.loading) void this.reload()
-if (!this.stale || this.#refreshing) return
-this.#refreshing = true
-void this.#refresh()
-.catch(() => undefined) // retried on the next message, reconnect or visit
-.finally(() => (this.#refreshing = false))
-}
+  /** Repeats the loads that have failed or become stale. */
+  retry(): void {
+    if (this.channel.noAccess) return
+    this.source.loadRoot(this)
+    if (!this.#loaded && !this.loading) void this.reload()
+    if (!this.stale || this.#refreshing) return
+    this.#refreshing = true
+    void this.#refresh()
+      .catch(() => undefined) // retried on the next message, reconnect or visit
+      .finally(() => (this.#refreshing = false))
+  }
 
-/** Loads new messages and updates the stale ones in place, so that the scroll position does not change. */
-async #refresh(): Promise<void> {
-for (let n = 0; n < refreshPagesMax; n++) {
-const at = this.#sent.findLastIndex((m) => m.stale)
-const [m, next] = [this.#sent[at], this.#sent[at + 1]]
-if (this.atEnd && (n === 0 || (m && !next))) await this.#refreshEnd()
-else if (m) await this.source.load(this, next ? { before: next.id } : { around: m.id }, pageMax)
-else return void (this.stale = false)
-}
-}
+  /** Loads new messages and updates the stale ones in place, so that the scroll position does not change. */
+  async #refresh(): Promise<void> {
+    for (let n = 0; n < refreshPagesMax; n++) {
+      const at = this.#sent.findLastIndex((m) => m.stale)
+      const [m, next] = [this.#sent[at], this.#sent[at + 1]]
+      if (this.atEnd && (n === 0 || (m && !next))) await this.#refreshEnd()
+      else if (m) await this.source.load(this, next ? { before: next.id } : { around: m.id }, pageMax)
+      else return void (this.stale = false)
+    }
+  }
 
-async #refreshEnd(): Promise<void> {
-const newest = await this.source.load(this, {}, pageSize)
-if (!this.#loaded || !this.atEnd) return
-if (this.atBottom || newest.messages.at(-1) === this.#sent.at(-1)) this.#show(newest, true)
-else this.atEnd = false
-}
+  async #refreshEnd(): Promise<void> {
+    const newest = await this.source.load(this, {}, pageSize)
+    if (!this.#loaded || !this.atEnd) return
+    if (this.atBottom || newest.messages.at(-1) === this.#sent.at(-1)) this.#show(newest, true)
+    else this.atEnd = false
+  }
 
-/** Empties the timeline, because the user has lost access to the channel. */
-clear(): void {
-this.#generation++
-this.#sent = []
-this.#recent = []
-this.nonMembers = []
-this.root = this.problem = undefined
-this.#loaded = this.loading = this.stale = false
-}
+  /** Empties the timeline, because the user has lost access to the channel. */
+  clear(): void {
+    this.#generation++
+    this.#sent = []
+    this.#recent = []
+    this.nonMembers = []
+    this.root = this.problem = undefined
+    this.#loaded = this.loading = this.stale = false
+  }
 
-/** Moves the "New" divider to the read position and keeps the messages after it unread. */
-onMarkedUnread(): void {
-this.keepUnread = true
-this.#joinedAfter = ''
-this.#findUnread()
-}
+  /** Moves the "New" divider to the read position and keeps the messages after it unread. */
+  onMarkedUnread(): void {
+    this.keepUnread = true
+    this.#joinedAfter = ''
+    this.#findUnread()
+  }
 
-post(text: string, { broadcast = false } = {}): void {
-this.keepUnread = false
-this.source.send(this, text, broadcast && this.rootId !== '')
+  post(text: string, { broadcast = false } = {}): void {
+    this.keepUnread = false
+    this.source.send(this, text, broadcast && this.rootId !== '')
     void this.toEnd().catch(() => undefined)
   }
 
@@ -400,14 +403,14 @@ this.source.send(this, text, broadcast && this.rootId !== '')
 }
 
 function capacity(messages: readonly MessageModel[]): number {
-return windowMax + Math.min(tombstonesMax, messages.filter((m) => !isVisible(m)).length)
+  return windowMax + Math.min(tombstonesMax, messages.filter((m) => !isVisible(m)).length)
 }
 
 function isVisible(m: MessageModel): boolean {
-return !m.deleted || m.replyCount > 0
+  return !m.deleted || m.replyCount > 0
 }
 
 /** Returns the messages that can count as unread. */
 function countable(range: MessageRange): MessageModel[] {
-return range.messages.filter((m) => !m.deleted && !m.mine)
+  return range.messages.filter((m) => !m.deleted && !m.mine)
 }

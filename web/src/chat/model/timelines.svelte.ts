@@ -27,7 +27,7 @@ export class Timelines implements Source {
   /** Returns a timeline, creating it if necessary, and marks it as recently used. */
   getOrCreate(channel: ChannelModel, rootId = ''): TimelineModel {
     const id = tailId(channel.id, rootId)
-const room = this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this.ws.drafts.get(id))
+    const room = this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this.ws.drafts.get(id))
     this.#open.delete(id)
     this.#open.set(id, room)
     if (this.#open.size > maxTimelines) this.#open.delete(this.#open.keys().next().value ?? '')
@@ -35,18 +35,21 @@ const room = this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this
     return room
   }
 
-loadRoot(t: TimelineModel): void {
-if (!t.rootId) return
-const { messages } = this.ws
-t.root = messages.get(t.channel.id, t.rootId)
-if (t.root && !t.root.stale && t.channel.live) return
-void messages.fetch(t.channel.id, t.rootId).then((m) => (t.root = m), () => undefined)
-}
+  loadRoot(t: TimelineModel): void {
+    if (!t.rootId) return
+    const { messages } = this.ws
+    t.root = messages.get(t.channel.id, t.rootId)
+    if (t.root && !t.root.stale && t.channel.live) return
+    void messages.fetch(t.channel.id, t.rootId).then(
+      (m) => (t.root = m),
+      () => undefined,
+    )
+  }
 
-lastReadReply(t: TimelineModel): number | undefined {
-const state = this.ws.threads.get(t.rootId)
-return state?.unread_count ? state.last_read_seq : undefined
-}
+  lastReadReply(t: TimelineModel): number | undefined {
+    const state = this.ws.threads.get(t.rootId)
+    return state?.unread_count ? state.last_read_seq : undefined
+  }
 
   get all(): TimelineModel[] {
     return [...this.#open.values()]
@@ -58,54 +61,66 @@ return state?.unread_count ? state.last_read_seq : undefined
   }
 
   /** Handles a message from the stream. */
-onMessage(m: MessageModel): void {
-this.get(m.channelId, m.threadRoot)?.onMessage(m)
-this.#clearTyping(m.channelId, m.author.id)
-}
+  onMessage(m: MessageModel): void {
+    this.get(m.channelId, m.threadRoot)?.onMessage(m)
+    this.#clearTyping(m.channelId, m.author.id)
+  }
 
   pending(t: TimelineModel): readonly MessageModel[] {
     return this.ws.outbox.items.filter((m) => m.channelId === t.channel.id && m.threadRoot === t.rootId)
   }
 
-send(t: TimelineModel, text: string, broadcast: boolean): void {
-this.ws.outbox.add(t.channel.id, t.rootId, text, broadcast)
-this.#typingSentAt = 0
-t.nonMembers = []
-if (t.channel.direct || !text.includes('@')) return
-void this.ws.lookup.nonMembers(t.channel.id, text).then((users) => (t.nonMembers = users), () => undefined)
-}
+  send(t: TimelineModel, text: string, broadcast: boolean): void {
+    this.ws.outbox.add(t.channel.id, t.rootId, text, broadcast)
+    this.#typingSentAt = 0
+    t.nonMembers = []
+    if (t.channel.direct || !text.includes('@')) return
+    void this.ws.lookup.nonMembers(t.channel.id, text).then(
+      (users) => (t.nonMembers = users),
+      () => undefined,
+    )
+  }
 
-countsReady({ channel }: TimelineModel): Promise<void> | undefined {
-const countsReady = this.ws.readState.countsReady()
-if (channel.live) return countsReady
-// Ignore errors here, because loading the messages reports them.
-return Promise.allSettled([countsReady, this.#refreshChannel(channel)]).then(() => undefined)
-}
+  countsReady({ channel }: TimelineModel): Promise<void> | undefined {
+    const countsReady = this.ws.readState.countsReady()
+    if (channel.live) return countsReady
+    // Ignore errors here, because loading the messages reports them.
+    return Promise.allSettled([countsReady, this.#refreshChannel(channel)]).then(() => undefined)
+  }
 
-/** Checks access to a channel that is not on the stream, and reopens it if it is a closed conversation. */
-async #refreshChannel(c: ChannelModel): Promise<void> {
-if (!c.direct) await this.ws.channelList.fetch(c.id)
-if (c.closed && !c.archived) await this.ws.openDirect(c.users.map((u) => u.id))
-}
+  /** Checks access to a channel that is not on the stream, and reopens it if it is a closed conversation. */
+  async #refreshChannel(c: ChannelModel): Promise<void> {
+    if (!c.direct) await this.ws.channelList.fetch(c.id)
+    if (c.closed && !c.archived) await this.ws.openDirect(c.users.map((u) => u.id))
+  }
 
-tail(t: TimelineModel): Promise<MessageRange | undefined> {
-return this.ws.messages.load(t.channel.id, () => this.ws.cache.tail(t.channel.id, t.rootId),
-(tail, model) => tail && { messages: tail.messages.map(model), before: !tail.whole, after: false })
-}
+  tail(t: TimelineModel): Promise<MessageRange | undefined> {
+    return this.ws.messages.load(
+      t.channel.id,
+      () => this.ws.cache.tail(t.channel.id, t.rootId),
+      (tail, model) => tail && { messages: tail.messages.map(model), before: !tail.whole, after: false },
+    )
+  }
 
-load({ channel, rootId }: TimelineModel, position: Position, limit: number): Promise<MessageRange> {
-const { api, stream, cache, messages } = this.ws
-const request = () => rootId ? loadReplies(api, channel.id, rootId, position, limit) : loadHistory(api, channel.id, position, limit)
-return messages.load(channel.id, request, (range, model, posted) => {
-const page = range.messages.map(model)
-const rev = stream.rev(channel.id)
-if (!range.after && !position.after && rev !== undefined && channel.live) {
-const later = posted.filter((m) => (m.thread_root ?? '') === rootId).map(model)
-cache.putPage(channel.id, rootId, [...page, ...later].map((m) => m.wire), rev)
-}
-return { ...range, messages: page }
-})
-}
+  load({ channel, rootId }: TimelineModel, position: Position, limit: number): Promise<MessageRange> {
+    const { api, stream, cache, messages } = this.ws
+    const request = () =>
+      rootId ? loadReplies(api, channel.id, rootId, position, limit) : loadHistory(api, channel.id, position, limit)
+    return messages.load(channel.id, request, (range, model, posted) => {
+      const page = range.messages.map(model)
+      const rev = stream.rev(channel.id)
+      if (!range.after && !position.after && rev !== undefined && channel.live) {
+        const later = posted.filter((m) => (m.thread_root ?? '') === rootId).map(model)
+        cache.putPage(
+          channel.id,
+          rootId,
+          [...page, ...later].map((m) => m.wire),
+          rev,
+        )
+      }
+      return { ...range, messages: page }
+    })
+  }
 
   sendTyping(t: TimelineModel): void {
     const now = Date.now()

@@ -158,7 +158,10 @@ export interface Entry {
 }
 
 /** A followed thread. `message` is its root, and `message.newReplies` is its unread count. */
-export type ThreadEntry = Entry
+export interface ThreadEntry extends Entry {
+  /** Up to three of the latest replies, oldest first. */
+  readonly latest: readonly Message[]
+}
 
 export interface MentionEntry extends Entry {
   /** True until the user reads the message in its channel, or the reply in its thread. */

@@ -24,16 +24,16 @@ export class UserCache {
   #idsByDisplayName = new Map<string, Set<string>>()
   #pendingIds = new Set<string>()
   #next?: Promise<void>
-#requestedNames = new Map<string, Promise<void>>()
-#pendingNames: string[] = []
-#nextNames?: Promise<void>
-/** Changes whenever a username may resolve differently. */
-namesVersion = $state(0)
+  #requestedNames = new Map<string, Promise<void>>()
+  #pendingNames: string[] = []
+  #nextNames?: Promise<void>
+  /** Changes whenever a username may resolve differently. */
+  namesVersion = $state(0)
 
   constructor(
     readonly api: Api,
     readonly store: Store,
-readonly watch: (id: string) => () => void,
+    readonly watch: (id: string) => () => void,
   ) {}
 
   get(id: string): UserModel {
@@ -53,42 +53,42 @@ readonly watch: (id: string) => () => void,
   }
 
   /** Resolves a username to the ID of a cached user. */
-resolveUser = (name: string): string | undefined => {
-void this.namesVersion
-return this.#idByName.get(fold(name))
-}
+  resolveUser = (name: string): string | undefined => {
+    void this.namesVersion
+    return this.#idByName.get(fold(name))
+  }
 
-/** Resolves a username, and looks it up in the background if it is not cached. */
-resolveOrLoad = (name: string): string | undefined => {
-const id = this.resolveUser(name)
-if (!id) void this.loadNames([name])
-return id
-}
+  /** Resolves a username, and looks it up in the background if it is not cached. */
+  resolveOrLoad = (name: string): string | undefined => {
+    const id = this.resolveUser(name)
+    if (!id) void this.loadNames([name])
+    return id
+  }
 
-/** Loads the users with these usernames. Each name is requested once per connection. */
-async loadNames(names: readonly string[]): Promise<void> {
-if (this.#requestedNames.size > requestedNamesMax) this.#requestedNames.clear()
-for (const name of names) {
-if (this.#pendingNames.length >= namesPerBatch) break
-if (this.#idByName.has(fold(name)) || this.#requestedNames.has(name)) continue
-this.#pendingNames.push(name)
-this.#requestedNames.set(name, (this.#nextNames ??= sleep(batchWindowMs).then(() => this.#fetchNames())))
-}
-await Promise.all(names.map((name) => this.#requestedNames.get(name)))
-}
+  /** Loads the users with these usernames. Each name is requested once per connection. */
+  async loadNames(names: readonly string[]): Promise<void> {
+    if (this.#requestedNames.size > requestedNamesMax) this.#requestedNames.clear()
+    for (const name of names) {
+      if (this.#pendingNames.length >= namesPerBatch) break
+      if (this.#idByName.has(fold(name)) || this.#requestedNames.has(name)) continue
+      this.#pendingNames.push(name)
+      this.#requestedNames.set(name, (this.#nextNames ??= sleep(batchWindowMs).then(() => this.#fetchNames())))
+    }
+    await Promise.all(names.map((name) => this.#requestedNames.get(name)))
+  }
 
-async #fetchNames(): Promise<void> {
-this.#nextNames = undefined
-const all = this.#pendingNames.splice(0)
-try {
-while (all.length > 0) {
-const names = all.splice(0, namesPerRequest).join(',')
-this.update((await this.api.get<{ users: WireUser[] }>('/api/v1/users', { names })).users)
-}
-} catch {
-// Retried after reconnecting.
-}
-}
+  async #fetchNames(): Promise<void> {
+    this.#nextNames = undefined
+    const all = this.#pendingNames.splice(0)
+    try {
+      while (all.length > 0) {
+        const names = all.splice(0, namesPerRequest).join(',')
+        this.update((await this.api.get<{ users: WireUser[] }>('/api/v1/users', { names })).users)
+      }
+    } catch {
+      // Retried after reconnecting.
+    }
+  }
 
   /** Fetches users by ID. Older servers ignore `ids` and list all users, in which case this scans the pages. */
   async #fetch(ids: Set<string>): Promise<void> {
@@ -122,50 +122,50 @@ this.update((await this.api.get<{ users: WireUser[] }>('/api/v1/users', { names 
   }
 
   update(users: readonly WireUser[], persist = true): UserModel[] {
-// The names whose ambiguity may have changed.
-const affected = new Set<string>()
-const changed: WireUser[] = []
-const out = users.map((u) => {
-let p = this.#all.get(u.id)
-if (!p) this.#all.set(u.id, (p = new UserModel(u.id, this.watch)))
-if ((u.profile_version ?? 0) < p.profileVersion || JSON.stringify(u) === JSON.stringify(p.state.profile)) return p
-const [was, now, name] = [fold(p.displayName), fold(u.display_name), fold(u.name)]
-this.#idsByDisplayName.get(was)?.delete(u.id)
-if (now) this.#idsByDisplayName.set(now, (this.#idsByDisplayName.get(now) ?? new Set<string>()).add(u.id))
-if (this.#idByName.get(name) !== u.id) this.namesVersion++
-this.#idByName.set(name, u.id)
-p.update({ profile: u, label: u.name })
-affected.add(was).add(now).add(name)
-changed.push(u)
-return p
-})
-for (const key of affected) for (const id of this.#idsByDisplayName.get(key) ?? []) this.#label(this.get(id))
-if (persist && changed.length > 0)
-void this.store.transact([], () => ({ put: changed.map((u) => ['people', u]) })).catch(() => undefined)
-return out
-}
+    // The names whose ambiguity may have changed.
+    const affected = new Set<string>()
+    const changed: WireUser[] = []
+    const out = users.map((u) => {
+      let p = this.#all.get(u.id)
+      if (!p) this.#all.set(u.id, (p = new UserModel(u.id, this.watch)))
+      if ((u.profile_version ?? 0) < p.profileVersion || JSON.stringify(u) === JSON.stringify(p.state.profile)) return p
+      const [was, now, name] = [fold(p.displayName), fold(u.display_name), fold(u.name)]
+      this.#idsByDisplayName.get(was)?.delete(u.id)
+      if (now) this.#idsByDisplayName.set(now, (this.#idsByDisplayName.get(now) ?? new Set<string>()).add(u.id))
+      if (this.#idByName.get(name) !== u.id) this.namesVersion++
+      this.#idByName.set(name, u.id)
+      p.update({ profile: u, label: u.name })
+      affected.add(was).add(now).add(name)
+      changed.push(u)
+      return p
+    })
+    for (const key of affected) for (const id of this.#idsByDisplayName.get(key) ?? []) this.#label(this.get(id))
+    if (persist && changed.length > 0)
+      void this.store.transact([], () => ({ put: changed.map((u) => ['people', u]) })).catch(() => undefined)
+    return out
+  }
 
   /** Sets a user's label to the display name, adding the username if the display name is ambiguous. */
-#label(p: UserModel): void {
+  #label(p: UserModel): void {
     const key = fold(p.displayName)
     const other = this.#idByName.get(key)
     const shared = (this.#idsByDisplayName.get(key)?.size ?? 0) > 1 || (other !== undefined && other !== p.id)
-p.update({ label: shared && key !== fold(p.name) ? `${p.displayName} (${p.name})` : p.displayName })
-}
+    p.update({ label: shared && key !== fold(p.name) ? `${p.displayName} (${p.name})` : p.displayName })
+  }
 
-/** Sets the presence of one user, or of all users. */
-presence(presence: Presence, id?: string): void {
-for (const p of id ? [this.get(id)] : this.#all.values()) p.update({ presence })
-}
+  /** Sets the presence of one user, or of all users. */
+  presence(presence: Presence, id?: string): void {
+    for (const p of id ? [this.get(id)] : this.#all.values()) p.update({ presence })
+  }
 
   /** Retries the users whose names failed to load. */
   retry(): void {
-this.#requestedNames.clear()
-this.namesVersion++
+    this.#requestedNames.clear()
+    this.namesVersion++
     for (const p of this.#all.values()) if (!p.known) void this.refresh(p.id)
   }
 
-/** Loads a user with the next batch. */
+  /** Loads a user with the next batch. */
   refresh(id: string): Promise<void> {
     this.#pendingIds.add(id)
     this.#next ??= sleep(batchWindowMs).then(() => this.#load())

@@ -13,20 +13,23 @@ export interface WireMessage {
   last_reply_ts: string | null
   client_msg_id?: string
   imported?: boolean
-/** The rev of the latest change to the text, reactions or pin. */
-rev?: number
-version?: number
-edited_ts?: string
-deleted?: boolean
-deleted_reply_count?: number
-reactions?: WireReaction[]
-pinned_by?: string
-broadcast?: boolean
-broadcast_of?: { message_id: string; thread_root: string }
+  /** The rev of the latest change to the text, reactions or pin. */
+  rev?: number
+  version?: number
+  edited_ts?: string
+  deleted?: boolean
+  deleted_reply_count?: number
+  reactions?: WireReaction[]
+  pinned_by?: string
+  broadcast?: boolean
+  broadcast_of?: { message_id: string; thread_root: string }
 }
 
 export interface WireReaction {
-name: string; count: number; user_ids: string[] }
+  name: string
+  count: number
+  user_ids: string[]
+}
 
 export interface WireChannel extends Partial<ChannelSettings> {
   id: string
@@ -36,10 +39,10 @@ export interface WireChannel extends Partial<ChannelSettings> {
   created_ts: string
   is_member: boolean
   member_count: number
-created_by?: string
-kind?: 'dm' | 'group_dm'
-user_ids?: string[]
-closed?: boolean
+  created_by?: string
+  kind?: 'dm' | 'group_dm'
+  user_ids?: string[]
+  closed?: boolean
 }
 
 export interface WireUser {
@@ -47,14 +50,30 @@ export interface WireUser {
   name: string
   display_name: string
   inactive?: boolean
-admin?: boolean; title?: string; time_zone?: string; status_text?: string; status_emoji?: string; status_expires_ts?: string; profile_version?: number
+  admin?: boolean
+  title?: string
+  time_zone?: string
+  status_text?: string
+  status_emoji?: string
+  status_expires_ts?: string
+  profile_version?: number
 }
 
-export interface WirePresence { user_id: string; status: Presence; profile_version?: number }
+export interface WirePresence {
+  user_id: string
+  status: Presence
+  profile_version?: number
+}
 
-export interface WireDnd { active: boolean; snooze_until_ts?: string; schedule?: Schedule }
+export interface WireDnd {
+  active: boolean
+  snooze_until_ts?: string
+  schedule?: Schedule
+}
 
-export interface PresenceSettings { away: boolean; dnd: WireDnd
+export interface PresenceSettings {
+  away: boolean
+  dnd: WireDnd
 }
 
 export interface WireReadState {
@@ -62,12 +81,24 @@ export interface WireReadState {
   unread_count: number
   mention_count: number
   last_read_message_id: string | null
-reply_mention_count?: number; read_version?: number
+  reply_mention_count?: number
+  read_version?: number
 }
 
-export interface WireThreadState { channel_id: string; thread_root: string; following: boolean; last_read_seq: number; unread_count: number; mention_count: number }
+export interface WireThreadState {
+  channel_id: string
+  thread_root: string
+  following: boolean
+  last_read_seq: number
+  unread_count: number
+  mention_count: number
+}
 
-export interface WireInbox { unread_threads: WireThreadState[]; muted_channel_ids: string[]; saved_message_ids: string[]; preferences: Record<string, unknown>
+export interface WireInbox {
+  unread_threads: WireThreadState[]
+  muted_channel_ids: string[]
+  saved_message_ids: string[]
+  preferences: Record<string, unknown>
 }
 
 export interface WireSession {
@@ -126,27 +157,58 @@ export interface ErrorEvent {
   retry_ms?: number
 }
 
-const amendmentTypes = ['message_edited', 'message_deleted', 'reaction_added', 'reaction_removed', 'pin_added', 'pin_removed'] as const
+const amendmentTypes = [
+  'message_edited',
+  'message_deleted',
+  'reaction_added',
+  'reaction_removed',
+  'pin_added',
+  'pin_removed',
+] as const
 
-export interface Amendment { type: (typeof amendmentTypes)[number]; channel_id: string; rev: number; message_id: string; thread_root?: string; by: string; ts: string; text?: string; name?: string; count?: number
-/** The root's counter after the deletion of a reply. */
-deleted_reply_count?: number }
+export interface Amendment {
+  type: (typeof amendmentTypes)[number]
+  channel_id: string
+  rev: number
+  message_id: string
+  thread_root?: string
+  by: string
+  ts: string
+  text?: string
+  name?: string
+  count?: number
+  /** The root's counter after the deletion of a reply. */
+  deleted_reply_count?: number
+}
 
 export type MessageChange = { type: 'message'; channel_id: string; rev: number; message: WireMessage } | Amendment
 
 export function isMessageChange(e: Change): e is MessageChange {
-return e.type === 'message' || amendmentTypes.some((type) => type === e.type)
+  return e.type === 'message' || amendmentTypes.some((type) => type === e.type)
 }
 
-export interface ChannelChange { type: 'channel'; event: 'created' | 'member_joined' | 'member_left' | 'deleted' | 'updated' | 'gained' | 'lost'; channel_id: string; rev?: number; urev?: number; user_ids?: string[]; channel?: WireChannel; settings?: ChannelSettings; closed?: boolean }
+export interface ChannelChange {
+  type: 'channel'
+  event: 'created' | 'member_joined' | 'member_left' | 'deleted' | 'updated' | 'gained' | 'lost'
+  channel_id: string
+  rev?: number
+  urev?: number
+  user_ids?: string[]
+  channel?: WireChannel
+  settings?: ChannelSettings
+  closed?: boolean
+}
 
 export type InboxChange = ({ type: 'inbox' } & WireInbox) | ({ type: 'thread_state' } & WireThreadState)
 
 /** The events that the stream passes to its listener. It handles all others itself. */
-export type Change = MessageChange | ChannelChange | InboxChange
-| { type: 'presence_batch'; users: WirePresence[] }
-| ({ type: 'presence_settings' } & PresenceSettings)
-| { type: 'user_updated'; user: WireUser }
+export type Change =
+  | MessageChange
+  | ChannelChange
+  | InboxChange
+  | { type: 'presence_batch'; users: WirePresence[] }
+  | ({ type: 'presence_settings' } & PresenceSettings)
+  | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'typing'; channel_id: string; user_id: string }
   | { type: 'presence'; user_id?: string; status: 'online' | 'away' | 'offline' | 'unknown' }

@@ -41,29 +41,36 @@ export interface SessionInfo {
 
 /** The client-side state of one user's session in a workspace. It creates the model's parts and exposes them to the UI. */
 export class WorkspaceModel implements T.Workspace {
-readonly account: AccountModel = new AccountModel(this)
-readonly channelList: Channels = new Channels(this)
-readonly feeds: Feeds = new Feeds(this)
-readonly inbox: Inbox = new Inbox(this)
-readonly lookup: Lookup = new Lookup(this)
-readonly messages: Messages = new Messages(this)
-readonly notices: Notices = new Notices(this)
-readonly presence: PresenceSubscription = new PresenceSubscription(this)
-readonly readState: ReadState = new ReadState(this)
-readonly sync: Sync = new Sync(this)
-readonly threads: Threads = new Threads(this)
-readonly timelines: Timelines = new Timelines(this)
-readonly userCache: UserCache; readonly me: UserModel; readonly stream: Stream; readonly cache: MessageCache; readonly outbox: Outbox; readonly drafts: Drafts
+  readonly account: AccountModel = new AccountModel(this)
+  readonly channelList: Channels = new Channels(this)
+  readonly feeds: Feeds = new Feeds(this)
+  readonly inbox: Inbox = new Inbox(this)
+  readonly lookup: Lookup = new Lookup(this)
+  readonly messages: Messages = new Messages(this)
+  readonly notices: Notices = new Notices(this)
+  readonly presence: PresenceSubscription = new PresenceSubscription(this)
+  readonly readState: ReadState = new ReadState(this)
+  readonly sync: Sync = new Sync(this)
+  readonly threads: Threads = new Threads(this)
+  readonly timelines: Timelines = new Timelines(this)
+  readonly userCache: UserCache
+  readonly me: UserModel
+  readonly stream: Stream
+  readonly cache: MessageCache
+  readonly outbox: Outbox
+  readonly drafts: Drafts
 
-readonly threadList: T.Feed<T.ThreadEntry> = this.feeds.threads
-readonly mentionList: T.Feed<T.MentionEntry> = this.feeds.mentions
-readonly savedList: T.Feed<T.Entry> = this.feeds.saved
+  readonly threadList: T.Feed<T.ThreadEntry> = this.feeds.threads
+  readonly mentionList: T.Feed<T.MentionEntry> = this.feeds.mentions
+  readonly savedList: T.Feed<T.Entry> = this.feeds.saved
 
-readonly #unmuted = $derived([...this.channels, ...this.directs].filter((c) => !c.muted))
-readonly unread = $derived(this.#unmuted.reduce((n, c) => n + c.unread, 0))
-readonly mentions = $derived(this.#unmuted.reduce((n, c) => n + c.mentions, 0))
-readonly unreadThreads = $derived(this.threads.unread.length)
-readonly unreadMentions = $derived(this.channelList.mine.reduce((n, c) => n + c.topLevelMentions + c.replyMentions, 0))
+  readonly #unmuted = $derived([...this.channels, ...this.directs].filter((c) => !c.muted))
+  readonly unread = $derived(this.#unmuted.reduce((n, c) => n + c.unread, 0))
+  readonly mentions = $derived(this.#unmuted.reduce((n, c) => n + c.mentions, 0))
+  readonly unreadThreads = $derived(this.threads.unread.length)
+  readonly unreadMentions = $derived(
+    this.channelList.mine.reduce((n, c) => n + c.topLevelMentions + c.replyMentions, 0),
+  )
 
   constructor(
     readonly sessionInfo: SessionInfo,
@@ -73,11 +80,11 @@ readonly unreadMentions = $derived(this.channelList.mine.reduce((n, c) => n + c.
   ) {
     this.userCache = new UserCache(api, store, this.presence.watch)
     this.me = this.userCache.update([sessionInfo.user], false)[0] as UserModel
-this.cache = new MessageCache(store, this.me.id)
-this.stream = new Stream(api, this.sync)
-this.outbox = new Outbox(this)
-this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteDraft(place, text))
-}
+    this.cache = new MessageCache(store, this.me.id)
+    this.stream = new Stream(api, this.sync)
+    this.outbox = new Outbox(this)
+    this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteDraft(place, text))
+  }
 
   get id() {
     return idOf(this.sessionInfo)
@@ -93,34 +100,34 @@ this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteD
   }
   get channels(): readonly ChannelModel[] {
     return this.channelList.joined
-}
-get directs(): readonly ChannelModel[] {
-return this.channelList.directs
+  }
+  get directs(): readonly ChannelModel[] {
+    return this.channelList.directs
   }
   get unsent(): readonly T.Message[] {
     return this.outbox.items
   }
 
-/** Loads cached data, then connects. If the local database fails, everything loads from the server. */
-async start(): Promise<void> {
-await Promise.allSettled([this.cache.open(), this.channelList.open(), this.inbox.open(), this.outbox.load()])
-const cached = this.channelList.mine.length > 0
-// If the cache is empty, fetch the channel list without waiting for the socket.
-if (!cached) void this.channelList.load().catch(() => undefined)
-void this.readState.countsReady()
-this.sync.start(cached)
-}
+  /** Loads cached data, then connects. If the local database fails, everything loads from the server. */
+  async start(): Promise<void> {
+    await Promise.allSettled([this.cache.open(), this.channelList.open(), this.inbox.open(), this.outbox.load()])
+    const cached = this.channelList.mine.length > 0
+    // If the cache is empty, fetch the channel list without waiting for the socket.
+    if (!cached) void this.channelList.load().catch(() => undefined)
+    void this.readState.countsReady()
+    this.sync.start(cached)
+  }
 
-/** Stops the stream and timers and flushes the cache. Stored data is kept. */
-async stop(): Promise<void> {
-this.sync.stop()
-this.presence.stop()
-this.readState.stop()
-this.drafts.close()
-await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
-this.tabs.close()
-this.store.close()
-}
+  /** Stops the stream and timers and flushes the cache. Stored data is kept. */
+  async stop(): Promise<void> {
+    this.sync.stop()
+    this.presence.stop()
+    this.readState.stop()
+    this.drafts.close()
+    await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
+    this.tabs.close()
+    this.store.close()
+  }
 
   /** Handles another tab's notification that shared state has changed. */
   onTabMessage(message: string): void {
@@ -164,7 +171,7 @@ this.store.close()
   async jump(channelId: string, place: T.JumpTarget): Promise<T.JumpResult> {
     const channel = await this.channelList.getOrFetch(channelId)
     const room = this.timelines.getOrCreate(channel)
-if (channel.noAccess) return { room, messageId: '' }
+    if (channel.noAccess) return { room, messageId: '' }
     if ('unread' in place) {
       await room.open()
       return { room, messageId: room.firstUnread || (room.sent.at(-1)?.id ?? '') }
@@ -175,8 +182,11 @@ if (channel.noAccess) return { room, messageId: '' }
       await (messageId ? room.around(messageId) : room.toEnd())
       return { room, messageId: messageId || (room.sent.at(-1)?.id ?? '') }
     }
-const rootId = place.threadRoot || (this.messages.get(channelId, place.messageId) ?? (await this.messages.fetch(channelId, place.messageId))).threadRoot
-const messageId = rootId || place.messageId
+    const rootId =
+      place.threadRoot ||
+      (this.messages.get(channelId, place.messageId) ?? (await this.messages.fetch(channelId, place.messageId)))
+        .threadRoot
+    const messageId = rootId || place.messageId
     if (!room.sent.some((m) => m.id === messageId)) await room.around(messageId)
     if (!rootId) return { room, messageId }
     const thread = this.timelines.getOrCreate(channel, rootId)
@@ -186,21 +196,36 @@ const messageId = rootId || place.messageId
 
   /** Returns the ID of a channel's first message since the given time, or ''. */
   async #since(channelId: string, time: Date): Promise<string> {
-    const page = await this.api.get<WirePage>(`${channelPath(channelId)}/messages`, { after: time.toISOString(), limit: 1 })
+    const page = await this.api.get<WirePage>(`${channelPath(channelId)}/messages`, {
+      after: time.toISOString(),
+      limit: 1,
+    })
     return page.messages[0]?.message_id ?? ''
   }
 
-search(query: string, options: T.SearchOptions = {}): Promise<T.SearchPage> { return search(this, query, options) }
+  search(query: string, options: T.SearchOptions = {}): Promise<T.SearchPage> {
+    return search(this, query, options)
+  }
 
-find(text: string, options: T.FindOptions = {}): Promise<T.Found> { return untrack(() => this.lookup.find(text, options)) }
+  find(text: string, options: T.FindOptions = {}): Promise<T.Found> {
+    return untrack(() => this.lookup.find(text, options))
+  }
 
-users(options?: { query?: string; cursor?: string }): Promise<T.Page<T.User>> { return this.lookup.users(options) }
+  users(options?: { query?: string; cursor?: string }): Promise<T.Page<T.User>> {
+    return this.lookup.users(options)
+  }
 
-browse(options?: { query?: string; cursor?: string }): Promise<T.Page<T.ChannelInfo>> { return this.lookup.browse(options) }
+  browse(options?: { query?: string; cursor?: string }): Promise<T.Page<T.ChannelInfo>> {
+    return this.lookup.browse(options)
+  }
 
-members(channelId: string, cursor?: string): Promise<T.Page<T.User>> { return this.lookup.members(channelId, cursor) }
+  members(channelId: string, cursor?: string): Promise<T.Page<T.User>> {
+    return this.lookup.members(channelId, cursor)
+  }
 
-pins(channelId: string): T.Feed<T.Entry> { return this.feeds.pins(channelId) }
+  pins(channelId: string): T.Feed<T.Entry> {
+    return this.feeds.pins(channelId)
+  }
 
   async createChannel(channel: { name: string; topic?: string; private?: boolean }): Promise<T.Channel> {
     const made = await this.api.post<WireChannel>('/api/v1/channels', channel, { idempotent: false })
@@ -214,33 +239,43 @@ pins(channelId: string): T.Feed<T.Entry> { return this.feeds.pins(channelId) }
 
   async leave(channelId: string, last = false): Promise<void> {
     await this.api.post(`${channelPath(channelId)}/leave`, {}, { query: { last: last || undefined } })
-this.channelList.onEvent({ type: 'channel', event: 'lost', channel_id: channelId })
+    this.channelList.onEvent({ type: 'channel', event: 'lost', channel_id: channelId })
   }
 
   async invite(channelId: string, userIds: readonly string[]): Promise<void> {
     await this.api.post(`${channelPath(channelId)}/members`, { user_ids: userIds })
-for (const t of this.timelines.of(channelId)) t.nonMembers = t.nonMembers.filter((u) => !userIds.includes(u.id))
+    for (const t of this.timelines.of(channelId)) t.nonMembers = t.nonMembers.filter((u) => !userIds.includes(u.id))
   }
 
   async remove(channelId: string, userId: string): Promise<void> {
     await this.api.call('DELETE', `${channelPath(channelId)}/members/${encodeURIComponent(userId)}`)
   }
 
-mute(channelId: string, muted: boolean): Promise<void> { return this.inbox.mute(channelId, muted) }
+  mute(channelId: string, muted: boolean): Promise<void> {
+    return this.inbox.mute(channelId, muted)
+  }
 
-async updateChannel(channelId: string, change: Partial<T.ChannelSettings>): Promise<void> { await this.channelList.request('PATCH', channelPath(channelId), change) }
+  async updateChannel(channelId: string, change: Partial<T.ChannelSettings>): Promise<void> {
+    await this.channelList.request('PATCH', channelPath(channelId), change)
+  }
 
-markAllRead(): Promise<void> { return this.readState.markAllRead() }
+  markAllRead(): Promise<void> {
+    return this.readState.markAllRead()
+  }
 
-openDirect(userIds: readonly string[]): Promise<T.Channel> { return this.channelList.request('POST', '/api/v1/dms', { user_ids: userIds }) }
+  openDirect(userIds: readonly string[]): Promise<T.Channel> {
+    return this.channelList.request('POST', '/api/v1/dms', { user_ids: userIds })
+  }
 
-async closeDirect(channelId: string): Promise<void> {
-// An unread conversation would stay in the list.
-if (this.channel(channelId)?.unread) await this.readState.markChannelRead(channelId)
-await this.channelList.request('POST', `${channelPath(channelId)}/close`, {})
-}
+  async closeDirect(channelId: string): Promise<void> {
+    // An unread conversation would stay in the list.
+    if (this.channel(channelId)?.unread) await this.readState.markChannelRead(channelId)
+    await this.channelList.request('POST', `${channelPath(channelId)}/close`, {})
+  }
 
-browseDirects(after?: string): Promise<T.Page<T.Channel>> { return this.channelList.page('dms', { after }) }
+  browseDirects(after?: string): Promise<T.Page<T.Channel>> {
+    return this.channelList.page('dms', { after })
+  }
 
   async devices(): Promise<readonly T.Device[]> {
     const { sessions } = await this.api.get<{ sessions: WireSession[] }>('/api/v1/sessions', { all: 1 })
@@ -258,7 +293,7 @@ browseDirects(after?: string): Promise<T.Page<T.Channel>> { return this.channelL
   }
 
   onNotice(listener: (notice: T.Notice) => void): () => void {
-return this.notices.subscribe(listener)
+    return this.notices.subscribe(listener)
   }
 }
 

@@ -22,13 +22,21 @@ export class Account {
   onReply(root: WireMessage, m: WireMessage): void {
     const was = this.#threads.get(root)
     if (m.user_id === this.id) this.#setThread(root, true, m.seq)
-    else if ((was?.following ?? root.user_id === this.id) || this.#mentioned(m)) this.#setThread(root, true, was?.read ?? m.seq - 1)
+    else if ((was?.following ?? root.user_id === this.id) || this.#mentioned(m))
+      this.#setThread(root, true, was?.read ?? m.seq - 1)
   }
 
   #thread(root: WireMessage): WireThreadState {
     const { following = false, read = 0 } = this.#threads.get(root) ?? {}
     const unread = (following && this.server.room(root.channel_id).replies.get(root.message_id)?.slice(read)) || []
-    return { channel_id: root.channel_id, thread_root: root.message_id, following, last_read_seq: read, unread_count: unread.length, mention_count: unread.filter(this.#mentioned).length }
+    return {
+      channel_id: root.channel_id,
+      thread_root: root.message_id,
+      following,
+      last_read_seq: read,
+      unread_count: unread.length,
+      mention_count: unread.filter(this.#mentioned).length,
+    }
   }
 
   #setThread(root: WireMessage, following: boolean, read: number): WireThreadState {
@@ -55,7 +63,9 @@ export class Account {
 
   #isUnread(m: WireMessage): boolean {
     const root = this.server.messages.get(m.thread_root ?? '')
-    return root ? m.seq > this.#thread(root).last_read_seq : m.message_id > (this.server.room(m.channel_id).read.get(this.id) ?? '')
+    return root
+      ? m.seq > this.#thread(root).last_read_seq
+      : m.message_id > (this.server.room(m.channel_id).read.get(this.id) ?? '')
   }
 
   #markUnread(m: WireMessage): object {
@@ -91,7 +101,9 @@ export class Account {
         server.emit(this.id, { type: 'inbox', ...this.#inbox() })
         return { preferences: this.preferences }
       case 'follow':
-        return root && (method === 'GET' ? this.#thread(root) : this.#setThread(root, method === 'PUT', root.reply_count))
+        return (
+          root && (method === 'GET' ? this.#thread(root) : this.#setThread(root, method === 'PUT', root.reply_count))
+        )
       case 'mark_read':
         if (root) return this.#setThread(root, this.#thread(root).following, target?.seq ?? 0)
         server.mark(channelId, this.id, target?.message_id ?? '')
@@ -99,9 +111,17 @@ export class Account {
       case 'mark_unread':
         return target && this.#markUnread(target)
       case 'threads':
-        return { threads: [...this.#threads.keys()].map((root) => ({ ...this.#thread(root), root })).filter((t) => t.following) }
+        return {
+          threads: [...this.#threads.keys()]
+            .map((root) => ({ ...this.#thread(root), root }))
+            .filter((t) => t.following),
+        }
       case 'mentions':
-        return { mentions: [...server.messages.values()].filter(this.#mentioned).map((message) => ({ message, unread: this.#isUnread(message) })) }
+        return {
+          mentions: [...server.messages.values()]
+            .filter(this.#mentioned)
+            .map((message) => ({ message, unread: this.#isUnread(message) })),
+        }
       case 'dnd':
         if (method === 'PUT') this.dnd = { ...body, active: !!body.snooze_until_ts }
         return this.dnd

@@ -16,13 +16,15 @@ export class Amendments {
     Object.assign(m, { text: '', deleted: true, reactions: undefined, pinned_by: undefined, edited_ts: undefined })
     const room = this.server.room(m.channel_id)
     for (const e of room.log) {
-      if (e.type === 'message' && e.message.message_id === m.message_id) Object.assign(e.message, { text: '', deleted: true })
+      if (e.type === 'message' && e.message.message_id === m.message_id)
+        Object.assign(e.message, { text: '', deleted: true })
       if (e.type === 'message_edited' && e.message_id === m.message_id) e.text = undefined
     }
     const root = this.server.messages.get(m.thread_root ?? '')
     if (root) root.deleted_reply_count = (root.deleted_reply_count ?? 0) + 1
     this.#log(m, { type: 'message_deleted', deleted_reply_count: root?.deleted_reply_count })
-    for (const user of room.members) this.server.emit(user, { type: 'read_state', ...this.server.state(m.channel_id, user) })
+    for (const user of room.members)
+      this.server.emit(user, { type: 'read_state', ...this.server.state(m.channel_id, user) })
   }
 
   react(m: WireMessage, by: string, name: string, on: boolean): void {
@@ -42,13 +44,27 @@ export class Amendments {
 
   #log(m: WireMessage, change: Pick<Amendment, 'type'> & Partial<Amendment>): Amendment {
     const { channel_id, message_id, user_id: by } = m
-    const e = { channel_id, message_id, thread_root: m.thread_root ?? undefined, by, rev: 0, ts: new Date().toISOString(), ...change }
+    const e = {
+      channel_id,
+      message_id,
+      thread_root: m.thread_root ?? undefined,
+      by,
+      rev: 0,
+      ts: new Date().toISOString(),
+      ...change,
+    }
     this.server.append(channel_id, e)
     m.rev = e.rev
     return e
   }
 
-  handle(method: string, m: WireMessage, [action, name = '']: string[], user: string, body: Record<string, unknown>): object {
+  handle(
+    method: string,
+    m: WireMessage,
+    [action, name = '']: string[],
+    user: string,
+    body: Record<string, unknown>,
+  ): object {
     if (body.version && body.version !== m.version) return { kind: 'conflict', detail: 'the message has changed' }
     if (action === 'reactions') this.react(m, user, name, method === 'PUT')
     else if (action === 'pin') this.pin(m, user, method === 'PUT')

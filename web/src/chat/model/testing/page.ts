@@ -53,10 +53,10 @@ export class Browser {
     }
   }
 
-/** Returns the contents of all databases as JSON. */
-async stored(): Promise<string> {
-return JSON.stringify(await Promise.all([...this.stores.values()].flatMap((s) => tables.map((t) => s.all(t)))))
-}
+  /** Returns the contents of all databases as JSON. */
+  async stored(): Promise<string> {
+    return JSON.stringify(await Promise.all([...this.stores.values()].flatMap((s) => tables.map((t) => s.all(t)))))
+  }
 
   close(): void {
     for (const p of this.pages) p.close()

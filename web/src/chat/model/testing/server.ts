@@ -23,8 +23,8 @@ export interface Network {
   /** Requests and sockets hang without a response. */
   hangs: boolean
   ms: number
-/** Delays HTTP responses after the server has built them, so that events can overtake them. */
-responseMs?: number
+  /** Delays HTTP responses after the server has built them, so that events can overtake them. */
+  responseMs?: number
 }
 
 /**
@@ -37,10 +37,10 @@ export class Server {
   readonly networks = new Map<string, Network>()
   readonly users = new Map<string, WireUser>()
   readonly rooms = new Map<string, Room>()
-/** All messages and replies by ID. */
-readonly messages = new Map<string, WireMessage>()
-readonly amend = new Amendments(this)
-readonly #accounts = new Map<string, Account>()
+  /** All messages and replies by ID. */
+  readonly messages = new Map<string, WireMessage>()
+  readonly amend = new Amendments(this)
+  readonly #accounts = new Map<string, Account>()
   readonly sessions = new Map<string, WireSession>()
   readonly sockets = new Set<Socket>()
   /** The request log, with entries such as `GET /api/v1/…`. */
@@ -72,15 +72,15 @@ readonly #accounts = new Map<string, Account>()
     return id
   }
 
-account(userId: string): Account {
-const account = this.#accounts.get(userId) ?? new Account(this, userId)
-this.#accounts.set(userId, account)
-return account
-}
+  account(userId: string): Account {
+    const account = this.#accounts.get(userId) ?? new Account(this, userId)
+    this.#accounts.set(userId, account)
+    return account
+  }
 
-emit(userId: string, e: Event): void {
-for (const s of this.sockets) if (s.userId === userId) s.emit(e)
-}
+  emit(userId: string, e: Event): void {
+    for (const s of this.sockets) if (s.userId === userId) s.emit(e)
+  }
 
   signIn(userId: string, id = `S-${userId}`): WireSession {
     const u = this.users.get(userId)
@@ -121,26 +121,26 @@ for (const s of this.sockets) if (s.userId === userId) s.emit(e)
     return id
   }
 
-/** Creates a direct conversation that is closed for all of its members. */
-direct(id: string, user_ids: string[]): void {
-Object.assign(this.room(this.channel(id, `dm:${id}`, user_ids, true)).info, { kind: 'dm', user_ids })
-for (const user of user_ids) this.account(user).closed.add(id)
-}
+  /** Creates a direct conversation that is closed for all of its members. */
+  direct(id: string, user_ids: string[]): void {
+    Object.assign(this.room(this.channel(id, `dm:${id}`, user_ids, true)).info, { kind: 'dm', user_ids })
+    for (const user of user_ids) this.account(user).closed.add(id)
+  }
 
-setClosed(id: string, userId: string, closed: boolean): WireChannel {
-const account = this.account(userId)
-const channel = { ...this.#show(this.room(id), userId), closed }
-if (account.closed.has(id) === closed) return channel
-account.closed[closed ? 'add' : 'delete'](id)
-for (const s of this.sockets) {
-if (s.userId !== userId) continue
-if (closed) s.cursors.delete(id)
-else s.cursors.set(id, this.room(id).log.length)
-}
-const e = { type: 'channel', channel_id: id, urev: ++account.urev } as const
-this.emit(userId, closed ? { ...e, event: 'lost', closed } : { ...e, event: 'gained', channel })
-return channel
-}
+  setClosed(id: string, userId: string, closed: boolean): WireChannel {
+    const account = this.account(userId)
+    const channel = { ...this.#show(this.room(id), userId), closed }
+    if (account.closed.has(id) === closed) return channel
+    account.closed[closed ? 'add' : 'delete'](id)
+    for (const s of this.sockets) {
+      if (s.userId !== userId) continue
+      if (closed) s.cursors.delete(id)
+      else s.cursors.set(id, this.room(id).log.length)
+    }
+    const e = { type: 'channel', channel_id: id, urev: ++account.urev } as const
+    this.emit(userId, closed ? { ...e, event: 'lost', closed } : { ...e, event: 'gained', channel })
+    return channel
+  }
 
   join(id: string, userId: string): void {
     const room = this.room(id)
@@ -152,7 +152,13 @@ return channel
     for (const s of this.sockets) {
       if (s.userId !== userId) continue
       s.cursors.set(id, room.log.length)
-      s.emit({ type: 'channel', event: 'gained', channel_id: id, urev: ++this.account(userId).urev, channel: this.#show(room, userId) })
+      s.emit({
+        type: 'channel',
+        event: 'gained',
+        channel_id: id,
+        urev: ++this.account(userId).urev,
+        channel: this.#show(room, userId),
+      })
     }
   }
 
@@ -172,13 +178,13 @@ return channel
     const room = this.room(channelId)
     const done = key && room.keys.get(`${userId}/${key}`)
     if (done) return done
-for (const user of room.info.user_ids ?? []) this.setClosed(channelId, user, false)
+    for (const user of room.info.user_ids ?? []) this.setClosed(channelId, user, false)
     const run = root ? (room.replies.get(root) ?? []) : room.messages
     const m: WireMessage = {
       message_id: `M${String(++this.#ids).padStart(9, '0')}`,
       channel_id: channelId,
       seq: run.length + 1,
-version: room.log.length + 1,
+      version: room.log.length + 1,
       ts: this.#ts(),
       user_id: userId,
       text,
@@ -188,7 +194,7 @@ version: room.log.length + 1,
       client_msg_id: key || `edge-${this.#ids}`,
     }
     run.push(m)
-this.messages.set(m.message_id, m)
+    this.messages.set(m.message_id, m)
     if (root) {
       room.replies.set(root, run)
       const r = room.messages.find((x) => x.message_id === root)
@@ -196,8 +202,8 @@ this.messages.set(m.message_id, m)
     }
     if (key) room.keys.set(`${userId}/${key}`, m)
     this.append(channelId, { type: 'message', channel_id: channelId, rev: 0, message: { ...m } })
-const parent = this.messages.get(root)
-if (parent) for (const user of room.members) this.account(user).onReply(parent, m)
+    const parent = this.messages.get(root)
+    if (parent) for (const user of room.members) this.account(user).onReply(parent, m)
     return m
   }
 
@@ -229,7 +235,7 @@ if (parent) for (const user of room.members) this.account(user).onReply(parent, 
       unread_count: others.length,
       mention_count: others.filter((m) => m.text.includes(`@${name}`)).length,
       last_read_message_id: last || null,
-read_version: this.account(userId).readVersions.get(id),
+      read_version: this.account(userId).readVersions.get(id),
     }
   }
 
@@ -241,7 +247,12 @@ read_version: this.account(userId).readVersions.get(id),
   }
 
   #show(room: Room, userId: string): WireChannel {
-    return { ...room.info, is_member: room.members.has(userId), member_count: room.members.size, closed: this.account(userId).closed.has(room.info.id) }
+    return {
+      ...room.info,
+      is_member: room.members.has(userId),
+      member_count: room.members.size,
+      closed: this.account(userId).closed.has(room.info.id),
+    }
   }
 
   /** Closes all sockets, or those of one edge, as a process crash would. Both sides see the close. */
@@ -273,10 +284,10 @@ read_version: this.account(userId).readVersions.get(id),
       new Headers(init?.headers),
       JSON.parse(String(init?.body ?? '{}')),
     )
-const status = 'detail' in response && 'kind' in response ? (statuses[response.kind as string] ?? 400) : 200
-const json = JSON.stringify(response)
-if (network.responseMs) await new Promise((resolve) => setTimeout(resolve, network.responseMs))
-return new Response(json, { status })
+    const status = 'detail' in response && 'kind' in response ? (statuses[response.kind as string] ?? 400) : 200
+    const json = JSON.stringify(response)
+    if (network.responseMs) await new Promise((resolve) => setTimeout(resolve, network.responseMs))
+    return new Response(json, { status })
   }
 
   #handle(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
@@ -294,10 +305,11 @@ return new Response(json, { status })
     if (what === 'sessions' && method === 'DELETE') return (this.signOut(id), {})
     if (what === 'sessions') return { key: `key-${id}`, expires_ts: new Date(this.now() + 3_600_000).toISOString() }
     if (what === 'tickets') return { ticket: session }
-const personal = this.account(userId).handle(method, parts, body)
-if (personal) return personal
-if (what === 'dms') return this.#directs(userId, body.user_ids as string[] | undefined)
-if (what === 'unread') return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }
+    const personal = this.account(userId).handle(method, parts, body)
+    if (personal) return personal
+    if (what === 'dms') return this.#directs(userId, body.user_ids as string[] | undefined)
+    if (what === 'unread')
+      return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }
     if (what === 'users') return this.#listUsers(id, q)
     if (what === 'search') return this.#search(userId, q.get('q') ?? '')
     if (what !== 'channels') return { kind: 'not_found', detail: u.pathname }
@@ -309,31 +321,39 @@ if (what === 'unread') return { channels: this.channelsOf(userId, q.get('closed'
     if (part === 'join') return (this.join(id, userId), { rev: 1 })
     if (part === 'leave') return (this.leave(id, userId), { rev: 1 })
     if (part === 'members') return { user_ids: [...room.members] }
-if (part === 'close') return this.setClosed(id, userId, true)
-if (part === 'pins') return { messages: room.messages.filter((m) => m.pinned_by) }
+    if (part === 'close') return this.setClosed(id, userId, true)
+    if (part === 'pins') return { messages: room.messages.filter((m) => m.pinned_by) }
     if (!messageId) return page(room.messages, q)
-const m = this.messages.get(messageId)
-if (!m) return { kind: 'not_found', detail: 'message not found' }
-if (method === 'GET') return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
-if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
-return this.amend.handle(method, m, parts.slice(4), userId, body)
-}
+    const m = this.messages.get(messageId)
+    if (!m) return { kind: 'not_found', detail: 'message not found' }
+    if (method === 'GET')
+      return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
+    if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
+    return this.amend.handle(method, m, parts.slice(4), userId, body)
+  }
 
-channelsOf(userId: string, closed = false): Room[] {
-return [...this.rooms.values()].filter((r) => r.members.has(userId) && this.account(userId).closed.has(r.info.id) === closed)
-}
+  channelsOf(userId: string, closed = false): Room[] {
+    return [...this.rooms.values()].filter(
+      (r) => r.members.has(userId) && this.account(userId).closed.has(r.info.id) === closed,
+    )
+  }
 
-/** Lists the open conversations, or opens an existing one. */
-#directs(userId: string, others?: string[]): object {
-if (!others) return { channels: this.channelsOf(userId).filter((r) => r.info.kind).map((r) => this.#show(r, userId)) }
-const room = [...this.rooms.values()].find((r) => String(r.info.user_ids) === String([userId, ...others].sort()))
-return this.setClosed(room?.info.id ?? '', userId, false)
-}
+  /** Lists the open conversations, or opens an existing one. */
+  #directs(userId: string, others?: string[]): object {
+    if (!others)
+      return {
+        channels: this.channelsOf(userId)
+          .filter((r) => r.info.kind)
+          .map((r) => this.#show(r, userId)),
+      }
+    const room = [...this.rooms.values()].find((r) => String(r.info.user_ids) === String([userId, ...others].sort()))
+    return this.setClosed(room?.info.id ?? '', userId, false)
+  }
 
   #listUsers(id: string, q: URLSearchParams): object {
     if (id) return {}
-const names = q.get('names')?.toLowerCase().split(',')
-if (names) return { users: [...this.users.values()].filter((u) => names.includes(u.name)) }
+    const names = q.get('names')?.toLowerCase().split(',')
+    if (names) return { users: [...this.users.values()].filter((u) => names.includes(u.name)) }
     const ids = this.old ? undefined : q.get('ids')?.split(',')
     const want = q.get('q') ?? ''
     const all = [...this.users.values()].filter((u) => (ids ? ids.includes(u.id) : u.name.startsWith(want)))
@@ -349,11 +369,15 @@ if (names) return { users: [...this.users.values()].filter((u) => names.includes
     const all = [...this.rooms.values()].filter(
       (r) => r.members.has(userId) || (!r.info.private && (this.old || !q.has('mine'))),
     )
-    return { channels: all.filter((r) => !r.info.kind && r.info.name.includes(q.get('q') ?? '')).map((r) => this.#show(r, userId)) }
+    return {
+      channels: all
+        .filter((r) => !r.info.kind && r.info.name.includes(q.get('q') ?? ''))
+        .map((r) => this.#show(r, userId)),
+    }
   }
 
   #search(userId: string, text: string): object {
-if (text.startsWith('from:')) return { kind: 'invalid', field: 'q', detail: 'q: unknown user' }
+    if (text.startsWith('from:')) return { kind: 'invalid', field: 'q', detail: 'q: unknown user' }
     const messages = this.channelsOf(userId)
       .flatMap((r) => [...r.messages, ...[...r.replies.values()].flat()])
       .filter((m) => m.text.includes(text))
@@ -378,4 +402,3 @@ function page(all: readonly WireMessage[], q: URLSearchParams): WirePage {
   const messages = rest.slice(-limit).map((m) => ({ ...m }))
   return { messages: messages.reverse(), has_more: rest.length > limit }
 }
-

@@ -11,7 +11,7 @@ export class Socket {
   readonly edge: string
   readonly session: string
   userId = ''
-subscribed: string[] = []
+  subscribed: string[] = []
   /** The last rev delivered for each channel. Empty until the client resumes. */
   readonly cursors = new Map<string, number>()
   /** If true, silently drops traffic in both directions, as after a network change. */
@@ -74,9 +74,16 @@ subscribed: string[] = []
     switch (f.type) {
       case 'resume':
         return this.#resume(f.cursors ?? {})
-case 'presence_subscribe':
-this.subscribed = [...(f.user_ids ?? [])]
-return this.emit({ type: 'presence_batch', users: this.subscribed.map((user_id) => ({ user_id, status: 'online', profile_version: this.server.users.get(user_id)?.profile_version })) })
+      case 'presence_subscribe':
+        this.subscribed = [...(f.user_ids ?? [])]
+        return this.emit({
+          type: 'presence_batch',
+          users: this.subscribed.map((user_id) => ({
+            user_id,
+            status: 'online',
+            profile_version: this.server.users.get(user_id)?.profile_version,
+          })),
+        })
       case 'ping':
         return this.emit({ type: 'pong', id })
       case 'typing_start':
