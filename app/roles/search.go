@@ -11,6 +11,7 @@ import (
 	"parley/cell/search/rebuild"
 	"parley/cell/search/upgrade"
 	"parley/internal/lifecycle"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -67,6 +68,31 @@ func (y pacedIndex) Put(ctx context.Context, docs []search.Doc) error {
 
 func (w *cell) rebuilder(index search.Index) *rebuild.Rebuilder {
 	return rebuild.New(w.cached, w.servers, pacedIndex{index, w.pacer}, time.Now)
+}
+
+const (
+	// expungeInterval is the time between removals of deleted text from the index files. Each one
+	// rewrites all segments with an amended message, so a short interval would be expensive.
+	expungeInterval = 6 * time.Hour
+	// expungeDelay is the delay after startup and after a failure.
+	expungeDelay = 10 * time.Minute
+)
+
+// expungeIndex periodically removes deleted text from the index files. Runs are aligned to the clock,
+// so that processes that share an index do not rewrite it at different times.
+func (w *cell) expungeIndex(ctx context.Context, ready func()) error {
+	ready()
+	index, ok := w.index.(search.Expunger)
+	for wait := expungeDelay; ok && sleep.For(ctx, wait) == nil; {
+		err := index.Expunge(ctx)
+		wait = time.Until(time.Now().Truncate(expungeInterval).Add(expungeInterval))
+		if err != nil && ctx.Err() == nil {
+			w.log.Warn("failed to remove deleted text from the search index; retrying", "err", err)
+			wait = expungeDelay
+		}
+	}
+	<-ctx.Done()
+	return nil
 }
 
 // upgradeRetryInterval is the time between attempts to rebuild a legacy search index.

@@ -7,17 +7,20 @@ import (
 	"parley/internal/topology"
 )
 
-// compareIndex checks that the index has every message and reply in a channel's log exactly once.
-// It allows messages older than the retained log.
+// compareIndex checks that the index has every message and reply in a channel's log exactly once,
+// except for deleted messages and broadcast copies. It allows messages older than the retained log.
 func (c *checker) compareIndex(ctx context.Context, l *logSummary) error {
 	missing := map[topology.MessageID]struct{}{}
-	for _, d := range l.top {
-		missing[d.id] = struct{}{}
-	}
-	for _, thread := range l.replies {
-		for _, d := range thread {
-			missing[d.id] = struct{}{}
+	expect := func(ds []digest) {
+		for _, d := range ds {
+			if !l.expected(d).redacted && !d.isCopy {
+				missing[d.id] = struct{}{}
+			}
 		}
+	}
+	expect(l.top)
+	for _, thread := range l.replies {
+		expect(thread)
 	}
 	q := search.Query{Place: l.ref.Place, Channels: []topology.ChannelID{l.ref.Channel}, Everything: true, Limit: pageSize}
 	for {
@@ -31,7 +34,7 @@ func (c *checker) compareIndex(ctx context.Context, l *logSummary) error {
 		for _, h := range hits {
 			c.report.Documents++
 			if _, ok := missing[h.ID]; !ok && l.before == 0 {
-				c.report.add(InIndex, l.ref.Channel, "message %s is indexed but not in the log, or is indexed twice", h.ID)
+				c.report.add(InIndex, l.ref.Channel, "message %s is indexed but not in the log, was deleted, or is indexed twice", h.ID)
 			}
 			delete(missing, h.ID)
 		}

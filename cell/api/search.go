@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"net/http"
+	"time"
+	_ "time/tzdata" // hosts may lack the time zone database
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -26,7 +28,8 @@ type Rebuild interface {
 }
 
 type searchIn struct {
-	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03"`
+	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03, on:today, in:@name, has:link, has:pin, has:reaction, has::tada:, is:thread, is:dm"`
+	Zone    string             `query:"tz" maxLength:"64" doc:"IANA time zone of the dates in q and before; defaults to UTC"`
 	Channel topology.ChannelID `query:"channel_id" doc:"search only this channel"`
 	Before  string             `query:"before" doc:"return only messages older than this message ID, date or time"`
 	Sort    string             `query:"sort" enum:"newest,relevant" default:"newest"`
@@ -51,7 +54,11 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	if c.User == "" && !c.Reads {
 		return nil, problem.New(problem.Denied, "cannot search with a service token; use a user's token")
 	}
-	r := finder.Request{Text: in.Q, Channel: in.Channel, Before: in.Before, Limit: in.Limit, Cursor: in.Cursor}
+	zone, err := time.LoadLocation(in.Zone)
+	if err != nil || in.Zone == "Local" {
+		return nil, problem.Field("tz", "must be an IANA time zone, such as Europe/Berlin")
+	}
+	r := finder.Request{Zone: zone, Text: in.Q, Channel: in.Channel, Before: in.Before, Limit: in.Limit, Cursor: in.Cursor}
 	if in.Sort == "relevant" {
 		r.Order = search.Relevant
 	}
@@ -64,7 +71,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	}
 	for i := range found.Found {
 		m := &found.Found[i]
-		out.Messages[i] = chat.FoundMessage{Message: history.ToWire(m.Channel, &m.Message), Highlights: highlights(m.Text, m.Where)}
+		out.Messages[i] = chat.FoundMessage{Message: history.ToWireFor(m.Channel, &m.Message, c.User), Highlights: highlights(m.Text, m.Where)}
 	}
 	if found.CoveredFrom != 0 {
 		ts := chat.Timestamp(found.CoveredFrom)

@@ -14,7 +14,6 @@ import (
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/search"
-	"parley/cell/search/text"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -24,7 +23,8 @@ type Directory interface {
 	directory.Channels
 	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
 	ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]directory.Channel, error)
-	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
+	ConversationsBetween(ctx context.Context, p topology.Place, us []topology.UserID) ([]topology.ChannelID, error)
+	AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
@@ -83,6 +83,7 @@ type Request struct {
 	Text    string
 	Channel topology.ChannelID // empty means all channels
 	Before  string             // a message ID, date or time; empty means now
+	Zone    *time.Location     // time zone of the dates in Text and Before; nil means UTC
 	Order   search.Order
 	Limit   int
 	Cursor  string // Page.Next of the previous page; empty for the first page
@@ -111,7 +112,7 @@ type Page struct {
 // Find runs a search and returns one page of results.
 func (f *Finder) Find(ctx context.Context, a Caller, r Request) (Page, error) {
 	p, err := f.buildPlan(ctx, a, r)
-	if err != nil {
+	if err != nil || p.empty {
 		return Page{}, err
 	}
 	if f.breaker.allows(f.Now()) {
@@ -138,14 +139,19 @@ func isIndexError(err error) bool {
 	return ok
 }
 
-// searchIndex fetches and verifies index hits until the page is full.
+// searchIndex returns a page of results from the index.
 func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
 	indexCtx, cancel := context.WithTimeout(ctx, indexTimeout)
 	defer cancel()
+	return f.fillPage(ctx, p, func() ([]search.Hit, bool, error) { return f.nextHits(indexCtx, p) })
+}
+
+// fillPage verifies the hits that next returns until the page is full.
+func (f *Finder) fillPage(ctx context.Context, p *plan, next func() (hits []search.Hit, more bool, err error)) (Page, error) {
 	out := Page{}
 	for range roundsMax {
 		base := p.skip
-		hits, more, err := f.nextHits(indexCtx, p)
+		hits, more, err := next()
 		if err != nil {
 			return Page{}, indexError{err}
 		}
@@ -172,7 +178,7 @@ func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
 
 // nextHits queries the index for the hits after the plan's current position.
 func (f *Finder) nextHits(ctx context.Context, p *plan) (hits []search.Hit, more bool, err error) {
-	q, skip := p.query, 0
+	q, skip := p.indexQuery(), 0
 	q.Limit = p.limit + 1
 	if q.Order == search.Relevant {
 		skip = p.skip
@@ -215,11 +221,13 @@ func (f *Finder) verifyHit(ctx context.Context, p *plan, h search.Hit) (Found, b
 	if err != nil || row.Importing {
 		return Found{}, false, err
 	}
-	m, err := f.loadMessage(ctx, topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}, h)
-	if err != nil || m.ID != h.ID || !p.allows(h.Channel, &m.Change) {
+	ref := topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}
+	m, err := f.loadMessage(ctx, ref, h)
+	if err != nil || m.ID != h.ID {
 		return Found{}, false, err
 	}
-	where, ok := p.query.Match(text.Analyse(m.Text))
+	doc := search.Build(ref, &m, row.Private)
+	where, ok := p.match(&doc)
 	return Found{Channel: h.Channel, Message: m, Where: where, at: h.Point}, ok, nil
 }
 

@@ -47,7 +47,11 @@ func (c *cell) ListChannels(context.Context, topology.Place, topology.UserID, bo
 	return nil, nil
 }
 
-func (c *cell) ChannelsOf(context.Context, topology.Place, topology.UserID) ([]directory.Membership, error) {
+func (c *cell) ConversationsBetween(context.Context, topology.Place, []topology.UserID) ([]topology.ChannelID, error) {
+	return nil, nil
+}
+
+func (c *cell) AllChannelsOf(context.Context, topology.Place, topology.UserID) ([]directory.Membership, error) {
 	return []directory.Membership{{Channel: "C"}}, nil
 }
 

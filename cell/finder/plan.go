@@ -1,6 +1,7 @@
 package finder
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -8,14 +9,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"parley/cell/change"
-	"parley/cell/directory"
 	"parley/cell/search"
 	"parley/cell/search/query"
 	"parley/cell/search/text"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/markup"
 )
 
 // plan is a search with resolved names and its pagination state.
@@ -23,6 +25,9 @@ type plan struct {
 	caller Caller
 	query  search.Query
 	until  topology.MessageID // return only older messages; empty means no bound
+	tags   []string           // required tags
+	link   bool               // the text must contain a link
+	empty  bool               // the filters select no channel
 	limit  int
 	sum    uint32 // hash of the request, which ties a cursor to one search
 	asOf   int64  // with Relevant, newer messages are excluded from all pages
@@ -30,38 +35,30 @@ type plan struct {
 }
 
 func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, error) {
-	parsed, err := query.Parse(r.Text)
+	now := f.Now().In(cmp.Or(r.Zone, time.UTC))
+	parsed, err := query.ParseAt(r.Text, now)
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{caller: a, limit: r.Limit, sum: requestHash(a, r)}
-	p.query = search.Query{Place: a.Place, All: parsed.All, None: parsed.None, Order: r.Order, Everything: a.Admin}
+	p := &plan{caller: a, limit: r.Limit, sum: requestHash(a, r), tags: parsed.Tags, link: parsed.Link}
+	p.query = search.Query{Place: a.Place, All: parsed.All, None: parsed.None, Order: r.Order, Replies: parsed.Thread}
 	if !parsed.After.IsZero() {
 		p.query.From = parsed.After.UnixMicro()
 	}
 	if !parsed.Before.IsZero() {
 		p.limitTo(parsed.Before.UnixMicro())
 	}
-	if err := p.applyBefore(r.Before); err != nil {
+	if err := p.applyBefore(r.Before, now); err != nil {
 		return nil, err
 	}
-	if p.query.Authors, err = f.resolveAuthors(ctx, a, parsed.From); err != nil {
+	if p.query.Authors, err = f.resolveUsers(ctx, a, "from:", parsed.From); err != nil {
 		return nil, err
 	}
-	if p.query.Channels, err = f.resolveChannels(ctx, a, r.Channel, parsed.In); err != nil {
+	if err := f.resolveScope(ctx, p, &parsed, r.Channel); err != nil {
 		return nil, err
 	}
 	if err := f.expandMentions(ctx, a, p.query.All); err != nil {
 		return nil, err
-	}
-	if a.User != "" && !a.Admin {
-		mine, err := f.Directory.ChannelsOf(ctx, a.Place, a.User)
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range mine {
-			p.query.Mine = append(p.query.Mine, m.Channel)
-		}
 	}
 	return p, p.resume(r.Cursor, f.Now().UnixMicro())
 }
@@ -69,13 +66,13 @@ func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, err
 // limitTo tightens the upper time bound to us, in Unix microseconds.
 func (p *plan) limitTo(us int64) {
 	if p.query.To == 0 || us < p.query.To {
-		p.query.To = us
+		p.query.To = max(us, 1) // 0 would mean no bound
 	}
 }
 
 // applyBefore applies Request.Before. A message ID encodes its timestamp with millisecond
 // precision.
-func (p *plan) applyBefore(s string) error {
+func (p *plan) applyBefore(s string, now time.Time) error {
 	if s == "" {
 		return nil
 	}
@@ -84,7 +81,7 @@ func (p *plan) applyBefore(s string) error {
 		p.limitTo((id.MS + 1) * 1000)
 		return nil
 	}
-	first, _, ok := query.Moment(s)
+	first, _, ok := query.MomentAt(s, now)
 	if !ok {
 		return problem.Field("before", "must be a message_id, or a time: %s", query.MomentForms)
 	}
@@ -92,21 +89,53 @@ func (p *plan) applyBefore(s string) error {
 	return nil
 }
 
-// allows reports whether a message passes the query's time, author and channel filters.
-func (p *plan) allows(ch topology.ChannelID, c *change.Change) bool {
+// indexQuery returns the query for the index. Links are found by the words of their URL scheme, and
+// replies by their root, so both filters also work on documents that older releases indexed.
+func (p *plan) indexQuery() search.Query {
+	q := p.query
+	q.All = slices.Clone(q.All)
+	for _, tag := range p.tags {
+		q.All = append(q.All, search.Phrase{Any: []string{tag}})
+	}
+	if p.link {
+		q.AnyWord = []string{"https", "http", "mailto"}
+	}
+	return q
+}
+
+// allows reports whether a document passes the filters that do not depend on its text or tags.
+func (p *plan) allows(d *search.Doc) bool {
 	q := &p.query
 	switch {
-	case c.TS < q.From, q.To != 0 && c.TS >= q.To, p.until != "" && c.ID >= p.until:
+	case d.Gone, d.TS < q.From, q.To != 0 && d.TS >= q.To, p.until != "" && d.ID >= p.until, q.Replies && d.Root == "":
 		return false
-	case len(q.Authors) > 0 && !slices.Contains(q.Authors, c.Author):
+	case len(q.Authors) > 0 && !slices.Contains(q.Authors, d.Author):
 		return false
 	default:
-		return len(q.Channels) == 0 || slices.Contains(q.Channels, ch)
+		return len(q.Channels) == 0 || slices.Contains(q.Channels, d.Channel.Channel)
 	}
 }
 
-// resolveAuthors resolves the from: filters to user IDs.
-func (f *Finder) resolveAuthors(ctx context.Context, a Caller, names []string) ([]topology.UserID, error) {
+// match reports whether a document satisfies the whole query and returns the matching spans.
+func (p *plan) match(d *search.Doc) ([]search.Span, bool) {
+	lacks := func(tag string) bool { return !slices.Contains(d.Tags, tag) }
+	if !p.allows(d) || slices.ContainsFunc(p.tags, lacks) || p.link && !hasLink(d.Text) {
+		return nil, false
+	}
+	return p.query.Match(text.Analyse(d.Text))
+}
+
+func hasLink(s string) bool {
+	for span := range markup.Spans(s) {
+		if span.Kind == markup.Link {
+			return true
+		}
+	}
+	return false
+}
+
+// resolveUsers resolves the values of a filter to user IDs.
+func (f *Finder) resolveUsers(ctx context.Context, a Caller, filter string, names []string) ([]topology.UserID, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -124,7 +153,7 @@ func (f *Finder) resolveAuthors(ctx context.Context, a Caller, names []string) (
 			u, ok = a.User, true
 		}
 		if !ok {
-			return nil, problem.Field("q", "from:%s: no user in this workspace has that name or ID", n)
+			return nil, problem.Field("q", "no user in this workspace matches %s%s", filter, n)
 		}
 		out = append(out, u)
 	}
@@ -136,45 +165,6 @@ func withLowerCase(names []string) (out []string) {
 		out = append(out, n, strings.ToLower(n))
 	}
 	return out
-}
-
-// resolveChannels resolves the request's channel and the in: filters. It treats a channel that the
-// caller may not see as nonexistent.
-func (f *Finder) resolveChannels(ctx context.Context, a Caller, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
-	var out []topology.ChannelID
-	for _, n := range names {
-		id := topology.ChannelID(n)
-		row, err := f.Directory.ChannelByName(ctx, a.Place, strings.ToLower(n))
-		if err == nil {
-			id = row.ID
-		} else if !problem.Is(err, problem.NotFound) {
-			return nil, err
-		}
-		if err := f.checkReadable(ctx, a, id); problem.Is(err, problem.NotFound) {
-			return nil, problem.Field("q", "in:%s: no channel that you can access has that name or ID", n)
-		} else if err != nil {
-			return nil, err
-		}
-		out = append(out, id)
-	}
-	if only == "" {
-		return out, nil
-	}
-	if err := f.checkReadable(ctx, a, only); err != nil {
-		return nil, err
-	}
-	if len(out) > 0 && !slices.Contains(out, only) {
-		return nil, problem.Field("q", "the in: filters do not include the channel given in channel_id")
-	}
-	return []topology.ChannelID{only}, nil
-}
-
-func (f *Finder) checkReadable(ctx context.Context, a Caller, ch topology.ChannelID) error {
-	row, err := directory.Readable(ctx, f.Directory, a.Place, a.User, a.Admin, ch)
-	if err == nil && row.Importing {
-		return problem.New(problem.NotFound, "no such channel")
-	}
-	return err
 }
 
 // expandMentions extends a term such as @ann to also match mentions by that user's ID, such as

@@ -10,7 +10,6 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/search"
-	"parley/cell/search/text"
 	"parley/internal/topology"
 )
 
@@ -28,10 +27,7 @@ const (
 // A search by relevance gets only one page, since the outage is temporary.
 func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	p.query.Order = search.Newest
-	chs, err := f.recentlyActive(ctx, p)
-	if err != nil {
-		return Page{}, err
-	}
+	chs := f.recentlyActive(ctx, p)
 	scanCtx, cancel := context.WithTimeout(ctx, fallbackTimeout)
 	defer cancel()
 	w := recentCollector{p: p}
@@ -47,16 +43,15 @@ func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	slices.SortFunc(w.hits, func(a, b search.Hit) int {
 		return cmp.Or(cmp.Compare(b.TS, a.TS), cmp.Compare(b.ID, a.ID))
 	})
-	out := Page{Degraded: true, CoveredFrom: w.from}
-	more := len(w.hits) > p.limit
-	if out.Found, err = f.verify(ctx, p, w.hits[:min(len(w.hits), p.limit)]); err != nil {
-		return Page{}, err
+	out, err := f.fillPage(ctx, p, func() ([]search.Hit, bool, error) {
+		hits := w.hits[:min(len(w.hits), p.limit+1)]
+		w.hits = w.hits[len(hits):]
+		return hits, len(w.hits) > 0, nil
+	})
+	if out.Degraded, out.CoveredFrom = true, w.from; p.asOf != 0 {
+		out.Next = ""
 	}
-	if more && p.asOf == 0 {
-		p.advance(w.hits[p.limit-1].Point, 0)
-		out.Next = p.cursor()
-	}
-	return out, nil
+	return out, err
 }
 
 // channelHead is a channel with the rev and timestamp of its last change.
@@ -68,27 +63,19 @@ type channelHead struct {
 
 // recentlyActive returns the most recently active of the query's channels or, if it has no channel
 // filter, of the caller's channels.
-func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, error) {
+func (f *Finder) recentlyActive(ctx context.Context, p *plan) []channelHead {
 	ids := p.query.Channels
 	if len(ids) == 0 {
 		ids = p.query.Mine
 	}
-	if len(ids) == 0 && p.caller.Admin {
-		rows, err := f.Directory.ListChannels(ctx, p.caller.Place, p.caller.User, true, "", headsMax)
-		if err != nil {
-			return nil, err
-		}
-		for _, row := range rows {
-			ids = append(ids, row.ID)
-		}
-	}
+	ids = slices.Compact(slices.Sorted(slices.Values(ids[:min(len(ids), headsMax)])))
 	ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var found []channelHead
 	var g errgroup.Group
 	g.SetLimit(readConcurrency)
-	for batch := range slices.Chunk(ids[:min(len(ids), headsMax)], headsBatchSize) {
+	for batch := range slices.Chunk(ids, headsBatchSize) {
 		g.Go(func() error {
 			refs := make([]topology.ChannelRef, len(batch))
 			for i, id := range batch {
@@ -108,7 +95,7 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, er
 	}
 	_ = g.Wait() // never fails
 	slices.SortFunc(found, func(a, b channelHead) int { return cmp.Compare(b.ts, a.ts) })
-	return found[:min(len(found), recentChannels)], nil
+	return found[:min(len(found), recentChannels)]
 }
 
 // lastChanges returns a channel's most recent changes in ascending order.
@@ -137,18 +124,16 @@ type recentCollector struct {
 
 func (w *recentCollector) add(ch channelHead, cs []change.Change) {
 	var hits []search.Hit
-	for i := range cs {
-		c := &cs[i]
-		if c.Kind != change.Message && c.Kind != change.Reply || !w.p.allows(ch.ref.Channel, c) {
+	seen := map[topology.MessageID]bool{}
+	for i := len(cs) - 1; i >= 0; i-- { // only a message's latest change counts
+		if !w.considers(cs[i].Kind) {
 			continue
 		}
-		at := search.Point{TS: c.TS, ID: c.ID}
-		if w.p.query.After != nil && !search.Newest.Less(*w.p.query.After, at) || !w.p.query.MayMatch(c.Text) {
-			continue
+		d := search.DocOf(ch.ref, &cs[i], false)
+		if !seen[d.ID] && w.isCandidate(&d) {
+			hits = append(hits, search.Hit{Point: search.Point{TS: d.TS, ID: d.ID}, Channel: ch.ref.Channel, Seq: d.Seq, Root: d.Root})
 		}
-		if _, ok := w.p.query.Match(text.Analyse(c.Text)); ok {
-			hits = append(hits, search.Hit{Point: at, Channel: ch.ref.Channel, Seq: c.Seq, Root: c.Root})
-		}
+		seen[d.ID] = true
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,4 +141,26 @@ func (w *recentCollector) add(ch channelHead, cs []change.Change) {
 	if len(cs) > 0 && cs[0].Rev > 1 {
 		w.from = max(w.from, cs[0].TS)
 	}
+}
+
+// considers reports whether a change of this kind can decide if a message matches the query.
+func (w *recentCollector) considers(k change.Kind) bool {
+	if len(w.p.tags) > 0 {
+		return k == change.Reacted || k == change.Pinned || k == change.MessageDeleted
+	}
+	return k.IsPost() || k == change.Edited || k == change.MessageDeleted
+}
+
+func (w *recentCollector) isCandidate(d *search.Doc) bool {
+	q := &w.p.query
+	switch {
+	case q.After != nil && !search.Newest.Less(*q.After, search.Point{TS: d.TS, ID: d.ID}):
+		return false
+	case len(w.p.tags) > 0: // a reaction or pin has no text, so verify checks the rest
+		return w.p.allows(d)
+	case !q.MayMatch(d.Text):
+		return false
+	}
+	_, ok := w.p.match(d)
+	return ok
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"parley/cell/change"
 	"parley/cell/search/text"
 	"parley/internal/topology"
 )
@@ -28,13 +27,8 @@ type Doc struct {
 	Private bool   // whether the channel was private when indexed
 	Text    string // empty if Gone is set
 	Gone    bool   // tombstone: the message was deleted, and older versions cannot restore it
-}
-
-// DocOf returns the document for a message or reply.
-func DocOf(ch topology.ChannelRef, c *change.Change, private bool) Doc {
-	return Doc{
-		Channel: ch, ID: c.ID, Version: c.Rev, TS: c.TS, Seq: c.Seq, Root: c.Root, Author: c.Author, Private: private, Text: c.Text,
-	}
+	// Tags are indexed as extra terms, so a Phrase matches them through Any. See TagReaction.
+	Tags []string
 }
 
 // Order is the sort order of hits.
@@ -51,6 +45,9 @@ type Query struct {
 	Place topology.Place
 	All   []Phrase // all of these must match
 	None  []Phrase // none of these may match
+	// AnyWord, unless it is empty, lists words of which the text must contain at least one.
+	AnyWord []string
+	Replies bool // match only thread replies
 	// Authors and Channels restrict the search to any of the listed values. An empty list means no
 	// restriction.
 	Authors  []topology.UserID
@@ -108,6 +105,12 @@ type Index interface {
 	Put(ctx context.Context, docs []Doc) error
 	Find(ctx context.Context, q Query) ([]Hit, error)
 	Sweep(ctx context.Context, p topology.Place, before time.Time, limit int) (int, error)
+}
+
+// Expunger is an index whose files retain the terms of replaced and deleted documents until they are
+// rewritten. Expunge rewrites those files. It keeps tombstones, which have no text.
+type Expunger interface {
+	Expunge(ctx context.Context) error
 }
 
 // VisibleMax is the maximum delay before a stored document becomes searchable.

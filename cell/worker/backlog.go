@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"parley/cell/change"
 	"parley/cell/eventlog"
 	"parley/internal/topology"
 )
@@ -54,12 +53,12 @@ func newBacklog() *backlog {
 	return b
 }
 
-// enqueue queues the messages and replies among events, which follow position after in partition p.
+// enqueue queues the posts and amendments among events, which follow position after in partition p.
 func (b *backlog) enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range events {
-		if e := &events[i]; e.Kind == change.Message || e.Kind == change.Reply {
+		if e := &events[i]; e.Kind.IsPost() || e.Kind.Amends() {
 			b.add(liveLane, span{ch: e.Channel, first: e.Rev, last: e.Rev, shard: p, after: after})
 		}
 	}

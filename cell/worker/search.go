@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/eventlog"
+	"parley/cell/history"
 	"parley/cell/pace"
 	"parley/cell/search"
 	"parley/internal/problem"
@@ -58,6 +58,7 @@ type Directory interface {
 // lane writes them to the index.
 type searchIndexer struct {
 	changes   Changes
+	history   history.Store
 	directory Directory
 	index     search.Index
 	pacer     *pace.Pacer
@@ -75,22 +76,37 @@ type changeKey struct {
 	rev topology.Rev
 }
 
-// NewSearch returns a worker for the consumer group that indexes messages for search. The worker is
-// not throttled.
+// SearchDeps holds the dependencies of the search indexer.
+type SearchDeps struct {
+	Events    eventlog.Log
+	Changes   Changes
+	History   history.Store // if nil, reactions and pins are not indexed
+	Directory Directory
+	Index     search.Index
+	Pacer     *pace.Pacer  // gives priority to user requests; nil means no throttling
+	Log       *slog.Logger // optional
+}
+
+// NewSearchIndexer returns a worker for the consumer group that indexes messages for search.
+func NewSearchIndexer(d SearchDeps) (*Worker, error) {
+	if d.Log == nil {
+		d.Log = slog.New(slog.DiscardHandler)
+	}
+	s := &searchIndexer{
+		changes: d.Changes, history: d.History, directory: d.Directory, index: d.Index, pacer: d.Pacer, log: d.Log, backlog: newBacklog(),
+		poison: map[changeKey]int{}, private: map[topology.ChannelRef]bool{},
+	}
+	return New(Config{Group: "search", Gather: searchBatchDelay, Batch: searchBatch, RetryMax: searchMaxBackoff}, Deps{Events: d.Events, async: s, Log: d.Log})
+}
+
+// NewSearch calls NewSearchIndexer without History and Pacer.
 func NewSearch(events eventlog.Log, c Changes, d Directory, index search.Index, log *slog.Logger) (*Worker, error) {
 	return NewPacedSearch(events, c, d, index, nil, log)
 }
 
-// NewPacedSearch is like NewSearch, but uses pacer to give priority to user requests.
+// NewPacedSearch calls NewSearchIndexer without History.
 func NewPacedSearch(events eventlog.Log, c Changes, d Directory, index search.Index, pacer *pace.Pacer, log *slog.Logger) (*Worker, error) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	s := &searchIndexer{
-		changes: c, directory: d, index: index, pacer: pacer, log: log, backlog: newBacklog(),
-		poison: map[changeKey]int{}, private: map[topology.ChannelRef]bool{},
-	}
-	return New(Config{Group: "search", Gather: searchBatchDelay, Batch: searchBatch, RetryMax: searchMaxBackoff}, Deps{Events: events, async: s, Log: log})
+	return NewSearchIndexer(SearchDeps{Events: events, Changes: c, Directory: d, Index: index, Pacer: pacer, Log: log})
 }
 
 func (s *searchIndexer) enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
@@ -227,7 +243,7 @@ func (s *searchIndexer) readSpan(ctx context.Context, l lane, sp *span) spanResu
 	if err != nil || importing && l == liveLane {
 		return spanResult{demote: true, err: err}
 	}
-	docs := make([]search.Doc, 0, sp.size())
+	out := documents{searchIndexer: s, span: sp, isPrivate: private, docs: make([]search.Doc, 0, sp.size())}
 	for after := sp.first - 1; after < sp.last; {
 		changes, skip, err := s.read(ctx, sp.ch, after, int(min(sp.last-after, searchPage)))
 		if err != nil {
@@ -237,19 +253,19 @@ func (s *searchIndexer) readSpan(ctx context.Context, l lane, sp *span) spanResu
 			after = skip
 			continue
 		}
-		for i := range changes {
-			if c := &changes[i].Change; c.Rev <= sp.last && (c.Kind == change.Message || c.Kind == change.Reply) {
-				docs = append(docs, search.DocOf(sp.ch, c, private))
+		for i := 0; i < len(changes) && changes[i].Rev <= sp.last; i++ {
+			if err := out.add(ctx, &changes[i].Change); err != nil {
+				return spanResult{err: err}
 			}
 		}
 		after = changes[len(changes)-1].Rev
 	}
-	return spanResult{docs: docs}
+	return spanResult{docs: out.docs}
 }
 
 // channelInfo reports whether a channel is private, and whether it is still being imported and thus
-// hidden from users. The result is cached once the channel is visible, because its row no longer
-// changes. A deleted channel is treated as private, so that with no members it appears in no user's
+// hidden from users. The result is cached once the channel is visible, because neither property
+// changes after that. A deleted channel is treated as private, so that with no members it appears in no user's
 // results.
 func (s *searchIndexer) channelInfo(ctx context.Context, ch topology.ChannelRef) (private, importing bool, err error) {
 	s.mu.Lock()

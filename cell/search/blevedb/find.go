@@ -73,7 +73,7 @@ func set(chs []topology.ChannelID) map[topology.ChannelID]bool {
 
 func (w *filter) accepts(f *docMeta, score float64) bool {
 	switch {
-	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To:
+	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To, w.Replies && f.root == "":
 		return false
 	case f.private && !w.Everything && !w.mine[f.channel]:
 		return false
@@ -173,6 +173,9 @@ func (b *builder) query(q search.Query) (bleve.Searcher, error) { //nolint:iretu
 	var must, not []bleve.Searcher
 	for _, p := range q.All {
 		must = append(must, b.phrase(p))
+	}
+	if len(q.AnyWord) > 0 {
+		must = append(must, b.anyOf(fieldWords, q.AnyWord, 0))
 	}
 	if len(q.Authors) > 0 {
 		must = append(must, b.anyOf(fieldAuthor, toStrings(q.Authors), 0))

@@ -153,6 +153,9 @@ func documentOf(d *search.Doc, now time.Time) *document.Document {
 		return out
 	}
 	t := text.Analyse(d.Text)
+	for _, tag := range d.Tags {
+		t.Extras = append(t.Extras, text.Token{Term: tag})
+	}
 	term := index.IndexField | index.SkipFreqNorm
 	out.AddField(document.NewTextFieldWithIndexingOptions(fieldAuthor, nil, []byte(d.Author), term))
 	out.AddField(document.NewTextFieldWithIndexingOptions(fieldChannel, nil, []byte(d.Channel.Channel), term))

@@ -119,6 +119,12 @@ func queryOf(q search.Query) object {
 	for _, p := range q.None {
 		not = append(not, phrase(p))
 	}
+	if len(q.AnyWord) > 0 {
+		filter = append(filter, object{"terms": object{"words": q.AnyWord}})
+	}
+	if q.Replies {
+		filter = append(filter, object{"exists": object{"field": "root"}})
+	}
 	if len(q.Authors) > 0 {
 		filter = append(filter, object{"terms": object{"author": q.Authors}})
 	}

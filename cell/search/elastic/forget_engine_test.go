@@ -3,7 +3,9 @@
 package elastic_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"parley/cell/purge/purgetest"
 	"parley/cell/search"
@@ -42,5 +44,45 @@ func TestForget_LatePut(t *testing.T) {
 		return nil
 	}); err != nil {
 		t.Error(err)
+	}
+}
+
+// One deleted document in 200 is far below the share at which Elasticsearch would merge by itself.
+func TestExpunge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for Elasticsearch to renew its retention leases, which it does every 30 s")
+	}
+	t.Parallel()
+	c := config(t)
+	db := open(t, c)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(db.Expunge(t.Context())) // there is no index yet
+	docs := make([]search.Doc, 200)
+	for i := range docs {
+		docs[i] = doc(i + 1)
+	}
+	docs[0].Text = "hunter2"
+	check(db.Put(t.Context(), docs))
+	admin(t, "POST", "/"+c.Prefix+"/_refresh", "")
+	docs[0].Text, docs[0].Gone, docs[0].Version = "", true, docs[0].Version+1
+	check(db.Put(t.Context(), docs[:1]))
+	stored := func() bool { // the term suggester reads the dictionary, including the terms of deleted documents
+		admin(t, "POST", "/"+c.Prefix+"/_refresh", "")
+		status, body := admin(t, "POST", "/"+c.Prefix+"/_search?request_cache=false", `{"suggest":{"s":{"text":"hunter3","term":{"field":"words"}}}}`)
+		return status != 200 || strings.Contains(body, "hunter2")
+	}
+	if !stored() {
+		t.Fatal("the term was already gone before Expunge")
+	}
+	for deadline := time.Now().Add(4 * time.Minute); stored(); <-time.After(2 * time.Second) {
+		if time.Now().After(deadline) {
+			t.Fatal("the deleted term is still in the index")
+		}
+		check(db.Expunge(t.Context()))
 	}
 }

@@ -64,6 +64,7 @@ func documentOf(d *search.Doc, now time.Time) document {
 	for _, e := range t.Extras {
 		out.Extras = append(out.Extras, e.Term)
 	}
+	out.Extras = append(out.Extras, d.Tags...)
 	out.Words, out.Author, out.Private = b.String(), string(d.Author), &d.Private
 	out.Root, out.Seq = string(d.Root), uint64(d.Seq)
 	return out

@@ -89,6 +89,9 @@ func (b *builder) add(n uint32, d *search.Doc, now time.Time) {
 		for i := range t.Extras {
 			b.kinds[kindExtra].add(t.Extras[i].Term, n, 0)
 		}
+		for _, tag := range d.Tags {
+			b.kinds[kindExtra].add(tag, n, 0)
+		}
 		b.kinds[kindAuthor].add(string(d.Author), n, 0)
 		b.kinds[kindChannel].add(string(d.Channel.Channel), n, 0)
 	}

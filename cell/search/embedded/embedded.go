@@ -306,7 +306,7 @@ func (d *DB) mergeLoop(ctx context.Context) {
 		}
 		for k := d.nextToMerge(); k != nil && ctx.Err() == nil; k = d.nextToMerge() {
 			err := d.withIndex(*k, false, func(p *yearIndex) error {
-				_, err := p.merge(&throttle{ctx: ctx, acquire: d.cfg.Turn})
+				_, err := p.merge(&throttle{ctx: ctx, acquire: d.cfg.Turn}, pickMerge)
 				return err
 			})
 			if err != nil && ctx.Err() == nil { // for example, a full disk; the next Put triggers a retry

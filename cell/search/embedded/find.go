@@ -127,7 +127,7 @@ func (w *collector) collect(s *segment, m match, avgWords float64) {
 // accepts reports whether a document passes the metadata filters and ranks within the current page.
 func (w *collector) accepts(f *docMeta, score float64) bool {
 	switch {
-	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To:
+	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To, w.Replies && len(f.root) == 0:
 		return false
 	case f.private && !w.Everything && !w.mine[topology.ChannelID(f.channel)]:
 		return false

@@ -17,6 +17,7 @@ import (
 // yearIndex is the open index for one workspace generation and year.
 type yearIndex struct {
 	dir     string
+	mergeMu sync.Mutex // serializes merges; acquired before writeMu
 	writeMu sync.Mutex // serializes changes to segs
 	segs    atomic.Pointer[[]*segment]
 	number  atomic.Uint64 // counter for segment file numbers
@@ -162,9 +163,11 @@ func (p *yearIndex) deleteDocs(ctx context.Context, limit int, pred func(*docMet
 
 func (p *yearIndex) empty() bool { return len(*p.segs.Load()) == 0 }
 
-// merge performs one merge, if any is needed.
-func (p *yearIndex) merge(t *throttle) (merged bool, err error) {
-	from := pickMerge(*p.segs.Load())
+// merge merges the segments that pick selects, if any.
+func (p *yearIndex) merge(t *throttle, pick func([]*segment) []*segment) (merged bool, err error) {
+	p.mergeMu.Lock()
+	defer p.mergeMu.Unlock()
+	from := pick(*p.segs.Load())
 	if from == nil {
 		return false, nil
 	}

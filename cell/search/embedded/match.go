@@ -30,6 +30,9 @@ func (w *collector) matches(s *segment, idf []float64) []match {
 		}
 		must = append(must, matchPhrase(s, p, weight))
 	}
+	if len(w.AnyWord) > 0 {
+		must = append(must, matchAny(s, keyWord, w.AnyWord))
+	}
 	if len(w.Authors) > 0 {
 		must = append(must, matchAny(s, keyAuthor, w.Authors))
 	}

@@ -6,6 +6,10 @@
 //	from:ann in:#ops         by a user, in a channel; repeat to match any of several
 //	before:2026-03-01        before a day, month (2026-03) or year
 //	after:2026-03            after it; both also accept a time, 2026-03-01T12:00:00Z
+//	on:2026-03-01            during it; all three also accept today and yesterday
+//	in:@ann                  in the direct conversation with a user
+//	has:link has::tada:      with a link, or with that reaction; also has:reaction and has:pin
+//	is:thread is:dm          a thread reply, a direct message
 package query
 
 import (
@@ -15,7 +19,9 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/search"
+	"parley/cell/search/text"
 	"parley/internal/problem"
+	"parley/internal/wire/emoji"
 )
 
 // Limits of a query.
@@ -32,15 +38,23 @@ type Query struct {
 	From, In  []string // as typed, without @ and #
 	After     time.Time
 	Before    time.Time // zero means no bound
+
+	With                 []string // user names from in:@name
+	Tags                 []string // required tags; see search.Doc
+	Link, Thread, Direct bool     // has:link, is:thread and is:dm
 }
 
-// Parse parses a query. Its errors have kind Invalid and describe the mistake.
-func Parse(s string) (Query, error) {
+// Parse is like ParseAt with the current time in UTC.
+func Parse(s string) (Query, error) { return ParseAt(s, time.Now().UTC()) }
+
+// ParseAt parses a query, with dates in the time zone of now. Its errors have kind Invalid and
+// describe the mistake.
+func ParseAt(s string, now time.Time) (Query, error) {
 	if n := utf8.RuneCountInString(s); n > RunesMax {
-		return Query{}, problem.Field("q", "has %d characters; the limit is %d", n, RunesMax)
+		return Query{}, problem.Field("q", "the query has %d characters; the limit is %d", n, RunesMax)
 	}
 	if !utf8.ValidString(s) {
-		return Query{}, problem.Field("q", "is not valid UTF-8")
+		return Query{}, problem.Field("q", "the query is not valid UTF-8")
 	}
 	var q Query
 	for p := (parser{rest: s}); ; {
@@ -51,7 +65,7 @@ func Parse(s string) (Query, error) {
 		if !more {
 			break
 		}
-		if err := q.add(t); err != nil {
+		if err := q.add(t, now); err != nil {
 			return Query{}, err
 		}
 	}
@@ -67,24 +81,24 @@ func (q *Query) check() error {
 	}
 	switch {
 	case len(q.All)+len(q.None) > PhrasesMax:
-		return problem.Field("q", "has more than %d words and quoted phrases", PhrasesMax)
+		return problem.Field("q", "the query has more than %d words and quoted phrases", PhrasesMax)
 	case words > WordsMax:
-		return problem.Field("q", "has more than %d words, including those in quoted phrases", WordsMax)
-	case len(q.From) > NamesMax || len(q.In) > NamesMax:
-		return problem.Field("q", "has more than %d from: or in: filters", NamesMax)
-	case len(q.All)+len(q.From)+len(q.In) > 0:
+		return problem.Field("q", "the query has more than %d words, including those in quoted phrases", WordsMax)
+	case len(q.From) > NamesMax || len(q.In)+len(q.With) > NamesMax:
+		return problem.Field("q", "the query has more than %d from: or in: filters", NamesMax)
+	case len(q.All)+len(q.From)+len(q.In)+len(q.With)+len(q.Tags) > 0, q.Link, q.Thread, q.Direct, !q.After.IsZero(), !q.Before.IsZero():
 		return nil
 	case len(q.None) > 0:
-		return problem.Field("q", "contains only exclusions; add a search term, or a from: or in: filter")
+		return problem.Field("q", "the query contains only exclusions; add a search term or a filter")
 	default:
-		return problem.Field("q", "must contain a search term, or a from: or in: filter")
+		return problem.Field("q", "the query must contain a search term or a filter")
 	}
 }
 
 // term is one part of a query.
 type term struct {
 	negated bool
-	op      string // "from", "in", "before" or "after"; empty for a word or phrase
+	op      string // the filter's name, such as "from"; empty for a word or phrase
 	value   string
 	raw     string // original text, for error messages
 }
@@ -102,7 +116,7 @@ func (p *parser) next() (t term, more bool, err error) {
 	if len(p.rest) > 1 && p.rest[0] == '-' && p.rest[1] != '-' {
 		t.negated, p.rest = true, p.rest[1:]
 	}
-	for _, op := range []string{"from", "in", "before", "after"} {
+	for _, op := range []string{"from", "in", "before", "after", "on", "has", "is"} {
 		if len(p.rest) > len(op) && p.rest[len(op)] == ':' && strings.EqualFold(p.rest[:len(op)], op) {
 			t.op, p.rest = op, p.rest[len(op)+1:]
 			break
@@ -156,30 +170,56 @@ func shorten(s string) string {
 	return s
 }
 
-func (q *Query) add(t term) error {
+func (q *Query) add(t term, now time.Time) error {
+	if (t.op == "on" || t.op == "has" || t.op == "is") && t.value == "" { // prose, as in "the error is: timeout"
+		t.op, t.value = "", t.op
+	}
 	if t.op != "" && t.negated {
-		return problem.Field("q", "%s: only words and quoted phrases can be excluded with -", shorten(t.raw))
+		return problem.Field("q", "cannot exclude %s: only words and quoted phrases can be excluded with -", shorten(t.raw))
 	}
 	if t.op != "" && strings.TrimSpace(t.value) == "" {
-		return problem.Field("q", "%s: needs a value directly after the colon, with no space", t.op)
+		return problem.Field("q", "the filter %s: needs a value directly after the colon, with no space", t.op)
 	}
 	switch t.op {
 	case "from":
 		q.From = append(q.From, strings.TrimPrefix(t.value, "@"))
 	case "in":
-		q.In = append(q.In, strings.TrimPrefix(t.value, "#"))
-	case "before", "after":
-		first, end, ok := Moment(t.value)
-		switch {
-		case !ok:
-			return problem.Field("q", "%s:%s is not a valid date: use a format like %s", t.op, shorten(t.value), MomentForms)
-		case t.op == "after" && end.After(q.After):
-			q.After = end
-		case t.op == "before" && (q.Before.IsZero() || first.Before(q.Before)):
-			q.Before = first
+		if name, ok := strings.CutPrefix(t.value, "@"); ok {
+			q.With = append(q.With, name)
+		} else {
+			q.In = append(q.In, strings.TrimPrefix(t.value, "#"))
 		}
+	case "before", "after", "on":
+		return q.addDate(t, now)
+	case "has", "is":
+		return q.addAttribute(t)
 	default:
 		q.addPhrase(t)
+	}
+	return nil
+}
+
+// addAttribute adds a has: or is: filter.
+func (q *Query) addAttribute(t term) error {
+	switch t.op + ":" + strings.ToLower(t.value) {
+	case "has:link":
+		q.Link = true
+	case "has:reaction":
+		q.Tags = append(q.Tags, search.TagReaction)
+	case "has:pin":
+		q.Tags = append(q.Tags, search.TagPin)
+	case "is:thread":
+		q.Thread = true
+	case "is:dm":
+		q.Direct = true
+	default:
+		// A shortcode needs its colons, so that Slack's has:star is not mistaken for an emoji.
+		name, ok := emoji.Canonical(t.value)
+		if !ok || t.op != "has" || t.value[0] != ':' && text.Plain(t.value) {
+			return problem.Field("q", "the filter %s is not supported; use has:link, has:pin, has:reaction, "+
+				"a standard emoji such as has::tada:, is:thread or is:dm", shorten(t.raw))
+		}
+		q.Tags = append(q.Tags, search.ReactionTag(name))
 	}
 	return nil
 }
@@ -196,22 +236,3 @@ func (q *Query) addPhrase(t term) {
 		q.All = append(q.All, p)
 	}
 }
-
-// Moment parses a year, month, day or RFC 3339 time and returns the half-open interval that it
-// covers. Dates are in UTC.
-func Moment(s string) (first, end time.Time, ok bool) {
-	for _, f := range []struct {
-		layout        string
-		years, months int
-		days          int
-	}{{layout: "2006", years: 1}, {layout: "2006-01", months: 1}, {layout: "2006-01-02", days: 1}} {
-		if t, err := time.Parse(f.layout, s); err == nil {
-			return t, t.AddDate(f.years, f.months, f.days), true
-		}
-	}
-	t, err := time.Parse(time.RFC3339Nano, s)
-	return t, t.Add(time.Microsecond), err == nil
-}
-
-// MomentForms lists the formats that Moment accepts, for error messages.
-const MomentForms = "2026, 2026-03, 2026-03-01 or 2026-03-01T12:00:00Z"

@@ -38,6 +38,11 @@ func TestParse(t *testing.T) {
 		"https://a.b/c 10.0.0.1":        {All: []search.Phrase{word("https", "a", "b", "c"), word("10", "0", "0", "1")}},
 		":tada: @ann 本":                 {All: []search.Phrase{{Any: []string{":tada:"}}, {Any: []string{"@ann"}}, word("本")}},
 		`a"b c"d`:                       {All: []search.Phrase{word("a"), word("b", "c"), word("d")}},
+		"on:2026-02":                    {After: day(2026, 2, 1), Before: day(2026, 3, 1)},
+		"Has:Link is:thread is:dm":      {Link: true, Thread: true, Direct: true},
+		"has::thumbsup: has:🎉 has:pin":  {Tags: []string{search.ReactionTag("+1"), search.ReactionTag("tada"), search.TagPin}},
+		"in:@ann":                       {With: []string{"ann"}},
+		"error is: x":                   {All: []search.Phrase{word("error"), word("is"), word("x")}},
 		"note:x":                        {All: []search.Phrase{word("note", "x")}},
 		"x --flag":                      {All: []search.Phrase{word("x"), word("flag")}},
 	} {
@@ -53,11 +58,14 @@ func TestParse_Refused(t *testing.T) {
 		"":                                    "a search term",
 		"  -  ()":                             "a search term",
 		"-x":                                  "contains only exclusions",
-		"before:2026":                         "a search term",
+		"has:star":                            "has:star is not supported",
+		"has::partyparrot:":                   "is not supported",
+		"is::tada:":                           "is not supported",
+		"x on:soon":                           "is not a valid date",
 		`x "open`:                             "not closed",
 		"x from: ann":                         "from: needs a value",
 		"x -from:ann":                         "can be excluded",
-		"x before:yesterday":                  "before:yesterday is not a valid date",
+		"x before:soon":                       "before:soon is not a valid date",
 		"x after:2026-13":                     "is not a valid date",
 		"\xff":                                "UTF-8",
 		strings.Repeat("x", 501):              "501 characters",
@@ -73,8 +81,27 @@ func TestParse_Refused(t *testing.T) {
 	}
 }
 
+func TestParseAt_UsesTheTimeZone(t *testing.T) {
+	for _, c := range []struct{ zone, query, want string }{
+		{"America/Los_Angeles", "on:today", "12-24 08:00 for 24h0m0s"},
+		{"America/Los_Angeles", "on:yesterday", "12-23 08:00 for 24h0m0s"},
+		{"America/Los_Angeles", "on:2026-11-01", "11-01 07:00 for 25h0m0s"},
+		{"Asia/Kolkata", "after:2026-12-23 before:2026-12-25", "12-23 18:30 for 24h0m0s"},
+		{"America/Sao_Paulo", "on:2018-11-04", "11-04 03:00 for 23h0m0s"}, // this day had no midnight
+	} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q, err := query.ParseAt(c.query, day(2026, 12, 25).Add(2*time.Hour).In(zone))
+		if got := q.After.UTC().Format("01-02 15:04") + " for " + q.Before.Sub(q.After).String(); err != nil || got != c.want {
+			t.Errorf("%+v: got %s, %v", c, got, err)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{`a "b c" -d from:e in:#f before:2026 after:2025-01-02`, `“x”`, `--`, `-"`, "in:", ":tada: 日本語 @x"} {
+	for _, s := range []string{`a "b c" -d from:e in:#f before:2026 after:2025-01-02`, `“x”`, `--`, `-"`, "in:", "has::+1: is:dm on:today in:@a", ":tada: 日本語 @x"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -85,7 +112,7 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		if len(q.All)+len(q.From)+len(q.In) == 0 {
+		if cmp.Equal(q, query.Query{None: q.None}) {
 			t.Fatalf("%q has no search terms", s)
 		}
 		for _, p := range append(q.All, q.None...) {

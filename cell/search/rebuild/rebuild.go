@@ -21,9 +21,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Directory lists a workspace's channels.
+// Directory lists a workspace's channels and direct conversations by ID. In order of name, the
+// rebuild could miss a channel that is renamed meanwhile, and then sweep its documents.
 type Directory interface {
-	ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]directory.Channel, error)
+	ChannelsAfter(ctx context.Context, p topology.Place, after topology.ChannelID, limit int) ([]directory.Channel, error)
 }
 
 // Messages reads message history. channel.Servers implements it.
@@ -60,13 +61,14 @@ func New(d Directory, m Messages, ix search.Index, now func() time.Time) *Rebuil
 
 // cursor records the progress of a rebuild.
 type cursor struct {
-	Began    int64        `json:"b"`           // Unix milliseconds
-	After    string       `json:"a,omitempty"` // name of the last completed channel
-	Seq      topology.Seq `json:"s,omitempty"` // last indexed seq in the current channel
-	Sweeping bool         `json:"w,omitempty"`
-	Channels int          `json:"c,omitempty"`
-	Messages int          `json:"m,omitempty"`
-	Removed  int          `json:"r,omitempty"`
+	Began    int64              `json:"b"`           // Unix milliseconds
+	After    topology.ChannelID `json:"i,omitempty"` // last completed channel
+	Current  topology.ChannelID `json:"n,omitempty"`
+	Seq      topology.Seq       `json:"s,omitempty"` // last indexed seq in Current
+	Sweeping bool               `json:"w,omitempty"`
+	Channels int                `json:"c,omitempty"`
+	Messages int                `json:"m,omitempty"`
+	Removed  int                `json:"r,omitempty"`
 }
 
 func (r *Rebuilder) parse(s string) (c cursor, err error) {
@@ -119,7 +121,7 @@ func (r *Rebuilder) Step(ctx context.Context, p topology.Place, from string) (ch
 
 // indexChannel indexes the cursor's current channel until it is complete or end has passed.
 func (r *Rebuilder) indexChannel(ctx context.Context, p topology.Place, c *cursor, end time.Time) error {
-	rows, err := r.directory.ListChannels(ctx, p, "", true, c.After, 1)
+	rows, err := r.directory.ChannelsAfter(ctx, p, c.After, 1)
 	if err != nil {
 		return err
 	}
@@ -128,13 +130,16 @@ func (r *Rebuilder) indexChannel(ctx context.Context, p topology.Place, c *curso
 		return nil
 	}
 	ch := topology.ChannelRef{Place: p, Channel: rows[0].ID}
+	if c.Current != ch.Channel {
+		c.Current, c.Seq = ch.Channel, 0
+	}
 	for r.now().Before(end) {
 		ms, err := r.messages.Page(ctx, ch, history.PageQuery{Forward: true, After: c.Seq, Limit: pageSize})
 		if err != nil {
 			return err
 		}
 		if len(ms) == 0 {
-			c.After, c.Seq, c.Channels = rows[0].Name, 0, c.Channels+1
+			c.After, c.Channels = ch.Channel, c.Channels+1
 			return nil
 		}
 		if err := r.put(ctx, ch, ms, rows[0].Private, c); err != nil {
@@ -173,7 +178,7 @@ func (r *Rebuilder) put(ctx context.Context, ch topology.ChannelRef, ms []histor
 func docsOf(ch topology.ChannelRef, ms []history.Message, private bool) []search.Doc {
 	docs := make([]search.Doc, len(ms))
 	for i := range ms {
-		docs[i] = search.DocOf(ch, &ms[i].Change, private)
+		docs[i] = search.Build(ch, &ms[i], private)
 	}
 	return docs
 }

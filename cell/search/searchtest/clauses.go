@@ -48,6 +48,27 @@ func testDeletions(w *fixture) {
 	w.expectHits(queryFor("words"), "m2", "m1")
 }
 
+func testAttributes(w *fixture) {
+	liked, reply := message(0, "m1", "see http://a"), message(1, "m2", "see https://b")
+	liked.Tags, reply.Root = []string{search.TagPin, search.ReactionTag("+1::skin-tone-2")}, "m1"
+	w.put(liked, reply, message(2, "m3", "see has:pin"))
+	for _, q := range []search.Query{queryFor(), queryFor("see")} {
+		q.AnyWord = []string{"http", "https"}
+		w.expectHits(q, "m2", "m1")
+		q.AnyWord, q.Replies = nil, true
+		w.expectHits(q, "m2")
+	}
+	q := queryFor()
+	for _, tag := range liked.Tags {
+		q.All = []search.Phrase{{Any: []string{tag}}}
+		w.expectHits(q, "m1")
+	}
+	w.expectHits(queryFor("pin"), "m3")
+	liked.Version, liked.Tags = 2, nil
+	w.put(liked)
+	w.expectHits(q)
+}
+
 func testVisibility(w *fixture) {
 	for i := range 3 {
 		id := fmt.Sprintf("m%d", i)

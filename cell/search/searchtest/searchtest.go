@@ -39,6 +39,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"1 writes survive a crash", testDurability},
 		{"3 phrase matching", testPhrases},
 		{"3 filters", testFilters},
+		{"3 tags, replies and alternative words", testAttributes},
 		{"3 access control", testAccess},
 		{"3 thousands of channels", testManyChannels},
 		{"3 relevance order", testRelevance},

@@ -75,6 +75,14 @@ func (x *Index) Sweep(ctx context.Context, p topology.Place, before time.Time, l
 	return n + more, err
 }
 
+// Expunge implements search.Expunger for the new index. Finish removes the files of the old one.
+func (x *Index) Expunge(ctx context.Context) error {
+	if e, ok := x.Store.(search.Expunger); ok {
+		return e.Expunge(ctx)
+	}
+	return nil
+}
+
 // ForgetDocs implements purge.Index.
 func (x *Index) ForgetDocs(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
 	if !x.finished.Load() {

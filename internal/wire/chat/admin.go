@@ -141,6 +141,22 @@ type ImportMessage struct {
 	TS      Timestamp       `json:"ts" format:"date-time"`
 	Text    string          `json:"text"`
 	RootSeq topology.Seq    `json:"root_seq,omitempty" doc:"seq of the thread's root message; 0 for a top-level message"`
+
+	EditedTS  *Timestamp       `json:"edited_ts,omitempty" format:"date-time" doc:"marks the message as edited at this time"`
+	PinnedBy  topology.UserID  `json:"pinned_by,omitempty"`
+	Reactions []ImportReaction `json:"reactions,omitempty" maxItems:"50"`
+	Broadcast bool             `json:"broadcast,omitempty" doc:"also show the reply in the channel; the copy takes the next seq and the microsecond after ts"`
+}
+
+// ImportReaction lists the users who reacted to an imported message with one emoji.
+type ImportReaction struct {
+	Name    string            `json:"name" doc:"emoji name"`
+	UserIDs []topology.UserID `json:"user_ids" maxItems:"2000"`
+}
+
+// FinishDMImportRequest is the body of POST /api/v1/admin/channels/{id}/import/finish_dm.
+type FinishDMImportRequest struct {
+	UserIDs []topology.UserID `json:"user_ids" minItems:"1" maxItems:"9" doc:"all members of the conversation"`
 }
 
 // ImportRequest is the body of POST /api/v1/admin/channels/{id}/import.
@@ -156,4 +172,6 @@ type ImportRequest struct {
 type ImportResponse struct {
 	Imported uint64       `json:"imported" doc:"total number of messages imported; with at_rev, the number in this batch"`
 	Rev      topology.Rev `json:"rev" doc:"the channel's revision after this batch"`
+
+	SkippedPins int `json:"skipped_pins,omitempty" doc:"number of messages in this batch that were imported unpinned because the channel has reached its pin limit"`
 }

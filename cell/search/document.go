@@ -1,0 +1,60 @@
+package search
+
+import (
+	"slices"
+
+	"parley/cell/change"
+	"parley/cell/history"
+	"parley/internal/topology"
+	"parley/internal/wire/emoji"
+)
+
+// Tags describe a message's state rather than its text. They are stored in indexes and must never
+// change. See also ReactionTag.
+const (
+	TagReaction = "has:reaction"
+	TagPin      = "has:pin"
+)
+
+// ReactionTag returns the tag of messages that have a reaction with the given canonical name.
+func ReactionTag(name string) string { return "has::" + name }
+
+// Build returns the document for a message's current state. The indexer, the rebuild and the
+// degraded search all use it. The document keeps the message's original timestamp, which selects the
+// index, and its version is the rev of the latest change.
+//
+// The channel's copy of a broadcast reply becomes a tombstone, so that a search finds the reply once.
+func Build(ch topology.ChannelRef, m *history.Message, private bool) Doc {
+	d := Doc{
+		Channel: ch, ID: m.ID, Version: max(m.Rev, m.AmendedRev), TS: m.TS, Seq: m.Seq, Root: m.Root, Author: m.Author, Private: private,
+		Gone: m.IsDeleted() || m.Root == "" && m.Flags&change.Broadcast != 0,
+	}
+	if !d.Gone {
+		d.Text, d.Tags = m.Text, tagsOf(m)
+	}
+	return d
+}
+
+// DocOf returns the document of the message that c posts or amends, using only the change. It has no
+// tags and, for a reaction or pin, no text.
+func DocOf(ch topology.ChannelRef, c *change.Change, private bool) Doc {
+	m := history.Message{Change: *c}
+	if t := c.Target; t != nil && c.Kind.Amends() {
+		m.ID, m.Root, m.Seq, m.TS, m.Author, m.Flags = t.ID, t.Root, t.Seq, t.TS, t.Author, c.Flags|t.Flags
+	}
+	if c.Kind == change.MessageDeleted {
+		m.DeletedRev = c.Rev
+	}
+	return Build(ch, &m, private)
+}
+
+func tagsOf(m *history.Message) (tags []string) {
+	if m.PinnedBy != "" {
+		tags = append(tags, TagPin)
+	}
+	for _, r := range m.Reactions {
+		tags = append(tags, TagReaction, ReactionTag(r.Emoji), ReactionTag(emoji.Base(r.Emoji)))
+	}
+	slices.Sort(tags)
+	return slices.Compact(tags)
+}
