@@ -54,6 +54,7 @@ func (s *Server) maintenanceLoop(ctx context.Context) {
 		for i := range s.held {
 			if sh := s.held[i].Load(); sh != nil {
 				sh.evictDeleted()
+				sh.trackers.expire()
 				sh.clean(ctx)
 			}
 		}
