@@ -41,3 +41,24 @@ func (c *Cluster) Move(ctx context.Context) error {
 	}
 	return err
 }
+
+// Precopy copies the first workspace to the other cell. cutOver completes the move.
+func (c *Cluster) Precopy(ctx context.Context) (cutOver func(context.Context) error, err error) {
+	w, to, err := c.moveTarget()
+	if err != nil {
+		return nil, err
+	}
+	var move struct {
+		Number string `json:"number"`
+	}
+	if err := c.command(ctx, moveTimeout, &move, "workspace", "move", w.Slug, "--to", string(to), "--precopy", "1h"); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) error {
+		err := c.command(ctx, moveTimeout, &struct{}{}, "migration", "switch", move.Number)
+		if err == nil {
+			w.Cell = to
+		}
+		return err
+	}, nil
+}

@@ -149,17 +149,11 @@ func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) err
 	if m.Sockets < movingMembers || m.Sockets%movingMembers != 0 || m.PerS < 1 || m.Moves < 1 || m.Every < 1 {
 		return problem.Field("sockets", "must be a multiple of %d, with at least 1 post per second and 1 move", movingMembers)
 	}
-	users, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "moving", Users: m.Sockets, Channels: m.Sockets / movingMembers, Members: movingMembers})
+	t, err := m.connect(ctx, e, in)
 	if err != nil {
 		return err
 	}
-	defer users.Close()
-	probe, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "probe", Users: probes, Channels: probes / 2, Members: 2})
-	if err != nil {
-		return err
-	}
-	defer probe.Close()
-	t := &moveLoad{users: users, probe: probe, perS: m.PerS}
+	defer t.close()
 	noMove := func(ctx context.Context) error { return sleep.For(ctx, moveBaselineDuration) }
 	if _, err := t.maxLatencyDuring(ctx, noMove); err != nil { // warm-up
 		return err
@@ -185,6 +179,20 @@ func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) err
 	}
 	to.counts = addCounts(to.counts, t.counts)
 	return nil
+}
+
+// connect seeds the users and probes and opens their sockets.
+func (m Moving) connect(ctx context.Context, e *Env, in moveEnv) (*moveLoad, error) {
+	users, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "moving", Users: m.Sockets, Channels: m.Sockets / movingMembers, Members: movingMembers})
+	if err != nil {
+		return nil, err
+	}
+	probe, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "probe", Users: probes, Channels: probes / 2, Members: 2})
+	if err != nil {
+		users.Close()
+		return nil, err
+	}
+	return &moveLoad{users: users, probe: probe, perS: m.PerS}, nil
 }
 
 func (m Moving) connectUsers(ctx context.Context, e *Env, in moveEnv, s cluster.Seed) (*load.Load, error) {
@@ -232,6 +240,11 @@ type moveLoad struct {
 	users, probe *load.Load
 	perS         int
 	counts       load.Counts
+}
+
+func (t *moveLoad) close() {
+	t.probe.Close()
+	t.users.Close()
 }
 
 // move moves the workspace once.
