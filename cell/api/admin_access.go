@@ -47,7 +47,7 @@ func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[ch
 	if err := chat.CheckTopic(in.Body.Why); err != nil || in.Body.Why == "" {
 		return nil, problem.Field("why", "must be a reason of 1 to %d characters", chat.TopicRunesMax)
 	}
-	if _, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
+	if _, err := a.adminVisibleChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	l, err := a.recordAdminAccess(ctx, c, in.Channel, in.Body.Why)
@@ -87,10 +87,7 @@ func (a *API) listAdminAccess(ctx context.Context, in *channelIn) (*body[chat.Lo
 // checkAdminAccess returns a private channel for an admin who is not a member, provided that the
 // admin has an unexpired access record. For a legacy token it creates the record.
 func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
-	row, err := a.directory.Channel(ctx, c.Place, ch)
-	if problem.Is(err, problem.NotFound) {
-		return directory.Channel{}, problem.New(problem.NotFound, "no such channel")
-	}
+	row, err := a.adminVisibleChannel(ctx, c, ch)
 	if err != nil || row.Importing { // a channel that is being imported has no members yet
 		return row, err
 	}
@@ -106,4 +103,10 @@ func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.Channe
 		return directory.Channel{}, err
 	}
 	return row, nil
+}
+
+// adminVisibleChannel returns a channel for an admin operation. Direct conversations are NotFound,
+// even the admin's own.
+func (a *API) adminVisibleChannel(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
+	return directory.Readable(ctx, a.directory, c.Place, "", true, ch)
 }

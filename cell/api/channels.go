@@ -18,11 +18,17 @@ type Channels interface {
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
 	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
 	FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f directory.ChannelFilter, after string, limit int) ([]directory.Channel, error)
+	Memberships
+	Imports(ctx context.Context, p topology.Place, after string, limit int) ([]directory.Channel, error)
+	FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error
+}
+
+// Memberships provides access to the members of channels and direct conversations.
+type Memberships interface {
 	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error)
 	Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error)
 	MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error)
-	Imports(ctx context.Context, p topology.Place, after string, limit int) ([]directory.Channel, error)
-	FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error
+	Conversations(ctx context.Context, p topology.Place, u topology.UserID, onlyOpen bool, after topology.ChannelID, limit int) ([]directory.Conversation, error)
 }
 
 // Roster changes memberships; see package roster.
@@ -31,6 +37,10 @@ type Roster interface {
 	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
 	Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error)
 	Delete(ctx context.Context, ch topology.ChannelRef, atRev topology.Rev, by topology.UserID) error
+	Update(ctx context.Context, ref topology.ChannelRef, by topology.UserID, edit directory.ChannelEdit) (directory.Channel, error)
+	LogDefaultJoins(ctx context.Context, p topology.Place)
+	OpenConversation(ctx context.Context, p topology.Place, u topology.UserID, others []topology.UserID) (directory.Channel, error)
+	CloseConversation(ctx context.Context, ref topology.ChannelRef, u topology.UserID) error
 }
 
 type pageIn struct {
@@ -58,6 +68,8 @@ func (a *API) registerChannels(doc huma.API) {
 	route(a, doc, http.MethodGet, "/api/v1/channels", "list-channels", "List the channels visible to the caller", http.StatusOK, 0, a.listChannels)
 	route(a, doc, http.MethodPost, "/api/v1/channels", "create-channel", "Create a channel and join it", http.StatusCreated, chat.BodyBytesMax, a.createChannel)
 	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}", "get-channel", "Get a channel", http.StatusOK, 0, a.getChannel)
+	route(a, doc, http.MethodPatch, "/api/v1/channels/{channel_id}", "update-channel", "Change a channel's name, topic or other settings", http.StatusOK, chat.BodyBytesMax, a.updateChannel)
+	a.registerConversations(doc)
 }
 
 func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.ChannelPage], error) {
@@ -142,14 +154,14 @@ func (a *API) describeChannel(ctx context.Context, c caller, row directory.Chann
 	if err != nil {
 		return chat.Channel{}, err
 	}
+	var m directory.Membership
 	var member bool
 	if c.User != "" {
-		if _, member, err = a.directory.Member(ctx, c.Place, row.ID, c.User); err != nil {
+		if m, member, err = a.directory.Member(ctx, c.Place, row.ID, c.User); err != nil {
 			return chat.Channel{}, err
 		}
 	}
-	return chat.Channel{
-		ID: row.ID, Name: row.Name, Topic: row.Topic, Private: row.Private, CreatedBy: row.CreatedBy,
-		CreatedTS: chat.Timestamp(row.CreatedTS), IsMember: member, MemberCount: n,
-	}, nil
+	out := row.ToWire(member, n)
+	out.Closed = m.Closed
+	return out, nil
 }

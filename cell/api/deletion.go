@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
@@ -25,6 +26,13 @@ func (a *API) deleteChannel(ctx context.Context, in *deleteChannelIn) (*struct{}
 	c, err := requireAdmin(ctx)
 	if err != nil {
 		return nil, err
+	}
+	row, err := a.directory.Channel(ctx, c.Place, in.Channel)
+	if err != nil && !problem.Is(err, problem.NotFound) { // a retry no longer finds the row
+		return nil, err
+	}
+	if row.IsDirect() {
+		return nil, problem.New(problem.NotFound, "no such channel")
 	}
 	return nil, a.roster.Delete(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.AtRev, c.User)
 }

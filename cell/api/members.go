@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -16,6 +18,7 @@ type membersIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	After   topology.UserID    `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"1000" default:"200"`
+	IDs     string             `query:"ids" doc:"up to 200 comma-separated user IDs: return those who are members, without pagination"`
 }
 
 type addMembersIn struct {
@@ -46,7 +49,7 @@ func (a *API) join(ctx context.Context, in *channelIn) (*body[chat.MembershipRes
 	if err != nil {
 		return nil, err
 	}
-	if row.Private && !c.Admin {
+	if row.Private && !row.IsDirect() && !c.Admin {
 		return nil, problem.New(problem.Denied, "cannot join a private channel; ask a member to add you")
 	}
 	return a.add(ctx, c, in.Channel, []topology.UserID{c.User})
@@ -87,7 +90,7 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.
 		if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 			return nil, err
 		}
-		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err == nil && row.Private && row.CreatedBy == in.User && !c.Admin {
+		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err == nil && row.Private && !row.IsDirect() && row.CreatedBy == in.User && !c.Admin {
 			return nil, problem.New(problem.Denied, "only an admin can remove the creator of a private channel")
 		}
 	}
@@ -97,20 +100,13 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.
 // channelForMembership returns the channel if the caller may see its members. Admins can manage the
 // members of any private channel, since every change is announced in the channel.
 func (a *API) channelForMembership(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
-	if !c.Admin {
-		return a.readableChannel(ctx, c, ch)
-	}
-	row, err := a.directory.Channel(ctx, c.Place, ch)
-	if problem.Is(err, problem.NotFound) {
-		err = problem.New(problem.NotFound, "no such channel")
-	}
-	return row, err
+	return directory.Readable(ctx, a.directory, c.Place, c.User, c.Admin, ch)
 }
 
 // checkNotLastMember returns an error if the caller is the only member of a private channel.
 func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.ChannelID) error {
 	row, err := a.channelForMembership(ctx, c, ch)
-	if err != nil || !row.Private {
+	if err != nil || !row.Private || row.IsDirect() {
 		return err
 	}
 	us, err := a.directory.Members(ctx, c.Place, ch, "", 2)
@@ -160,6 +156,9 @@ func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.Member
 	if _, err := a.channelForMembership(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
+	if in.IDs != "" {
+		return a.filterMembers(ctx, c, in.Channel, strings.Split(in.IDs, ","))
+	}
 	us, err := a.directory.Members(ctx, c.Place, in.Channel, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
@@ -171,6 +170,28 @@ func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.Member
 	}
 	if out.UserIDs == nil {
 		out.UserIDs = []topology.UserID{}
+	}
+	return respond(out), nil
+}
+
+// memberIDsMax limits the users in one membership lookup.
+const memberIDsMax = 200
+
+// filterMembers returns the given users who are members of a channel.
+func (a *API) filterMembers(ctx context.Context, c caller, ch topology.ChannelID, ids []string) (*body[chat.MemberPage], error) {
+	if len(ids) > memberIDsMax {
+		return nil, problem.Field("ids", "must contain at most %d users", memberIDsMax)
+	}
+	slices.Sort(ids)
+	out := chat.MemberPage{UserIDs: []topology.UserID{}}
+	for _, id := range slices.Compact(ids) {
+		_, member, err := a.directory.Member(ctx, c.Place, ch, topology.UserID(id))
+		if err != nil {
+			return nil, err
+		}
+		if member {
+			out.UserIDs = append(out.UserIDs, topology.UserID(id))
+		}
 	}
 	return respond(out), nil
 }

@@ -23,20 +23,23 @@ const KnownMax = time.Minute
 // new member can post immediately. No entry that all posts to a channel depend on has a TTL,
 // because its expiry would block every post to a busy channel on a slow directory.
 type admissionCache struct {
-	dir Directory
-	now func() time.Time
+	dir     Directory
+	mutable MutableDirectory // dir, or nil if its channels have no rules
+	now     func() time.Time
 
 	mu              sync.Mutex
 	openPlaces      map[topology.Place]struct{}  // workspaces found open since the last shard acquisition
-	infos           map[topology.ChannelRef]Info // rows are immutable, except during an import or deletion, when they are not cached
+	infos           map[topology.ChannelRef]Info // only rows that accept posts without further directory changes
 	members         map[memberID]time.Time
-	channelVersions map[topology.ChannelRef]uint64 // incremented on a membership change, so that older in-flight lookups are not cached
+	channelVersions map[topology.ChannelRef]uint64 // incremented on every invalidation, so that older in-flight lookups are not cached
 	version         uint64                         // like channelVersions, but for all channels
 
 	// shutCount counts how many times a workspace has been closed to writes for a move. A request
 	// reads it before admission. If it has changed by commit time, the request must be admitted
 	// again.
 	shutCount atomic.Uint64
+	// ruleChanges counts calls to revokeRules. While it is unchanged, staging a write needs no lock.
+	ruleChanges atomic.Uint64
 }
 
 type memberID struct {
@@ -45,8 +48,9 @@ type memberID struct {
 }
 
 func newAdmissionCache(d Directory, now func() time.Time) *admissionCache {
+	mutable, _ := d.(MutableDirectory)
 	return &admissionCache{
-		dir: d, now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
+		dir: d, mutable: mutable, now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
 		members: map[memberID]time.Time{}, channelVersions: map[topology.ChannelRef]uint64{},
 	}
 }
@@ -63,9 +67,8 @@ func (c *admissionCache) invalidateAll() {
 	clear(c.channelVersions)
 }
 
-// invalidateMembers drops cached memberships so that a removal takes effect immediately. The
-// directory has already applied the removal.
-func (c *admissionCache) invalidateMembers(ref topology.ChannelRef, us []topology.UserID) {
+// invalidate drops a cached membership or, if u is empty, the channel's cached row.
+func (c *admissionCache) invalidate(ref topology.ChannelRef, u topology.UserID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.channelVersions) >= maxAdmissionEntries {
@@ -73,17 +76,52 @@ func (c *admissionCache) invalidateMembers(ref topology.ChannelRef, us []topolog
 		c.version++
 	}
 	c.channelVersions[ref]++
-	for _, u := range us {
+	if u == "" {
+		delete(c.infos, ref)
+	} else {
 		delete(c.members, memberID{ref, u})
 	}
 }
 
-// invalidateChannel drops the cached row of a channel that is being deleted.
-func (c *admissionCache) invalidateChannel(ref topology.ChannelRef) {
-	c.invalidateMembers(ref, nil)
+// revokeRules makes the writes that were admitted to a channel so far fail checkRules.
+func (c *admissionCache) revokeRules(ref topology.ChannelRef) {
+	c.invalidate(ref, "")
+	c.ruleChanges.Add(1)
+}
+
+// checkRules enforces a channel's rules on a write that is being staged.
+func (c *admissionCache) checkRules(ref topology.ChannelRef, a admitted) error {
+	if c.ruleChanges.Load() == a.asOf.ruleChanges {
+		return a.refusal
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.infos, ref)
+	if !c.unchangedLocked(ref, a.asOf) {
+		return errReadmit
+	}
+	return a.refusal
+}
+
+func (c *admissionCache) versionLocked(ref topology.ChannelRef) cacheVersion {
+	return cacheVersion{c.ruleChanges.Load(), c.version, c.channelVersions[ref]}
+}
+
+func (c *admissionCache) unchangedLocked(ref topology.ChannelRef, v cacheVersion) bool {
+	return c.version == v.all && c.channelVersions[ref] == v.channel
+}
+
+// directoryChanged applies one of the directory's invalidations; see MutableDirectory.Watch. Member
+// lists follow the log, so they only need a reload if the directory cannot say what has changed.
+func (s *Server) directoryChanged(ref topology.ChannelRef, u topology.UserID) {
+	if ref.Channel != "" {
+		s.admission.invalidate(ref, u)
+		return
+	}
+	for i := range s.held {
+		if sh := s.held[i].Load(); sh != nil {
+			sh.members.expireAll() // a reload also refreshes the channel's row
+		}
+	}
 }
 
 // checkOpen returns a Moved error unless the workspace is open in this cell. The first check after
@@ -125,6 +163,7 @@ func (c *admissionCache) writableInfo(ctx context.Context, ref topology.ChannelR
 func (c *admissionCache) cachedInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {
 	c.mu.Lock()
 	known, ok := c.infos[ref]
+	known.asOf = c.versionLocked(ref)
 	c.mu.Unlock()
 	if ok {
 		return known, nil
@@ -135,19 +174,20 @@ func (c *admissionCache) cachedInfo(ctx context.Context, ref topology.ChannelRef
 // freshInfo reads the channel's row from the directory and updates the cache.
 func (c *admissionCache) freshInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {
 	c.mu.Lock()
-	channelVersion, version := c.channelVersions[ref], c.version
+	asOf := c.versionLocked(ref)
 	c.mu.Unlock()
 	info, err := c.dir.ChannelInfo(ctx, ref)
+	info.asOf = asOf
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return Info{}, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err != nil || info.Importing || info.Deleting {
+	if err != nil || info.Importing || info.Deleting || info.Blocked || info.Closed {
 		delete(c.infos, ref)
 		return info, err
 	}
-	if c.channelVersions[ref] == channelVersion && c.version == version {
+	if c.unchangedLocked(ref, asOf) {
 		putBounded(c.infos, ref, info)
 	}
 	return info, nil
@@ -167,7 +207,7 @@ func (c *admissionCache) checkMember(ctx context.Context, ref topology.ChannelRe
 	id, now := memberID{ref, u}, c.now()
 	c.mu.Lock()
 	at, ok := c.members[id]
-	channelVersion, version := c.channelVersions[ref], c.version
+	asOf := c.versionLocked(ref)
 	c.mu.Unlock()
 	if ok && now.Sub(at) < KnownMax {
 		return nil
@@ -181,7 +221,7 @@ func (c *admissionCache) checkMember(ctx context.Context, ref topology.ChannelRe
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.channelVersions[ref] == channelVersion && c.version == version {
+	if c.unchangedLocked(ref, asOf) {
 		putBounded(c.members, id, now)
 	}
 	return nil
@@ -192,22 +232,4 @@ func putBounded[K comparable, V any](m map[K]V, k K, v V) {
 		clear(m)
 	}
 	m[k] = v
-}
-
-// admit checks that the author may post to the channel and returns the channel's row.
-func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
-	if err := s.admission.checkOpen(ctx, p.Channel.Place); err != nil {
-		return Info{}, err
-	}
-	info, err := s.admission.writableInfo(ctx, p.Channel)
-	if err != nil {
-		return Info{}, err
-	}
-	if err := sh.checkMember(ctx, p.Channel, info, p.Author); err != nil {
-		return Info{}, err
-	}
-	if info.Importing {
-		return Info{}, problem.New(problem.Conflict, "the channel is being imported; post when the import is finished")
-	}
-	return info, nil
 }

@@ -11,8 +11,8 @@ import (
 // client_msg_id, which must not contain control characters.
 const memberKeyPrefix = "\x1f"
 
-// Member commits a membership change if this server owns the shard. The caller must already have
-// updated the directory.
+// Member commits a change of members or settings if this server owns the shard. The caller must
+// already have updated the directory.
 func (s *Server) Member(ctx context.Context, m Member) (change.Change, error) {
 	c, err := withReadmission(func() (change.Change, error) { return s.member(ctx, m) })
 	s.countError(err)
@@ -20,12 +20,7 @@ func (s *Server) Member(ctx context.Context, m Member) (change.Change, error) {
 }
 
 func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
-	switch m.Kind {
-	case change.Created, change.Joined, change.Left, change.Deleted:
-	default:
-		return change.Change{}, problem.New(problem.Internal, "change kind %d is not a membership change", m.Kind)
-	}
-	if err := checkKey(m.Key); err != nil {
+	if err := m.check(); err != nil {
 		return change.Change{}, err
 	}
 	sh, err := s.ownedShard(m.Channel)
@@ -36,10 +31,7 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 	if err := s.admission.checkOpen(ctx, m.Channel.Place); err != nil {
 		return change.Change{}, err
 	}
-	if m.Kind == change.Deleted {
-		s.admission.invalidateChannel(m.Channel)
-		sh.members.invalidate(m.Channel)
-	}
+	sh.invalidateBefore(m)
 	info, err := s.admission.cachedInfo(ctx, m.Channel)
 	if err != nil {
 		return change.Change{}, err
@@ -47,18 +39,56 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 	if info.Importing && m.Kind != change.Created && m.Kind != change.Deleted {
 		return change.Change{}, problem.New(problem.Conflict, "the channel is being imported; change its members when the import is finished")
 	}
-	if m.Kind == change.Left {
-		s.admission.invalidateMembers(m.Channel, m.Subjects)
-	}
 	c, err := sh.acquire(ctx, m.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
 	defer sh.release(c)
+	if m.Kind == Barrier {
+		return sh.barrier(ctx, c, shutCount)
+	}
+	return sh.commitMember(ctx, c, m, shutCount)
+}
+
+func (m Member) check() error {
+	switch m.Kind {
+	case change.Created, change.Joined, change.Left, change.Deleted, Barrier:
+	case change.Updated:
+		if m.Text == "" {
+			return problem.New(problem.Unavailable, "the channel update has no settings; upgrade the process that sent it")
+		}
+	default:
+		return problem.New(problem.Internal, "change kind %d is not a membership change", m.Kind)
+	}
+	return checkKey(m.Key)
+}
+
+// invalidateBefore evicts what m has changed in the directory. Another process may have written it,
+// and the change feed would report it too late.
+func (sh *shard) invalidateBefore(m Member) {
+	admission := sh.s.admission
+	switch m.Kind {
+	case change.Left:
+		for _, u := range m.Subjects {
+			admission.invalidate(m.Channel, u)
+		}
+	case change.Deleted:
+		sh.members.invalidate(m.Channel)
+		fallthrough
+	case change.Updated:
+		if admission.mutable != nil {
+			admission.mutable.Invalidate(m.Channel)
+		}
+		admission.invalidate(m.Channel, "")
+	default:
+	}
+}
+
+func (sh *shard) commitMember(ctx context.Context, c *openChannel, m Member, shutCount uint64) (_ change.Change, err error) {
 	op := &memberOp{Member: m}
 	if m.Key != "" {
 		op.key = keyID{m.Author, memberKeyPrefix + m.Key}
-		if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
+		if op.lookup, err = c.lookupKey(ctx, op.key, sh.s.now()); err != nil {
 			return change.Change{}, err
 		}
 		if op.lookup.change != nil {
@@ -70,7 +100,7 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 			return last, err
 		}
 	}
-	req := newRequest(c, shutCount, 1, 32*len(m.Subjects), op.stage)
+	req := newRequest(c, shutCount, 1, 32*len(m.Subjects)+len(m.Text), op.stage)
 	req.allowDeleted = true
 	res, err := sh.submit(ctx, req)
 	return res.change, err
@@ -101,8 +131,12 @@ func (op *memberOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	case op.Kind == change.Deleted && op.AtRev != 0 && op.AtRev != d.head.Rev:
 		return result{}, false, problem.New(problem.Conflict, "the channel is at rev %d, not %d: review the newer changes, then retry the deletion with the current rev", d.head.Rev, op.AtRev)
 	}
-	d.channel.sh.members.recordChange(op.Channel, op.Kind, op.Subjects)
-	c := change.Change{Kind: op.Kind, Author: op.Author, ClientMsgID: op.key.key, Subjects: op.Subjects}
+	if op.Kind == change.Updated {
+		d.channel.sh.s.admission.revokeRules(op.Channel)
+	} else {
+		d.channel.sh.members.recordChange(op.Channel, op.Kind, op.Subjects)
+	}
+	c := change.Change{Kind: op.Kind, Author: op.Author, ClientMsgID: op.key.key, Subjects: op.Subjects, Text: op.Text}
 	return result{change: d.add(c, 0, 0, 0, 0)}, true, nil
 }
 

@@ -21,7 +21,7 @@ const (
 	// per channel. At about 100 bytes per entry, a server that owns all shards uses at most 50 MB.
 	maxMembershipEntries = 4096
 	// memberLoadQueueSize limits a server's queued member list loads. Excess loads are dropped and
-	// requested again on next use.
+	// requested again after memberLoadRetryDelay.
 	memberLoadQueueSize = 1024
 	// memberLoadTimeout limits the time to load one member list.
 	memberLoadTimeout = 5 * time.Second
@@ -220,6 +220,15 @@ func (mc *membershipCache) invalidate(ref topology.ChannelRef) {
 	mc.invalidateLocked(ref)
 }
 
+// expireAll makes every list due for a reload on its next use.
+func (mc *membershipCache) expireAll() {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	for _, r := range mc.lists {
+		r.due = time.Time{}
+	}
+}
+
 // makeRoom evicts lists that were not used since the last scan and reports whether n more entries
 // fit. Recently used lists are kept; otherwise two large channels would evict each other on every
 // post. The caller must hold mu.
@@ -271,8 +280,8 @@ func (sh *shard) scheduleMemberLoad(ref topology.ChannelRef, prefetch bool) {
 	}
 	select {
 	case queue <- memberLoad{sh, ref, r}:
-	default:
-		sh.members.invalidate(ref)
+	default: // keep the current list, which is still accurate
+		sh.members.finishLoad(ref, r, nil, false, problem.New(problem.Exhausted, "the member load queue is full"), time.Now())
 	}
 }
 
@@ -284,6 +293,9 @@ const maxPrefetchDelay = 5 * time.Millisecond
 // memberLoadLoop loads member lists one at a time until ctx is canceled. Each load also caches
 // everything else needed to admit a post during a directory outage.
 func (s *Server) memberLoadLoop(ctx context.Context) {
+	if dir := s.admission.mutable; dir != nil {
+		defer dir.Watch(s.directoryChanged)()
+	}
 	for {
 		select {
 		case w := <-s.memberLoads:
@@ -326,17 +338,18 @@ func (s *Server) fetchMembers(ctx context.Context, ref topology.ChannelRef) (us 
 // checkMember returns an error unless u is a member of the channel.
 func (sh *shard) checkMember(ctx context.Context, ref topology.ChannelRef, info Info, u topology.UserID) error {
 	in, left := sh.members.lookup(ref, u)
-	switch {
-	case left:
+	if left {
 		return info.notMemberError()
-	case in:
+	}
+	sh.scheduleMemberLoad(ref, false) // on a hit too, or a list that is always hit would never be reloaded
+	if in {
 		return nil
 	}
-	sh.scheduleMemberLoad(ref, false)
 	return sh.s.admission.checkMember(ctx, ref, info, u)
 }
 
-// checkStillMember returns an error if u was removed from the channel after the post was admitted.
+// checkStillMember returns an error if u was removed from the channel after the write was admitted,
+// or if the channel's rules do not allow the write at this point in the log.
 func (sh *shard) checkStillMember(ref topology.ChannelRef, info Info, u topology.UserID, removals uint64) error {
 	switch left, unsure := sh.members.removedSince(ref, u, removals); {
 	case left:
@@ -344,7 +357,7 @@ func (sh *shard) checkStillMember(ref topology.ChannelRef, info Info, u topology
 	case unsure:
 		return problem.New(problem.Unavailable, "cannot verify membership while many members are being removed; try again")
 	}
-	return nil
+	return sh.s.admission.checkRules(ref, info.admitted)
 }
 
 // hasMembershipChange reports whether cs contains a membership change.

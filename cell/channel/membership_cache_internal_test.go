@@ -208,3 +208,20 @@ func TestRolls_LeftSince(t *testing.T) {
 		t.Error("a post that arrived after the removals is rejected")
 	}
 }
+
+func TestMembershipCache_AHitReloadsAnOldList(t *testing.T) {
+	for age, want := range map[time.Duration]int{0: 0, memberListTTL: 1} {
+		sh := &shard{s: &Server{memberLoads: make(chan memberLoad, 2)}}
+		loadedAt := time.Now().Add(-age)
+		list, _ := sh.members.beginLoad(rollRef, loadedAt, false)
+		sh.members.finishLoad(rollRef, list, []topology.UserID{"U1"}, true, nil, loadedAt)
+		for range 2 {
+			if err := sh.checkMember(t.Context(), rollRef, Info{}, "U1"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := len(sh.s.memberLoads); got != want {
+			t.Errorf("%d reloads of a list that is %s old, want %d", got, age, want)
+		}
+	}
+}

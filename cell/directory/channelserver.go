@@ -15,10 +15,15 @@ type Rows interface {
 	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error)
 	Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error)
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
+	User(ctx context.Context, p topology.Place, u topology.UserID) (User, error)
+	NeedsOpening(ctx context.Context, ref topology.ChannelRef, u topology.UserID) (bool, error)
+	OpenConversation(ctx context.Context, ref topology.ChannelRef, u, by topology.UserID) ([]topology.UserID, error)
 }
 
 // channelAdapter implements channel.Directory on top of Rows.
 type channelAdapter struct{ Rows }
+
+var _ channel.MutableDirectory = channelAdapter{}
 
 // ForChannels adapts r for channel servers. They cache results themselves for the maximum allowed
 // time, so calls go to the database, except for checking whether a workspace is open. During an
@@ -81,7 +86,48 @@ func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 // ChannelInfo returns the channel's metadata.
 func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
 	c, err := f.Channel(ctx, ch.Place, ch.Channel)
-	return channel.Info{Number: c.Number, Importing: c.Importing, Deleting: c.Deleting, Private: c.Private}, err
+	rules := channel.Rules{Blocked: c.Blocked, Archived: c.Archived, Announcement: c.Announcement, Posters: string(c.Posters), Direct: c.IsDirect()}
+	if err == nil && rules.Direct { // never served stale: a member would miss the next post
+		rules.Closed, err = f.NeedsOpening(ctx, ch, "")
+	}
+	return channel.Info{Number: c.Number, Importing: c.Importing, Deleting: c.Deleting, Private: c.Private, Rules: rules}, err
+}
+
+// IsAdmin implements channel.MutableDirectory.
+func (f channelAdapter) IsAdmin(ctx context.Context, p topology.Place, u topology.UserID) (bool, error) {
+	user, err := f.User(ctx, p, u)
+	return user.Admin, err
+}
+
+// Reopen implements channel.MutableDirectory.
+func (f channelAdapter) Reopen(ctx context.Context, ch topology.ChannelRef, by topology.UserID) ([]topology.UserID, error) {
+	return f.OpenConversation(ctx, ch, "", by)
+}
+
+// Invalidate implements channel.MutableDirectory.
+func (f channelAdapter) Invalidate(ch topology.ChannelRef) {
+	if cache, ok := f.Rows.(*Fresh); ok {
+		cache.Invalidate(channelChanged(ch.Place, ch.Channel))
+	}
+}
+
+// Watch implements channel.MutableDirectory.
+func (f channelAdapter) Watch(changed func(topology.ChannelRef, topology.UserID)) (stop func()) {
+	cache, ok := f.Rows.(*Fresh)
+	if !ok {
+		return func() {}
+	}
+	return cache.OnChange(func(inv Invalidation) {
+		if inv.All {
+			changed(topology.ChannelRef{}, "")
+		}
+		for _, ch := range inv.Channels {
+			changed(ch, "")
+		}
+		for _, m := range inv.Members {
+			changed(m.ChannelRef, m.User)
+		}
+	})
 }
 
 // IsMember reports whether the user is a member. The first call for a user caches their whole

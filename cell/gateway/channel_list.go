@@ -15,11 +15,24 @@ import (
 // changesMax is the maximum number of channel list changes fetched per read.
 const changesMax = 500
 
+// sessionChannelsMax limits a session's channels, so that its hello fits in one link frame.
+const sessionChannelsMax = 15_000
+
+// channelRefs returns the channels that a new session subscribes to.
+func channelRefs(p topology.Place, members []directory.Membership) ([]topology.ChannelRef, error) {
+	if len(members) > sessionChannelsMax {
+		return nil, problem.New(problem.TooLarge, "cannot connect: you are in %d channels and the limit is %d; leave some through the HTTP API", len(members), sessionChannelsMax)
+	}
+	refs := make([]topology.ChannelRef, len(members))
+	for i, m := range members {
+		refs[i] = topology.ChannelRef{Place: p, Channel: m.Channel}
+	}
+	return refs, nil
+}
+
 // syncChannelList sends channel list changes to the user's sessions and updates their subscriptions
 // to match the user's memberships.
 func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	live := slices.DeleteFunc(u.allSessions(), func(s *session) bool { return !s.isLive() })
 	if len(live) == 0 {
 		return nil
@@ -28,6 +41,8 @@ func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
 		return err
 	}
 	g.flush()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	return g.reconcileSubscriptions(ctx, u, live)
 }
 
@@ -46,12 +61,14 @@ func (g *Gateway) sendListChanges(ctx context.Context, u *user, live []*session)
 			return nil
 		}
 		for _, c := range changes {
-			payload, err := g.changeEvent(ctx, u.key.Place, c, in[c.Channel])
+			change, err := g.describeChange(ctx, u.key.Place, c, in[c.Channel])
 			if err != nil {
 				return err
 			}
 			for _, s := range live {
-				s.sendListChange(c.URev, payload)
+				if err := s.applyListChange(change, nil); err != nil && s.ctx.Err() == nil {
+					s.refuse(err) // the edge resumes the session from its cursors
+				}
 			}
 			from = c.URev
 		}
@@ -70,7 +87,7 @@ func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*s
 		in[m.Channel] = true
 		missing := slices.DeleteFunc(slices.Clone(live), func(s *session) bool { return s.followerFor(m.Channel) != nil })
 		switch {
-		case len(missing) == 0:
+		case len(missing) == 0, m.Direct: // applyListChange subscribes to conversations
 		case m.JoinedRev == 0: // the join has not reached the channel log yet
 			g.scheduleResync(u)
 		default:
@@ -221,7 +238,7 @@ func (s *session) followersExcept(exclude map[topology.ChannelID]bool) []*follow
 func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if urev <= s.urev {
+	if urev <= s.urev || s.closed { // a session that failed to apply a change must not skip it
 		return
 	}
 	s.urev = urev
@@ -229,12 +246,14 @@ func (s *session) sendListChange(urev topology.URev, payload []byte) {
 }
 
 // changesOf returns the changes to a user's channel list after a urev. If any change adds a
-// channel, it also returns the user's current channels.
+// channel or concerns a conversation, it also returns the user's current channels.
 func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev) (changes []directory.UserChange, in map[topology.ChannelID]bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	if changes, err = g.deps.Directory.UserChanges(ctx, u.Place, u.id, after, changesMax); err != nil {
 		return nil, nil, err
 	}
-	if !slices.ContainsFunc(changes, func(c directory.UserChange) bool { return c.Kind == directory.Gained }) {
+	if !slices.ContainsFunc(changes, func(c directory.UserChange) bool { return c.Kind == directory.Gained || c.Direct }) {
 		return changes, nil, nil
 	}
 	members, err := g.deps.Directory.ChannelsOf(ctx, u.Place, u.id)
@@ -245,34 +264,41 @@ func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev)
 	return changes, in, err
 }
 
-// changeEvent encodes the client event for a channel list change. It omits the channel's details if
-// the user is no longer a member and so may not see them.
-func (g *Gateway) changeEvent(ctx context.Context, p topology.Place, c directory.UserChange, isMember bool) ([]byte, error) {
-	ts := chat.Timestamp(c.At)
-	e := chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelLost, ChannelID: c.Channel, URev: c.URev, By: c.By, TS: &ts}
-	if c.Kind != directory.Gained {
-		return chat.Encode(e), nil
+// listChange is a channel list change with its client event.
+type listChange struct {
+	directory.UserChange
+	listed  bool // the channel is in the user's current list
+	payload []byte
+}
+
+// describeChange encodes the client event for a channel list change. It omits the channel's details
+// if the user is no longer a member and so may not see them. It reports the close of a conversation
+// that is open again as "gained", because "lost" would make clients drop a cursor that they need.
+func (g *Gateway) describeChange(ctx context.Context, p topology.Place, c directory.UserChange, listed bool) (_ listChange, err error) {
+	e := chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelGained, ChannelID: c.Channel, URev: c.URev, By: c.By, TS: new(chat.Timestamp(c.At))}
+	switch {
+	case c.Kind != directory.Gained && (!c.Direct || !listed):
+		e.Event, e.Closed = chat.ChannelLost, c.Direct
+	case listed || c.Direct:
+		if e.Channel, err = g.describeChannel(ctx, p, c.Channel); problem.Is(err, problem.NotFound) {
+			err = nil
+		}
 	}
-	e.Event = chat.ChannelGained
-	if !isMember {
-		return chat.Encode(e), nil
-	}
-	row, err := g.deps.Directory.Channel(ctx, p, c.Channel)
-	if problem.Is(err, problem.NotFound) {
-		return chat.Encode(e), nil
-	}
+	return listChange{c, listed, chat.Encode(e)}, err
+}
+
+func (g *Gateway) describeChannel(ctx context.Context, p topology.Place, ch topology.ChannelID) (*chat.Channel, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	row, err := g.deps.Directory.Channel(ctx, p, ch)
 	if err != nil {
 		return nil, err
 	}
-	n, err := g.deps.Directory.MemberCount(ctx, p, c.Channel)
+	n, err := g.deps.Directory.MemberCount(ctx, p, ch)
 	if err != nil {
 		return nil, err
 	}
-	e.Channel = &chat.Channel{
-		ID: row.ID, Name: row.Name, Topic: row.Topic, Private: row.Private, CreatedBy: row.CreatedBy,
-		CreatedTS: chat.Timestamp(row.CreatedTS), IsMember: true, MemberCount: n,
-	}
-	return chat.Encode(e), nil
+	return new(row.ToWire(true, n)), nil
 }
 
 // catchUpList sends the channel list changes after the session's "@user" cursor. It returns the
@@ -283,8 +309,6 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 		return nil, nil
 	}
 	now := s.currentURev()
-	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
-	defer cancel()
 	gained := map[topology.ChannelID]bool{}
 	at := topology.URev(cursor)
 	if at > now {
@@ -297,7 +321,7 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	s.urev = at
 	s.mu.Unlock()
 	for at < now {
-		changes, in, err := s.g.changesOf(ctx, userKey{s.place, s.open.User}, at)
+		changes, in, err := s.g.changesOf(s.ctx, userKey{s.place, s.open.User}, at)
 		if err != nil {
 			return nil, err
 		}
@@ -305,11 +329,13 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 			break
 		}
 		for _, c := range changes {
-			payload, err := s.g.changeEvent(ctx, s.place, c, in[c.Channel])
+			change, err := s.g.describeChange(s.ctx, s.place, c, in[c.Channel])
+			if err == nil {
+				err = s.applyListChange(change, cursors)
+			}
 			if err != nil {
 				return nil, err
 			}
-			s.sendListChange(c.URev, payload)
 			gained[c.Channel] = c.Kind == directory.Gained
 			at = c.URev
 		}

@@ -78,7 +78,7 @@ func newCell(tb testing.TB) *cell {
 	cfg.ID, cfg.Cell = "eu-1-cs-1", "eu-1"
 	cfg.OwnershipEvery, cfg.BeaconEvery = 20*time.Millisecond, 50*time.Millisecond
 	s, err := channel.New(cfg, channel.Deps{
-		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.rows), Peers: cluster, Logger: quiet(),
+		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.cached.Fresh()), Peers: cluster, Logger: quiet(),
 	})
 	if err != nil {
 		tb.Fatal(err)

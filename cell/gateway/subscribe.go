@@ -99,6 +99,12 @@ func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool,
 		return directory.Membership{}, false, err
 	}
 	i := slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
+	if i < 0 { // a user is still a member of a closed conversation
+		if ms, err = s.g.deps.Directory.AllChannelsOf(ctx, s.place, s.open.User); err != nil {
+			return directory.Membership{}, false, err
+		}
+		i = slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
+	}
 	if i < 0 {
 		return directory.Membership{}, false, nil
 	}

@@ -1,4 +1,5 @@
-// Package roster changes channel memberships. A change is first written to the directory, with an
+// Package roster changes channel memberships and settings, and opens and closes direct
+// conversations. A change of members or settings is first written to the directory, with an
 // outbox entry in the same transaction, and then appended to the channel's log. A call returns when
 // both are done. Run applies the entries that a crash leaves in the outbox.
 //
@@ -19,6 +20,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"parley/cell/change"
@@ -36,7 +38,13 @@ type Directory interface {
 	AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (directory.Entry, error)
 	RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (directory.Entry, error)
 	Deletions
+	Settings
+	Conversations
+	Outbox
+}
 
+// Outbox is the subset of the directory needed to apply outbox entries.
+type Outbox interface {
 	OutboxPending(ctx context.Context, after uint64, limit int) ([]directory.Entry, error)
 	OutboxOf(ctx context.Context, p topology.Place, ch topology.ChannelID, upTo uint64, limit int) ([]directory.Entry, error)
 	OutboxDone(ctx context.Context, e directory.Entry, rev topology.Rev, seq topology.Seq) error
@@ -75,6 +83,7 @@ type Roster struct {
 	now      func() time.Time
 	log      *slog.Logger
 	locks    channelLocks
+	standby  atomic.Bool                     // another process holds the sweep lease
 	backoffs map[topology.ChannelRef]backoff // owned by the sweep goroutine
 }
 
@@ -132,7 +141,7 @@ func (r *Roster) finish(ctx context.Context, p topology.Place, ch topology.Chann
 	case problem.Is(err, problem.Unavailable):
 		// The directory has committed the change, so it will be applied. Unavailable would wrongly
 		// imply that it had no effect.
-		return 0, problem.Wrap(err, problem.Unknown, "the membership change was saved but has not been applied to the channel yet; try again")
+		return 0, problem.Wrap(err, problem.Unknown, "the change was saved but has not been applied to the channel yet; try again")
 	case err != nil || e.ID == 0:
 		return 0, err
 	}
@@ -214,6 +223,6 @@ func (r *Roster) notify(ch topology.ChannelID, us []topology.UserID) {
 func memberRequest(e directory.Entry) channel.Member {
 	return channel.Member{
 		Channel: topology.ChannelRef{Place: e.Place, Channel: e.Channel}, Kind: e.Kind, Author: e.Author,
-		Subjects: e.Subjects, Key: e.Key(), AtRev: e.AtRev,
+		Subjects: e.Subjects, Key: e.Key(), AtRev: e.AtRev, Text: e.Settings,
 	}
 }

@@ -31,8 +31,10 @@ type backoff struct {
 }
 
 // Run applies the outbox entries left by failed calls until ctx is done. It leaves entries younger
-// than Config.Every to the calls that created them. Run must be called only once.
+// than Config.Every to the calls that created them. It also closes inactive direct conversations.
+// Run must be called only once.
 func (r *Roster) Run(ctx context.Context, ready func()) error {
+	defer r.startAutoClose(ctx)()
 	ready()
 	tick := time.NewTicker(r.cfg.Every)
 	defer tick.Stop()
@@ -54,7 +56,9 @@ func (r *Roster) acquireSweepLease(ctx context.Context, now time.Time) (bool, er
 	if r.cfg.Name == "" {
 		return true, nil
 	}
-	return r.dir.Lease(ctx, "outbox", r.cfg.Name, now, leaseSweeps*r.cfg.Every)
+	acquired, err := r.dir.Lease(ctx, "outbox", r.cfg.Name, now, leaseSweeps*r.cfg.Every)
+	r.standby.Store(!acquired && err == nil)
+	return acquired, err
 }
 
 // sweep makes one pass over the whole outbox.
