@@ -106,6 +106,21 @@ func (c *Client) FinishImport(ctx context.Context, ch topology.ChannelID) (chat.
 	return out, err
 }
 
+// FinishDMImport turns an imported private channel into the direct conversation of the given users.
+func (c *Client) FinishDMImport(ctx context.Context, ch topology.ChannelID, us []topology.UserID) error {
+	return c.do(ctx, call{
+		method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/import/finish_dm",
+		body: chat.FinishDMImportRequest{UserIDs: us}, idempotent: true,
+	}, nil)
+}
+
+// UpdateChannel changes the given settings of a channel.
+func (c *Client) UpdateChannel(ctx context.Context, ch topology.ChannelID, r chat.UpdateChannelRequest) (chat.Channel, error) {
+	var out chat.Channel
+	err := c.do(ctx, call{method: http.MethodPatch, path: "/api/v1/channels/" + url.PathEscape(string(ch)), body: r, idempotent: true}, &out)
+	return out, err
+}
+
 // RebuildSearch runs one step of a search index rebuild. Pass an empty cursor to start, and the
 // previous step's cursor to continue.
 func (c *Client) RebuildSearch(ctx context.Context, cursor string) (chat.RebuildResponse, error) {

@@ -205,9 +205,10 @@ func channelPath(ch topology.ChannelID, suffix string) string {
 // SearchQuery is a search request. Text uses the search box syntax: words, "phrases", -word,
 // from:name, in:channel, before:2026-03-01, after:2026-03.
 type SearchQuery struct {
-	Text    string
-	Channel topology.ChannelID // empty searches all channels
-	Before  string             // a message_id or a time; empty means now
+	Text     string
+	Channel  topology.ChannelID // empty searches all channels
+	Before   string             // a message_id or a time; empty means now
+	TimeZone string             // IANA time zone of the dates in Text and Before; empty means UTC
 	// Relevant sorts by relevance instead of newest first.
 	Relevant bool
 	Limit    int    // 0 uses the server's default
@@ -217,7 +218,7 @@ type SearchQuery struct {
 // Search finds messages in the channels that the user may read.
 func (c *Client) Search(ctx context.Context, s SearchQuery) (chat.SearchPage, error) {
 	q := url.Values{"q": {s.Text}}
-	for name, v := range map[string]string{"channel_id": string(s.Channel), "before": s.Before, "cursor": s.Cursor} {
+	for name, v := range map[string]string{"channel_id": string(s.Channel), "before": s.Before, "cursor": s.Cursor, "tz": s.TimeZone} {
 		if v != "" {
 			q.Set(name, v)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"parley/app/chatui/typeset"
 	"parley/client"
+	"parley/internal/localzone"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -118,7 +119,7 @@ func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 		return nil, problem.New(problem.Invalid, "/search requires a query")
 	}
 	page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.SearchPage, error) {
-		return c.Search(ctx, client.SearchQuery{Text: words, Limit: maxSearchResults})
+		return c.Search(ctx, client.SearchQuery{Text: words, TimeZone: localzone.Name(), Limit: maxSearchResults})
 	})
 	if err != nil {
 		return nil, err

@@ -22,7 +22,9 @@ func (w *cell) wireWorkers() error {
 	for name, build := range map[string]func() (*worker.Worker, error){
 		workerMentions: func() (*worker.Worker, error) { return worker.NewMentions(w.events, changes, w.marks, w.log) },
 		workerSearch: func() (*worker.Worker, error) {
-			return worker.NewPacedSearch(w.events, changes, w.cached, w.index, w.pacer, w.log)
+			return worker.NewSearchIndexer(worker.SearchDeps{
+				Events: w.events, Changes: changes, History: w.history, Directory: w.cached, Index: w.index, Pacer: w.pacer, Log: w.log,
+			})
 		},
 	} {
 		if !slices.Contains(w.Workers, name) {
@@ -36,6 +38,9 @@ func (w *cell) wireWorkers() error {
 			return err
 		}
 		w.add(lifecycle.Part{Name: name, Run: made.Run})
+	}
+	if slices.Contains(w.Workers, workerSearch) {
+		w.add(lifecycle.Part{Name: "search expunge", Run: w.expungeIndex})
 	}
 	return nil
 }

@@ -121,7 +121,9 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	c.check(err)
 	t.Cleanup(func() { c.check(found.Close()) })
 	c.index = &index{DB: found, t: t}
-	indexer, err := worker.NewSearch(db.Events(), worker.FromLog(db.Log()), cached, c.index, log)
+	indexer, err := worker.NewSearchIndexer(worker.SearchDeps{
+		Events: db.Events(), Changes: worker.FromLog(db.Log()), History: db.History(), Directory: cached, Index: c.index, Log: log,
+	})
 	c.check(err)
 	c.run(indexer.Run)
 	c.serve(api.Handler(api.Deps{
