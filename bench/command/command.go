@@ -42,6 +42,7 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
+	cmd.AddCommand(idleMovesCommand(e))
 	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
 	return cmd
 }
@@ -99,6 +100,15 @@ func idleClusterCommand(e *workload.Env) *cobra.Command {
 	cmd := workloadCommand(e, "idle-cluster", "Measure CPU usage of an idle two-region development cluster", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Example = "  parley bench idle-cluster --settle 30s"
 	cmd.Flags().DurationVar(&w.Settle, "settle", w.Settle, "delay between cluster startup and measurement")
+	return cmd
+}
+
+func idleMovesCommand(e *workload.Env) *cobra.Command {
+	w := workload.IdleMovingSize()
+	cmd := workloadCommand(e, "idle-moves", "Measure the pause of a move with many idle channels against one with 100 channels", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench idle-moves --channels 10000"
+	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "number of channels in the large workspace, at least 100")
+	cmd.Flags().IntVar(&w.Moves, "moves", w.Moves, "number of moves of each workspace")
 	return cmd
 }
 

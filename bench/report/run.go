@@ -43,6 +43,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	sockets, many, typical, idle, members := 1000, 5000, workload.TypicalSize(), workload.Idle{Sockets: 5000, Channels: 10}, workload.BytesSize()
 	routes, beside, indexing, quiet, moving := workload.RoutesSize(), workload.BesideSize(), workload.IndexingSize(), workload.QuietSize(), workload.MovingSize()
 	far, reactions := workload.FarMovingSize(), workload.ReactionsSize()
+	idleMoves := workload.IdleMovingSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
 	if quick {
 		few = 1
@@ -52,6 +53,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		beside.Typical, beside.Messages, indexing.Messages = typical, 5000, 5000
 		quiet, moving = workload.Quiet{Settle: 5 * time.Second, For: 5 * time.Second}, workload.Moving{Sockets: 500, PerS: 20, Moves: 4, Every: 4}
 		reactions.Typical, reactions.Readers, reactions.Within = typical, 100, 2*time.Second
+		idleMoves = workload.IdleMoving{Channels: 2000, Moves: 1}
 		far.Moves, copying.Messages = 4, 5000
 		spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	}
@@ -67,6 +69,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"idle cluster", few, quiet.Run},
 		{"moves", 0, moving.Run},
 		{"far moves", 0, far.Run},
+		{"idle channel moves", 0, idleMoves.Run},
 		{"copying", few, copying.Run},
 		{"link", 0, workload.LinkSize().Run},
 		{"bytes", few, members.Run}, // counted, not timed
