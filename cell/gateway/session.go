@@ -51,7 +51,7 @@ type session struct {
 }
 
 // cursorsMax limits the total number of cursors in a session's resume frames.
-const cursorsMax = chat.CursorsMax + 1 // plus the "@user" cursor
+const cursorsMax = 2 * sessionChannelsMax // an edge also sends cursors for channels that the user has left
 
 func newSession(p *peer, f frame.Open) *session {
 	s := &session{
@@ -263,9 +263,9 @@ func (s *session) handshake() (helloState, error) {
 	if err != nil {
 		return helloState{}, err
 	}
-	refs := make([]topology.ChannelRef, len(members))
-	for i, m := range members {
-		refs[i] = topology.ChannelRef{Place: s.place, Channel: m.Channel}
+	refs, err := channelRefs(s.place, members)
+	if err != nil {
+		return helloState{}, err
 	}
 	state := helloState{revs: make([]topology.Rev, len(refs))}
 	if state.fs, err = s.g.follow(ctx, refs); err != nil {
@@ -323,13 +323,16 @@ func (s *session) catchUp(state helloState) error {
 		checked[i] = f.currentRev()
 	}
 	members, err := s.memberships() // must be read after the revs; see startPosition
+	if err == nil {
+		err = s.catchUpConversations(state, members, cursors)
+	}
 	if err != nil {
 		return err
 	}
 	for i, f := range state.fs {
 		m, ok := members[f.ref.Channel]
 		if !ok {
-			continue // the user has left, which a channel list event reports
+			continue // a conversation, or the user has left, which a channel list event reports
 		}
 		c, resumed := cursors[f.ref.Channel]
 		if !resumed {
