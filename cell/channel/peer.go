@@ -30,6 +30,7 @@ type Peer interface { //nolint:interfacebloat // one method per request type
 	Import(ctx context.Context, im Import) (uint64, error)
 	Adopt(ctx context.Context, c Copied) (Head, error)
 	Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error)
+	Changed(ctx context.Context, q ChangedQuery) ([]ShardChanges, error)
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error)
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error)
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)

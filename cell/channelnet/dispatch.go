@@ -49,6 +49,8 @@ func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.An
 		return v.adopt(ctx, s, ask.Adopt)
 	case *cellv1.Call_Shut:
 		return v.heads(ctx, s.Shut, ask.Shut)
+	case *cellv1.Call_Changed:
+		return v.changed(ctx, s, ask.Changed)
 	default:
 		return v.read(ctx, s, c)
 	}
