@@ -89,4 +89,10 @@ func testErasure(t *testing.T, dir, name string) {
 	if pending, err := db.eraser.pending(); err != nil || len(pending) > 0 || filesWith(kept) == nil {
 		t.Errorf("%d erasures are pending (%v), and the other message is in %v", len(pending), err, filesWith(kept))
 	}
+	must(db.logStore.ForgetChannel(ctx, ch))
+	must(db.history.ForgetChannel(ctx, ch))
+	<-time.After(eraseDelay + time.Second)
+	if names := filesWith(kept); names != nil {
+		t.Errorf("the text of the purged channel is still in %v", names)
+	}
 }

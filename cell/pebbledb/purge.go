@@ -30,7 +30,7 @@ func (l *logStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef) er
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
-	if err := errors.Join(deletePrefix(b, refKey(prefixLog, ch)), b.Delete(dirtyKey(ch.Shard(), ch), nil)); err != nil {
+	if err := errors.Join(l.db.erasePrefix(b, refKey(prefixLog, ch)), b.Delete(dirtyKey(ch.Shard(), ch), nil)); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	st := &l.shards[ch.Shard()]
@@ -69,7 +69,7 @@ func (h *historyStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef
 	h.writeMu.Lock()
 	defer h.writeMu.Unlock()
 	b := h.db.pebble.NewBatch()
-	if err := errors.Join(h.dropKeys(b, ch), deletePrefix(b, refKey(prefixMessage, ch)), deletePrefix(b, refKey(prefixThread, ch)),
+	if err := errors.Join(h.dropKeys(b, ch), h.db.erasePrefix(b, refKey(prefixMessage, ch)), h.db.erasePrefix(b, refKey(prefixThread, ch)),
 		deletePrefix(b, refKey(prefixIndex, ch)), deletePrefix(b, refKey(prefixCheckpoint, ch))); err != nil {
 		return errors.Join(err, b.Close())
 	}
@@ -157,6 +157,12 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 		}
 	}
 	return s.eachUserRecordChannel(ctx, found)
+}
+
+// erasePrefix deletes rows that hold message text and schedules their removal from disk. The copy
+// that a move leaves behind may have messages that were deleted since.
+func (d *DB) erasePrefix(b *pebble.Batch, prefix []byte) error {
+	return errors.Join(deletePrefix(b, prefix), d.eraser.stage(b, prefix))
 }
 
 func deletePrefix(b *pebble.Batch, prefix []byte) error {
