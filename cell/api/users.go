@@ -105,5 +105,3 @@ func (a *API) usersByName(ctx context.Context, p topology.Place, names []string,
 	out := slices.SortedFunc(maps.Values(users), func(a, b directory.User) int { return strings.Compare(a.Name, b.Name) })
 	return out[:min(len(out), limit)], err
 }
-
-func toChatUser(ws topology.WorkspaceID, u directory.User) chat.User { return u.Wire(ws, time.Now()) }
