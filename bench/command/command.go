@@ -42,8 +42,11 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
-	cmd.AddCommand(idleMovesCommand(e))
-	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
+	cmd.AddCommand(
+		fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
+		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
+		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
+	)
 	return cmd
 }
 
@@ -109,6 +112,14 @@ func idleMovesCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench idle-moves --channels 10000"
 	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "number of channels in the large workspace, at least 100")
 	cmd.Flags().IntVar(&w.Moves, "moves", w.Moves, "number of moves of each workspace")
+	return cmd
+}
+
+func connectCommand(e *workload.Env) *cobra.Command {
+	w := workload.ConnectSize()
+	cmd := workloadCommand(e, "connect", "Measure connect time with many direct conversations against few", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench connect --conversations 2000"
+	cmd.Flags().IntVar(&w.Many, "conversations", w.Many, "number of direct conversations of the measured user")
 	return cmd
 }
 
