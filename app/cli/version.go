@@ -17,8 +17,8 @@ import (
 
 // Latest schema versions in cell/directory and cell/cassandra.
 const (
-	directoryFormat = 7
-	cassandraFormat = 1
+	directoryFormat = 10
+	cassandraFormat = 2
 )
 
 // release overrides the version derived from git. Set it with `make package VERSION=1.2.3`.

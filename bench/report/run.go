@@ -43,7 +43,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	sockets, many, typical, idle, members := 1000, 5000, workload.TypicalSize(), workload.Idle{Sockets: 5000, Channels: 10}, workload.BytesSize()
 	routes, beside, indexing, quiet, moving := workload.RoutesSize(), workload.BesideSize(), workload.IndexingSize(), workload.QuietSize(), workload.MovingSize()
 	far, reactions := workload.FarMovingSize(), workload.ReactionsSize()
-	idleMoves := workload.IdleMovingSize()
+	idleMoves, connect, presence, autocomplete := workload.IdleMovingSize(), workload.ConnectSize(), workload.PresenceSize(), workload.AutocompleteSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
 	if quick {
 		few = 1
@@ -54,6 +54,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		quiet, moving = workload.Quiet{Settle: 5 * time.Second, For: 5 * time.Second}, workload.Moving{Sockets: 500, PerS: 20, Moves: 4, Every: 4}
 		reactions.Typical, reactions.Readers, reactions.Within = typical, 100, 2*time.Second
 		idleMoves = workload.IdleMoving{Channels: 2000, Moves: 1}
+		connect.Many, presence.Users, presence.BaselineUsers, autocomplete.Users = 100, 500, 100, 2000
 		far.Moves, copying.Messages = 4, 5000
 		spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	}
@@ -64,6 +65,9 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"typical", 0, typical.Run},
 		{"beside import", few, beside.Run},
 		{"reactions", few, reactions.Run},
+		{"connect", few, connect.Run},
+		{"presence", few, presence.Run},
+		{"autocomplete", few, autocomplete.Run},
 		{"indexing", few, indexing.Run},
 		{"idle", few, idle.Run}, // each run is a cold start, and memory use hardly varies
 		{"idle cluster", few, quiet.Run},
