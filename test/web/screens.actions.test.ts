@@ -158,6 +158,11 @@ test('Arrow Up edits the last own message, and a conflict keeps the text', async
 test('messages can be reacted to, pinned, saved and deleted by keyboard', async () => {
   await open()
   const thanks = row('Thanks @Ann')
+  await thanks.click()
+  await press('p')
+  expect(await thanks.getByText('Pinned').count(), 'typing after a click is not a shortcut').toBe(0)
+  await composer().click()
+  await gone(button('More actions'))
   await press('Shift+ArrowUp')
   await press('r')
   await page.keyboard.type('hea')
@@ -201,8 +206,15 @@ test('a tap shows the message toolbar on a phone', async () => {
 
 test('a mention leads to its reply, and a reply can also go to the channel', async () => {
   await open()
+  await page.evaluate(async () => {
+    for (const workspace of demo.workspaces) await workspace.markAllRead()
+  })
+  await page.waitForFunction(() => document.title.startsWith('#random'))
+  await page.evaluate(() => void Object.assign(demo.workspaces[0]!.threadList.items[0]!.message, { newReplies: 1 }))
   await button('Threads, 1 unread').waitFor()
-  await button(/^Mentions/).click()
+  expect(await page.title()).toMatch(/^• /)
+  await page.evaluate(() => void Object.assign(demo.workspaces[0]!.channel('C0001')!, { mentions: 1 }))
+  await button('View mentions').click()
   await page.getByRole('link', { name: '#random · Thread' }).click()
   await pane().getByText('I can, after lunch').waitFor()
   await button('Threads').waitFor()

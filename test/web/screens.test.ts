@@ -85,16 +85,19 @@ const tried = (Object.keys(widths) as (keyof typeof widths)[]).filter((width) =>
 
 // Run a few tests concurrently, since each page uses at most one CPU.
 for (const screen of [...screens, ...consoleScreens].filter(({ name }) => !only || only.includes(name))) {
-  test.concurrent.for(tried)(`${screen.name}, %s`, async (width, { expect }) => {
-    await show(screen, width, async (page) => {
-      await page.evaluate(axe.source)
-      for (const colorScheme of themes) {
-        await page.emulateMedia({ colorScheme })
-        if (shots) await page.screenshot({ path: join(shots, `${screen.name}-${width}-${colorScheme}.png`) })
-        expect.soft(await findings(page, colorScheme), `${colorScheme}: axe`).toEqual([])
-      }
-      const over = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
-      expect.soft(over, 'wider than the page').toBeLessThanOrEqual(0)
-    })
-  })
+  test.concurrent.for(screen.phoneOnly && !shots ? (['phone'] as const) : tried)(
+    `${screen.name}, %s`,
+    async (width, { expect }) => {
+      await show(screen, width, async (page) => {
+        await page.evaluate(axe.source)
+        for (const colorScheme of themes) {
+          await page.emulateMedia({ colorScheme })
+          if (shots) await page.screenshot({ path: join(shots, `${screen.name}-${width}-${colorScheme}.png`) })
+          expect.soft(await findings(page, colorScheme), `${colorScheme}: axe`).toEqual([])
+        }
+        const over = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
+        expect.soft(over, 'wider than the page').toBeLessThanOrEqual(0)
+      })
+    },
+  )
 }

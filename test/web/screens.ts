@@ -7,6 +7,8 @@ export interface Screen {
   readonly path: string
   /** Steps to run after the page loads. */
   readonly steps?: (page: Page) => Promise<unknown>
+  /** Checks only the phone width, because wider layouts have the same elements. Screenshots cover all widths. */
+  readonly phoneOnly?: boolean
   /** Uses the German locale. */
   readonly german?: boolean
   /** The mock control plane's scenario, for console screens. */
@@ -99,37 +101,49 @@ export const screens: readonly Screen[] = [
   { name: 'offline', path: `${general}?state=offline` },
   { name: 'reconnecting', path: `${general}?state=reconnecting` },
   { name: 'thread', path: samples, steps: button(/^2 replies/) },
-  { name: 'message-states', path: samples },
+  { name: 'message-states', phoneOnly: true, path: samples },
   { name: 'message-menu', path: samples, steps: messageMenu('Who can review') },
-  { name: 'message-edit', path: samples, steps: messageMenu('Who can review', 'Edit message') },
-  { name: 'message-delete', path: samples, steps: messageMenu('Who can review', 'Delete message') },
-  { name: 'reactions', path: samples, steps: messageMenu('The release checklist', 'View reactions') },
-  { name: 'non-member', path: samples, steps: inOrder(write('@priya hi'), button(/^Send$/)) },
-  { name: 'pins', path: `${samples}&pins=` },
+  { name: 'message-edit', phoneOnly: true, path: samples, steps: messageMenu('Who can review', 'Edit message') },
+  { name: 'message-delete', phoneOnly: true, path: samples, steps: messageMenu('Who can review', 'Delete message') },
+  { name: 'reactions', phoneOnly: true, path: samples, steps: messageMenu('The release checklist', 'View reactions') },
+  { name: 'non-member', phoneOnly: true, path: samples, steps: inOrder(write('@priya hi'), button(/^Send$/)) },
+  { name: 'pins', phoneOnly: true, path: `${samples}&pins=` },
   { name: 'threads', path: `${samples}&view=threads` },
-  { name: 'mentions', path: `${samples}&view=mentions` },
-  { name: 'saved', path: `${samples}&view=saved` },
-  { name: 'saved-empty', path: '/w/acme?view=saved&messages=0' },
-  { name: 'direct', path: '/w/acme/DU0001?messages=1' },
+  { name: 'mentions', phoneOnly: true, path: `${samples}&view=mentions` },
+  { name: 'saved', phoneOnly: true, path: `${samples}&view=saved` },
+  { name: 'saved-empty', phoneOnly: true, path: '/w/acme?view=saved&messages=0' },
+  { name: 'direct', phoneOnly: true, path: '/w/acme/DU0001?messages=1' },
   {
     name: 'new-message',
+    phoneOnly: true,
     path: '/w/acme?messages=1',
     steps: inOrder(button(/^New message/), pick('bob'), (page) => page.getByRole('combobox').fill('i')),
   },
-  { name: 'profile-card', path: samples, steps: button(/^Bob$/) },
-  { name: 'account', path: '/w/acme?messages=1', steps: button(/^Your account/) },
-  { name: 'profile', path: '/w/acme?messages=1', steps: account('Edit profile') },
-  { name: 'status', path: '/w/acme?messages=1', steps: inOrder(account('Set a status'), button('In a meeting')) },
-  { name: 'dnd', path: '/w/acme?messages=1', steps: inOrder(account('Do not disturb'), check('Pause on a schedule')) },
+  { name: 'profile-card', phoneOnly: true, path: samples, steps: button(/^Bob$/) },
+  { name: 'account', phoneOnly: true, path: '/w/acme?messages=1', steps: button(/^Your account/) },
+  { name: 'profile', phoneOnly: true, path: '/w/acme?messages=1', steps: account('Edit profile') },
+  {
+    name: 'status',
+    phoneOnly: true,
+    path: '/w/acme?messages=1',
+    steps: inOrder(account('Set a status'), button('In a meeting')),
+  },
+  {
+    name: 'dnd',
+    phoneOnly: true,
+    path: '/w/acme?messages=1',
+    steps: inOrder(account('Do not disturb'), check('Pause on a schedule')),
+  },
   {
     name: 'channel-settings',
+    phoneOnly: true,
     path: `${samples}&about=`,
     steps: inOrder(button('Settings'), check('Announcement channel'), pick('carla')),
   },
-  { name: 'channel-archived', path: `${general}?messages=2&state=archived` },
-  { name: 'channel-announcement', path: `${general}?messages=2&state=announcement` },
-  { name: 'channel-removed', path: `${general}?messages=2&state=removed` },
-  { name: 'search-filters', path: `${samples}&search=`, steps: button('Filters') },
+  { name: 'channel-archived', phoneOnly: true, path: `${general}?messages=2&state=archived` },
+  { name: 'channel-announcement', phoneOnly: true, path: `${general}?messages=2&state=announcement` },
+  { name: 'channel-removed', phoneOnly: true, path: `${general}?messages=2&state=removed` },
+  { name: 'search-filters', phoneOnly: true, path: `${samples}&search=`, steps: button('Filters') },
   { name: 'about', path: `${general}?about=` },
   {
     name: 'search',

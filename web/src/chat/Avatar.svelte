@@ -18,9 +18,9 @@
   class={['avatar', `hue${hue}`, { small: size < 30, large: size > 40 }]}
   style:width="{size}px"
   style:height="{size}px"
+  data-initials={initials}
   aria-hidden="true"
 >
-  {initials}
   {#if presence && user.presence !== 'unknown' && user.presence !== 'offline'}<i
       class={user.presence}
       title={t.presence[user.presence]}
@@ -41,6 +41,11 @@
     font-weight: var(--strong);
     line-height: 1;
     user-select: none;
+  }
+
+  /* Initials are decoration, so they are not part of the text of a surrounding control. */
+  .avatar::before {
+    content: attr(data-initials);
   }
 
   .small {

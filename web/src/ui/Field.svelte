@@ -50,6 +50,7 @@
     border: 1px solid var(--edge);
     border-radius: var(--round);
     background: var(--page);
+    outline-offset: -1px;
   }
 
   input::placeholder {

@@ -17,7 +17,7 @@
 <div class="notice {kind}" role={kind === 'bad' ? 'alert' : 'status'}>
   <Icon icon={kind === 'info' ? Info : CircleAlert} />
   <div class="reason">{@render children()}</div>
-  {@render actions?.()}
+  {#if actions}<span>{@render actions()}</span>{/if}
 </div>
 
 <style>
@@ -30,6 +30,12 @@
     padding: var(--s2) var(--s3);
     border-radius: var(--round);
     background: var(--accent-soft);
+  }
+
+  span {
+    display: flex;
+    flex-wrap: wrap;
+    gap: var(--s2);
   }
 
   div > div {

@@ -110,7 +110,7 @@
     .about {
       flex-direction: column;
       align-items: stretch;
-      gap: 0;
+      gap: 2px;
     }
 
     .topic {

@@ -41,7 +41,9 @@ const states: Record<string, () => unknown> = {
   removed: () => changeGeneral({ isMember: false, noAccess: true }),
   announcement: () => {
     Object.assign(workspace?.me ?? {}, { admin: false })
-    changeGeneral({ announcement: true, mentions: 1 })
+    changeGeneral({ announcement: true })
+    // A mention in a thread remains after the channel has been read.
+    Object.defineProperty(workspace?.channel('C0000'), 'mentions', { get: () => 1, set: () => {} })
   },
   error: () => {
     const room = workspace?.open(workspace.channels[0]?.id ?? '') as Changeable<Timeline> | undefined

@@ -83,6 +83,7 @@
 <style>
   .groups {
     columns: 19rem 2;
+    font-size: var(--small);
     column-gap: var(--s8);
   }
 
@@ -104,14 +105,14 @@
     display: flex;
     align-items: center;
     gap: var(--s3);
-    min-height: 2rem;
+    min-height: 1.7rem;
   }
 
   dt {
     display: flex;
     flex: none;
     gap: 3px;
-    width: 9rem;
+    width: 8rem;
   }
 
   dd {

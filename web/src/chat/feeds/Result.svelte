@@ -4,8 +4,9 @@
   import { channelLabel } from '../channels'
   import Body from '../messages/Body.svelte'
   import Replies from '../messages/Replies.svelte'
-  import type { Block, Entry } from '../model/types'
+  import type { Block, Entry, Message } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { plain } from '../plain'
   import { t } from '../t'
   import { formatFull, formatShort } from '../time'
 
@@ -14,14 +15,14 @@
     /** Replaces the message's body, to highlight search matches. */
     body?: readonly Block[]
     unread?: boolean
-    /** Opens the message's thread instead of its channel. */
-    thread?: boolean
+    /** The latest replies. If set, the entry opens the message's thread instead of its channel. */
+    thread?: readonly Message[]
     /** A button that acts on the entry. */
     children?: Snippet
   }
 
   /** A message in a feed or in search results. It links to the message in its conversation. */
-  let { entry, body, unread = false, thread = false, children }: Props = $props()
+  let { entry, body, unread = false, thread, children }: Props = $props()
   const nav = getNavigation()
   const { message, channel } = $derived(entry)
 
@@ -60,6 +61,12 @@
           edited={message.edited}
         />{/if}
     </div>
+    {#each thread ?? [] as reply (reply.id)}
+      <p class="reply">
+        <Avatar user={reply.author} size={20} />
+        <span class="cut"><bdi>{reply.author.label}</bdi> <span dir="auto">{plain(reply, nav.workspace)}</span></span>
+      </p>
+    {/each}
     {#if message.replyCount > 0}<Replies {message} />{/if}
   </div>
 </li>
@@ -126,6 +133,13 @@
   time {
     flex: none;
     font-size: var(--tiny);
+  }
+
+  .reply {
+    display: flex;
+    align-items: center;
+    gap: var(--s2);
+    padding-top: var(--s2);
   }
 
   .text {

@@ -33,7 +33,7 @@
 {#if view === 'threads'}
   <FeedList feed={workspace.threadList} {icon} empty={t.noThreads} hint={t.noThreadsHint}>
     {#snippet row(entry)}
-      <Result {entry} thread unread={entry.message.newReplies > 0}>
+      <Result {entry} thread={entry.latest} unread={entry.message.newReplies > 0}>
         {#if entry.message.following}
           <Button
             kind="plain"

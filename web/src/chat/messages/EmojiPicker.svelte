@@ -49,7 +49,7 @@
   <div class="groups">
     {#each groups as group (group.name)}
       {#if group.emoji.length > 0}
-        <h2>{group.name}</h2>
+        <h2>{t.emojiGroups[group.name] ?? group.name}</h2>
         <div class="grid">
           {#each group.emoji as one (one.name)}
             <button

@@ -33,6 +33,7 @@
     grid-column: 2;
     flex-wrap: wrap;
     gap: 0 var(--s3);
+    padding-top: var(--s2);
     color: var(--quiet);
     font-size: var(--tiny);
   }

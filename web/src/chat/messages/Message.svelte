@@ -36,6 +36,8 @@
 
   let hovered = $state(false)
   let focused = $state(false)
+  /** True if a click focused the row. Typing must then not pin or delete the message by accident. */
+  let clicked = false
   let pickerAnchor = $state.raw<Element>()
   /** The toolbar is rendered only for an active row. On a touch screen, a tap focuses the row. */
   const active = $derived(hovered || focused || !!pickerAnchor)
@@ -49,7 +51,7 @@
   const showAuthor = (event: { currentTarget: Element }) => nav.showUser(message.author, event.currentTarget)
 
   function onKeydown(event: KeyboardEvent & { currentTarget: Element }) {
-    if (event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return
+    if (clicked || event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return
     const key = shortcutKey(event).replace(/^(delete|backspace)$/, 'del')
     const action = messageActions(nav, message, inThread)
       .flat()
@@ -63,7 +65,10 @@
 
   /** Waits until focus has settled. A closing popover returns it to the toolbar, which must still exist then. */
   function onFocusout({ currentTarget: row }: { currentTarget: Element }) {
-    setTimeout(() => (focused = row.contains(document.activeElement)))
+    setTimeout(() => {
+      focused = row.contains(document.activeElement)
+      clicked &&= focused
+    })
   }
 </script>
 
@@ -75,6 +80,7 @@
   aria-label={message.deleted ? t.deletedMessage : t.messageBy(message.author.label, formatFull(message.time))}
   onkeydown={onKeydown}
   onpointerenter={(event) => (hovered = event.pointerType !== 'touch')}
+  onmousedown={() => (clicked = true)}
   onpointerleave={() => (hovered = false)}
   onfocusin={() => (focused = true)}
   onfocusout={onFocusout}

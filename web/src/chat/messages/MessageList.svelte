@@ -230,6 +230,7 @@
   /** Edits the user's last message. If there is none to edit, it moves focus to the list instead. */
   export async function editLast() {
     const message = timeline.atEnd ? items.findLast((m) => m.mine && !m.deleted) : undefined
+    if (message?.state === 'sending') return
     if (!message?.canEdit) return focusLast()
     if (!rows.includes(message)) await scrollToMessage(message.id)
     startEdit(nav, message, inThread)

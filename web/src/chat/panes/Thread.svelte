@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Bell, BellOff, SquareArrowOutUpLeft } from 'lucide'
+  import { Bell, BellRing, SquareArrowOutUpLeft } from 'lucide'
   import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
@@ -58,7 +58,7 @@
     {#if root && channel?.isMember}
       <Button
         kind="plain"
-        icon={root.following ? BellOff : Bell}
+        icon={root.following ? BellRing : Bell}
         label={root.following ? t.unfollow : t.follow}
         onclick={() => toastOnError(root.follow(!root.following))}
       />

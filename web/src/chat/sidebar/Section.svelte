@@ -64,7 +64,7 @@
   <ul>
     {#each shown as channel (channel.id)}
       {const status = $derived(partner(channel)?.status)}
-      <li>
+      <li data-channel={channel.id}>
         <Row
           label={describe(channel)}
           current={channel.id === nav.channelId}

@@ -4,7 +4,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Menu from '../../ui/Menu.svelte'
-  import { markAllRead } from '../channels'
+  import { isUnread, markAllRead } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
   import { views } from '../route'
@@ -14,12 +14,15 @@
   import AccountMenu from './AccountMenu.svelte'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
+  import UnreadBelow from './UnreadBelow.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
 
   const mac = navigator.platform.startsWith('Mac')
 
+  let list = $state<HTMLElement>()
+  const unreadDirect = $derived(workspace.directs.findLast(isUnread))
   const counts = $derived({ threads: workspace.unreadThreads, mentions: workspace.unreadMentions, saved: 0 })
 
   function signOut() {
@@ -58,7 +61,7 @@
 
   {#if nav.phone}<Status {workspace} />{/if}
 
-  <div class="lists">
+  <div class="lists" bind:this={list}>
     <nav aria-label={t.activity}>
       {#each views as view (view)}
         {const count = $derived(counts[view])}
@@ -95,6 +98,7 @@
     </Section>
   </div>
 
+  {#if list && unreadDirect}<UnreadBelow {list} channelId={unreadDirect.id} />{/if}
   <AccountMenu {workspace} />
 </section>
 

@@ -135,6 +135,7 @@ export const chat: typeof en.chat = {
   directMessages: 'Direktnachrichten',
   directMessage: 'Direktnachricht',
   directWith: (names) => `Direktnachricht mit ${names}`,
+  unreadDirects: 'Ungelesene Nachrichten',
   newMessage: 'Neue Nachricht',
   startConversation: 'Unterhaltung beginnen',
   openConversation: 'Unterhaltung öffnen',
@@ -306,6 +307,16 @@ export const chat: typeof en.chat = {
   list: 'Liste',
   mention: 'Jemanden erwähnen',
   emoji: 'Emoji',
+  emojiGroups: {
+    People: 'Menschen',
+    Nature: 'Natur',
+    Food: 'Essen',
+    Travel: 'Reisen',
+    Activities: 'Aktivitäten',
+    Objects: 'Objekte',
+    Symbols: 'Symbole',
+    Flags: 'Flaggen',
+  },
   searchEmoji: 'Emoji suchen',
 
   // Search

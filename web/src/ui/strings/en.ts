@@ -134,6 +134,7 @@ export const chat = {
   directMessages: 'Direct messages',
   directMessage: 'Direct message',
   directWith: (names: string) => `Direct message with ${names}`,
+  unreadDirects: 'Unread messages',
   newMessage: 'New message',
   startConversation: 'Start a conversation',
   openConversation: 'Open conversation',
@@ -301,6 +302,8 @@ export const chat = {
   list: 'List',
   mention: 'Mention someone',
   emoji: 'Emoji',
+  /** Translations of the emoji table's English category names. */
+  emojiGroups: {} as Record<string, string>,
   searchEmoji: 'Search emoji',
 
   // Search
