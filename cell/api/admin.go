@@ -74,6 +74,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 	if err != nil {
 		return nil, err
 	}
+	a.roster.LogDefaultJoins(ctx, c.Place)
 	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed))}
 	for i, u := range placed {
 		out.Users[i], out.Outcomes[i] = u.User.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
