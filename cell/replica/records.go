@@ -1,0 +1,136 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"parley/cell/directory"
+	"parley/cell/readstate"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+const (
+	// recordsProbe is how many records of each kind are read for a whole page of users at once.
+	// Users who have more are read separately.
+	recordsProbe = 32
+	// recordsPageBytes is the size after which a page takes no further user.
+	recordsPageBytes = 4 << 20
+	// recordOverhead approximates the encoded size of a record without its value.
+	recordOverhead = 160
+	// recordsBatch is the number of records that the target stores per call.
+	recordsBatch = 1000
+)
+
+// records serves the records that users wrote: those since a token if the store's feed knows it, and
+// otherwise a page of all.
+func (s *Source) records(ctx context.Context, row directory.Workspace, r *http.Request) (_ []byte, err error) {
+	page := cellapi.CopyRecordsPage{Final: isFenced(row)}
+	after := topology.UserID(r.URL.Query().Get("after"))
+	var rs []readstate.Record
+	var known bool
+	if feed, ok := s.Marks.(readstate.Feed); ok && after == "" {
+		if rs, known, page.Token, err = feed.RecordsSince(ctx, row.Place(), r.URL.Query().Get("since")); err != nil {
+			return nil, err
+		}
+	}
+	if !known {
+		if rs, page.Next, err = s.scanRecords(ctx, row.Place(), after); err != nil {
+			return nil, err
+		}
+	}
+	for _, r := range rs {
+		page.Records = append(page.Records, cellapi.CopyRecord{
+			User: r.User.ID, Channel: r.Channel, Kind: byte(r.Kind), Item: r.Item, Version: r.Version, Value: []byte(r.Value),
+		})
+	}
+	return json.Marshal(page)
+}
+
+// scanRecords returns the authored records of the next users. next is empty after the last user.
+func (s *Source) scanRecords(ctx context.Context, p topology.Place, after topology.UserID) (out []readstate.Record, next topology.UserID, err error) {
+	us, err := s.Directory.Users(ctx, p, after, positionsPage)
+	if err != nil {
+		return nil, "", err
+	}
+	kinds := readstate.AuthoredKinds()
+	qs := make([]readstate.Query, 0, len(us)*len(kinds))
+	for i := range us {
+		for _, kind := range kinds {
+			qs = append(qs, readstate.Query{User: readstate.User{Place: p, ID: us[i].ID}, Kind: kind, Limit: recordsProbe})
+		}
+	}
+	found, err := s.Marks.Records(ctx, qs)
+	if err != nil {
+		return nil, "", err
+	}
+	size := 0
+	for i, rs := range found {
+		if size > recordsPageBytes && qs[i].User.ID != next {
+			return out, next, nil
+		}
+		if len(rs) == recordsProbe {
+			if rs, err = readstate.AllRecords(ctx, s.Marks, qs[i]); err != nil {
+				return nil, "", err
+			}
+		}
+		for _, r := range rs {
+			size += recordOverhead + len(r.Value)
+		}
+		out, next = append(out, rs...), qs[i].User.ID
+	}
+	if len(us) < positionsPage {
+		next = ""
+	}
+	return out, next, nil
+}
+
+// recordsCursor is a copier's progress with records.
+type recordsCursor struct {
+	supported bool // the source cell serves records
+	token     string
+}
+
+// copyRecords merges the source cell's records into the local ones. final reports whether they can
+// no longer change there.
+func (c *copier) copyRecords(ctx context.Context, cursor *recordsCursor) (final bool, err error) {
+	var token string
+	final = true
+	for after := topology.UserID(""); ; {
+		page, size, err := get[cellapi.CopyRecordsPage](ctx, c.remote, cellapi.CopyRecords, url.Values{"after": {string(after)}, "since": {cursor.token}})
+		if err != nil {
+			return false, err
+		}
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += size })
+		if err := c.mergeRecords(ctx, page.Records); err != nil {
+			return false, err
+		}
+		if final = final && page.Final; after == "" {
+			token = page.Token
+		}
+		if after = page.Next; after == "" {
+			cursor.token = token
+			return final, nil
+		}
+	}
+}
+
+func (c *copier) mergeRecords(ctx context.Context, copied []cellapi.CopyRecord) error {
+	for part := range slices.Chunk(copied, recordsBatch) {
+		rs := make([]readstate.Record, 0, len(part))
+		for _, r := range part {
+			user, kind := readstate.User{Place: c.place, ID: r.User}, readstate.Kind(r.Kind)
+			rs = append(rs, readstate.Record{User: user, Channel: r.Channel, Kind: kind, Item: r.Item, Version: r.Version, Value: string(r.Value)})
+			if kind == readstate.KindFollow {
+				rs = append(rs, readstate.Participant(user, r.Channel, topology.MessageID(r.Item)))
+			}
+		}
+		if err := c.Marks.PutRecords(ctx, rs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
