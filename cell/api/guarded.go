@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"path"
 	"strings"
 
 	"parley/cell/directory"
@@ -29,10 +30,15 @@ type guardedWriter struct {
 	replaced    bool // an error was sent instead, so further writes are discarded
 }
 
-// needsRecheck reports whether r is a read or a read position update, which can safely be rejected
-// after its handler has run.
+// needsRecheck reports whether r is a read or an update of per-user state, which can safely be
+// rejected after its handler has run.
 func needsRecheck(r *http.Request) bool {
-	return r.Method == http.MethodGet || r.Method == http.MethodHead || strings.HasSuffix(r.URL.Path, "/mark_read")
+	switch path.Base(r.URL.Path) {
+	case "mark_read", "mark_unread", "mark_all_read", "mute", "follow", "save", "preferences":
+		return !strings.Contains(r.URL.Path, "/reactions/") // "mute" is also an emoji
+	default:
+		return r.Method == http.MethodGet || r.Method == http.MethodHead
+	}
 }
 
 // WriteHeader implements http.ResponseWriter.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"parley/cell/router"
-	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -27,8 +26,8 @@ type user struct {
 	sessions      []*session                       // usually only a few
 	working       bool                             // runUserWorker is running
 	listDirty     bool                             // the channel list needs to be synced
-	dirtyReads    map[topology.ChannelID]struct{}  // channels whose read state needs to be sent
-	allReadsDirty bool                             // all read states need to be sent
+	dirtyReads    map[router.Notice]struct{}       // state that needs to be sent
+	allReadsDirty bool                             // all read states and the inbox need to be sent
 	typed         map[topology.ChannelID]time.Time // time of the last typing event per channel
 
 	// readStateMu is held from loading read states until they are sent, so that an older state
@@ -36,8 +35,8 @@ type user struct {
 	readStateMu sync.Mutex
 }
 
-// readsPendingMax limits the number of read states that are queued individually.
-const readsPendingMax = 100
+// readStateBatch is the number of read states that are sent per lock of a lane.
+const readStateBatch = 100
 
 // registerSession adds a session to its user and subscribes to the user's notices.
 func (g *Gateway) registerSession(s *session) {
@@ -148,17 +147,8 @@ func (g *Gateway) handleNotice(u *user, n router.Notice) {
 	switch n.Kind {
 	case router.NoticeURev:
 		g.syncUser(u)
-	case router.NoticeReadState:
-		g.wakeUser(u, func() {
-			if len(u.dirtyReads) >= readsPendingMax {
-				u.allReadsDirty = true
-				return
-			}
-			if u.dirtyReads == nil {
-				u.dirtyReads = map[topology.ChannelID]struct{}{}
-			}
-			u.dirtyReads[n.Channel] = struct{}{}
-		})
+	case router.NoticeReadState, router.NoticeThread, router.NoticeInbox:
+		g.wakeUser(u, func() { u.queueNotice(n) })
 	}
 }
 
@@ -225,9 +215,9 @@ func (g *Gateway) resyncUsers() {
 	}
 }
 
-// sendReadStates sends the read state of the given channels, or of all channels, to each of the
+// sendReadStates sends the state that the given notices name, or all state, to each of the
 // user's sessions.
-func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[topology.ChannelID]struct{}, all bool) error {
+func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[router.Notice]struct{}, all bool) error {
 	if !all && len(reads) == 0 {
 		return nil
 	}
@@ -235,31 +225,14 @@ func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[topolog
 	defer u.readStateMu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	var states []chat.ReadState
-	if all {
-		var err error
-		if states, err = g.deps.Unread.All(ctx, u.key.Place, u.key.id); err != nil {
-			return err
-		}
-	}
-	for ch := range reads {
-		if all {
-			break
-		}
-		st, err := g.deps.Unread.State(ctx, u.key.Place, u.key.id, ch)
-		switch {
-		case problem.Is(err, problem.Denied), problem.Is(err, problem.NotFound): // no longer a member
-		case err != nil:
-			return err
-		default:
-			states = append(states, st)
-		}
+	events, err := g.loadStateEvents(ctx, u.key, reads, all)
+	if err != nil {
+		return err
 	}
 	if serving, err := g.stillServes(ctx, u.key.Place); !serving { // if the workspace has moved, the target cell sends fresh states
 		return err
 	}
-	for _, st := range states {
-		payload := readStateEvent(st)
+	for _, payload := range events {
 		for _, s := range u.allSessions() {
 			s.send(frame.SessionFrame{Payload: payload})
 		}
@@ -282,7 +255,7 @@ const readStateDelay = 500 * time.Millisecond
 // loadReadStates acquires a slot in readStateSem, schedules a channel list sync and loads all of
 // the user's read states. It releases the slot before anything is sent, so that a stalled link
 // cannot delay other sessions.
-func (s *session) loadReadStates(ctx context.Context) ([]chat.ReadState, error) {
+func (s *session) loadReadStates(ctx context.Context) ([][]byte, error) {
 	select {
 	case s.g.readStateSem <- struct{}{}:
 		defer func() { <-s.g.readStateSem }()
@@ -292,7 +265,7 @@ func (s *session) loadReadStates(ctx context.Context) ([]chat.ReadState, error) 
 	s.g.syncUser(s.user)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return s.g.deps.Unread.All(ctx, s.place, s.open.User)
+	return s.g.loadAllStateEvents(ctx, s.user.key)
 }
 
 // sendAllReadStates sends all of the user's read states to a resumed session.
@@ -313,13 +286,13 @@ func (s *session) sendAllReadStates() error {
 		s.g.wakeUser(s.user, func() { s.user.allReadsDirty = true })
 		return nil
 	}
-	for part := range slices.Chunk(states, readsPendingMax) {
+	for part := range slices.Chunk(states, readStateBatch) {
 		release, err := s.peer.lockLane(s.ctx, s.lane)
 		if err != nil {
 			return err
 		}
-		for _, st := range part {
-			s.send(frame.SessionFrame{Payload: readStateEvent(st)})
+		for _, payload := range part {
+			s.send(frame.SessionFrame{Payload: payload})
 		}
 		release()
 		s.peer.flush()

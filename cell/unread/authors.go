@@ -2,16 +2,19 @@ package unread
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"unique"
 
+	"parley/cell/channel"
 	"parley/cell/history"
 	"parley/internal/topology"
 )
 
 // authorCache caches the authors of each channel's newest top-level messages. Authors never change,
 // and every user with unread messages needs them, often at the same time: after a gateway fails,
-// all its sessions are sent new unread counts.
+// all its sessions are sent new unread counts. It also caches which messages are deleted, until the
+// channel's head reports another deletion.
 //
 // The cache has two generations. When the young one is full, it replaces the old one. Entries that
 // are in use get promoted and so are not evicted.
@@ -28,6 +31,8 @@ const (
 	generationSize = 5000
 	// authorPageSize is the number of messages fetched per request.
 	authorPageSize = 100
+	// deletedMax is the number of deleted messages that are subtracted from an unread count.
+	deletedMax = 10_000
 )
 
 // channelAuthors holds the authors of a contiguous range of a channel's newest messages. lock is a
@@ -36,6 +41,10 @@ type channelAuthors struct {
 	lock  chan struct{}
 	top   topology.Seq
 	users []unique.Handle[topology.UserID] // authors of seq top, top-1, and so on
+
+	deleted      []topology.Seq // deleted messages above deletedAfter, ascending
+	deletedAfter topology.Seq
+	deletions    uint64 // Head.Deleted when deleted was loaded
 }
 
 func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
@@ -55,9 +64,9 @@ func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
 	return w
 }
 
-// countOwnCached is like countOwn but uses only cached data. ok is false if it would have to wait
-// or fetch.
-func (a *authorCache) countOwnCached(ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) (own uint64, ok bool) {
+// countExcludedCached is like countExcluded but uses only cached data. ok is false if it would have
+// to wait or fetch.
+func (a *authorCache) countExcludedCached(ch topology.ChannelRef, u topology.UserID, read topology.Seq, head channel.Head) (n uint64, ok bool) {
 	w := a.entry(ch)
 	select {
 	case w.lock <- struct{}{}:
@@ -65,15 +74,16 @@ func (a *authorCache) countOwnCached(ch topology.ChannelRef, u topology.UserID, 
 		return 0, false
 	}
 	defer func() { <-w.lock }()
-	if w.top < head {
+	if w.top < head.Seq || !w.knowsDeleted(read, head) {
 		return 0, false
 	}
-	return w.count(u, read, head)
+	return w.count(u, read, head.Seq)
 }
 
-// countOwn counts the user's own messages with seq in (read, head], newest first. It stops early
-// after exactCountLimit messages by other users, or on an error.
-func (a *authorCache) countOwn(ctx context.Context, ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) uint64 {
+// countExcluded counts the messages with seq in (read, head] that are deleted or the user's own. It
+// looks for the latter newest first, and stops after exactCountLimit messages by other users, or on an
+// error.
+func (a *authorCache) countExcluded(ctx context.Context, ch topology.ChannelRef, u topology.UserID, read topology.Seq, head channel.Head) uint64 {
 	w := a.entry(ch)
 	select {
 	case w.lock <- struct{}{}:
@@ -81,39 +91,53 @@ func (a *authorCache) countOwn(ctx context.Context, ch topology.ChannelRef, u to
 		return 0
 	}
 	defer func() { <-w.lock }()
-	if !w.extendTo(ctx, a.channels, ch, head) {
+	if !w.knowsDeleted(read, head) {
+		if deleted, err := a.channels.DeletedSeqs(ctx, ch, read, deletedMax); err == nil {
+			w.deleted, w.deletedAfter, w.deletions = deleted, read, head.Deleted
+		}
+	}
+	if !w.extendTo(ctx, a.channels, ch, head.Seq) {
 		return 0
 	}
 	for {
-		own, done := w.count(u, read, head)
+		n, done := w.count(u, read, head.Seq)
 		if done {
-			return own
+			return n
 		}
 		next := w.top - topology.Seq(len(w.users))
 		older, ok := fetchAuthors(ctx, a.channels, ch, next, min(authorPageSize, next-read))
 		if !ok {
-			return own
+			return n
 		}
 		w.users = append(w.users, older...)
 	}
 }
 
-// count counts u's messages among the cached authors. done is false if older authors must be
-// fetched.
-func (w *channelAuthors) count(u topology.UserID, read, head topology.Seq) (own uint64, done bool) {
+// knowsDeleted reports whether the cached deletions cover the messages in (read, head].
+func (w *channelAuthors) knowsDeleted(read topology.Seq, head channel.Head) bool {
+	return w.deletions >= head.Deleted && (w.deletedAfter == read || w.deletedAfter < read && len(w.deleted) < deletedMax)
+}
+
+// count counts the deleted messages, and u's other messages among the cached authors. done is false
+// if older authors must be fetched.
+func (w *channelAuthors) count(u topology.UserID, read, head topology.Seq) (n uint64, done bool) {
+	lo, _ := slices.BinarySearch(w.deleted, read+1)
+	hi, _ := slices.BinarySearch(w.deleted, head+1)
+	n = uint64(len(w.deleted[lo:hi]))
 	me, others := unique.Make(u), 0
 	for seq := head; seq > read && head-seq < maxScanned && others < exactCountLimit; seq-- {
-		at := w.top - seq
-		if at >= topology.Seq(len(w.users)) {
-			return own, false
-		}
-		if w.users[at] == me {
-			own++
-		} else {
+		switch at := w.top - seq; {
+		case hi > lo && w.deleted[hi-1] == seq:
+			hi--
+		case at >= topology.Seq(len(w.users)):
+			return n, false
+		case w.users[at] == me:
+			n++
+		default:
 			others++
 		}
 	}
-	return own, true
+	return n, true
 }
 
 // extendTo extends the cached range up to head. It returns false if the fetch fails.

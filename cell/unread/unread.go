@@ -8,10 +8,12 @@
 //	   a later message is read. Mentions from before the user joined do not count.
 //	U3 Counts are exact up to exactCountLimit. Higher counts may include the user's
 //	   own messages.
+//	U4 Deleted messages do not count, and mentions are those of the current text.
 package unread
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -30,6 +32,7 @@ import (
 // Members is the part of the directory that this package uses.
 type Members interface {
 	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
+	AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error)
 }
 
@@ -38,6 +41,7 @@ type Channels interface {
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error)
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
+	DeletedSeqs(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]topology.Seq, error)
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
 }
 
@@ -58,12 +62,10 @@ func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
 // MarkRead advances the user's read position in a channel to a message or reply, notifies all of
 // the user's sessions and returns the new read state. The position never moves backwards.
 func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error) {
-	ms, ok, err := c.members.Member(ctx, p, ch, u)
+	user := readstate.User{Place: p, ID: u}
+	member, err := c.membership(ctx, user, ch)
 	if err != nil {
 		return chat.ReadState{}, err
-	}
-	if !ok {
-		return chat.ReadState{}, problem.New(problem.Denied, "you are not a member of this channel")
 	}
 	pos, err := positionAt(m)
 	if err != nil {
@@ -72,14 +74,18 @@ func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.Use
 	if err := c.checkExists(ctx, topology.ChannelRef{Place: p, Channel: ch}, m); err != nil {
 		return chat.ReadState{}, err
 	}
-	if err := c.put(ctx, p, u, ch, pos); err != nil {
+	if pos, err = c.advance(ctx, user, ch, pos); err != nil {
 		return chat.ReadState{}, err
 	}
-	states, err := c.computeStates(ctx, p, u, []directory.Membership{ms})
-	if err != nil {
-		return chat.ReadState{}, err
+	return c.stateAt(ctx, user, member, pos)
+}
+
+func (c *Counter) membership(ctx context.Context, u readstate.User, ch topology.ChannelID) (directory.Membership, error) {
+	m, ok, err := c.members.Member(ctx, u.Place, ch, u.ID)
+	if err == nil && !ok {
+		err = problem.New(problem.Denied, "you are not a member of this channel")
 	}
-	return states[0], nil
+	return m, err
 }
 
 // MarkAllRead advances the read positions of many members to a message or reply. Imports use it to
@@ -92,7 +98,10 @@ func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(putConcurrency)
 	for _, u := range us {
-		g.Go(func() error { return c.put(ctx, p, u, ch, pos) })
+		g.Go(func() error {
+			_, err := c.advance(ctx, readstate.User{Place: p, ID: u}, ch, pos)
+			return err
+		})
 	}
 	return g.Wait()
 }
@@ -100,13 +109,22 @@ func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology
 // putConcurrency limits concurrent read position writes, which share the store's syncs.
 const putConcurrency = 64
 
-// put stores a read position and notifies the user's sessions.
-func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m readstate.Position) error {
-	if _, err := c.store.Put(ctx, readstate.User{Place: p, ID: u}, ch, m); err != nil {
-		return err
+// advance merges m into the current version of a read position, notifies the user's sessions and
+// returns the result. Most positions have version 0 and need only one store call.
+func (c *Counter) advance(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
+	stored, err := c.store.Put(ctx, u, ch, m)
+	if err == nil && stored.Version > m.Version {
+		m.Version = stored.Version
+		stored, err = c.store.Put(ctx, u, ch, m)
 	}
+	if err == nil {
+		c.notify(u.ID, ch)
+	}
+	return stored, err
+}
+
+func (c *Counter) notify(u topology.UserID, ch topology.ChannelID) {
 	c.bus.Publish(router.UserTopic(u), router.Notice{Kind: router.NoticeReadState, Channel: ch}.Encode())
-	return nil
 }
 
 // positionAt returns the read position of a user who has read m. Reading a reply does not mark any
@@ -172,58 +190,108 @@ func (c *Counter) checkPlausibleReply(ctx context.Context, ch topology.ChannelRe
 
 // State returns the user's read state in a channel.
 func (c *Counter) State(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID) (chat.ReadState, error) {
-	ms, ok, err := c.members.Member(ctx, p, ch, u)
+	user := readstate.User{Place: p, ID: u}
+	member, err := c.membership(ctx, user, ch)
 	if err != nil {
 		return chat.ReadState{}, err
 	}
-	if !ok {
-		return chat.ReadState{}, problem.New(problem.Denied, "you are not a member of this channel")
+	marks, err := c.store.MarksIn(ctx, user, []topology.ChannelID{ch})
+	if err != nil {
+		return chat.ReadState{}, err
 	}
-	states, err := c.computeStates(ctx, p, u, []directory.Membership{ms})
+	return c.stateAt(ctx, user, member, marks[ch])
+}
+
+func (c *Counter) stateAt(ctx context.Context, u readstate.User, m directory.Membership, pos readstate.Position) (chat.ReadState, error) {
+	states, err := c.computeStates(ctx, u, []directory.Membership{m}, map[topology.ChannelID]readstate.Position{m.Channel: pos})
 	if err != nil {
 		return chat.ReadState{}, err
 	}
 	return states[0], nil
 }
 
-// All returns the user's read state in all of their channels.
+// All returns the user's read state in all of their channels and open conversations.
 func (c *Counter) All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error) {
 	ms, err := c.members.ChannelsOf(ctx, p, u)
 	if err != nil {
 		return nil, err
 	}
-	return c.computeStates(ctx, p, u, ms)
+	return c.loadStates(ctx, readstate.User{Place: p, ID: u}, ms)
 }
 
-func (c *Counter) computeStates(ctx context.Context, p topology.Place, u topology.UserID, ms []directory.Membership) ([]chat.ReadState, error) {
-	user := readstate.User{Place: p, ID: u}
-	refs := make([]topology.ChannelRef, len(ms))
+// Closed returns the user's read state in the closed conversations that have unread messages or
+// mentions. Its cost grows with the number of closed conversations.
+func (c *Counter) Closed(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error) {
+	all, err := c.members.AllChannelsOf(ctx, p, u)
+	if err != nil {
+		return nil, err
+	}
+	closed := slices.DeleteFunc(slices.Clone(all), func(m directory.Membership) bool { return !m.Closed })
+	if len(closed) == 0 {
+		return nil, nil
+	}
+	states, err := c.loadStates(ctx, readstate.User{Place: p, ID: u}, closed)
+	return slices.DeleteFunc(states, isRead), err
+}
+
+func isRead(s chat.ReadState) bool { return s.UnreadCount == 0 && s.MentionCount == 0 }
+
+func (c *Counter) loadStates(ctx context.Context, u readstate.User, ms []directory.Membership) ([]chat.ReadState, error) {
+	chs := make([]topology.ChannelID, len(ms))
 	for i, m := range ms {
-		refs[i] = topology.ChannelRef{Place: p, Channel: m.Channel}
+		chs[i] = m.Channel
 	}
-	heads, err := c.channels.Heads(ctx, refs)
+	marks, err := c.store.MarksIn(ctx, u, chs)
 	if err != nil {
 		return nil, err
 	}
-	marks, err := c.store.Marks(ctx, user)
-	if err != nil {
-		return nil, err
-	}
+	return c.computeStates(ctx, u, ms, marks)
+}
+
+// Starts returns the position in each channel from which messages and mentions are unread.
+func Starts(ms []directory.Membership, marks map[topology.ChannelID]readstate.Position) map[topology.ChannelID]readstate.From {
 	from := make(map[topology.ChannelID]readstate.From, len(ms))
 	for _, m := range ms {
 		mark := marks[m.Channel]
 		from[m.Channel] = readstate.From{Seq: max(mark.Seq, m.JoinedSeq), Rev: max(mark.Rev, m.JoinedRev)}
 	}
-	mentions, err := c.store.Mentions(ctx, user, from)
+	return from
+}
+
+func (c *Counter) computeStates(ctx context.Context, u readstate.User, ms []directory.Membership, marks map[topology.ChannelID]readstate.Position) ([]chat.ReadState, error) {
+	from := Starts(ms, marks)
+	mentions, err := readstate.CurrentMentions(ctx, c.store, u, from)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]chat.ReadState, len(ms))
+	uncounted := make([]*chat.ReadState, 0, len(ms))
 	for i, m := range ms {
-		out[i] = chat.ReadState{ChannelID: m.Channel, MentionCount: mentions[m.Channel]}
+		out[i] = chat.ReadState{ChannelID: m.Channel, MentionCount: uint64(len(mentions[m.Channel])), ReadVersion: marks[m.Channel].Version}
+		for _, mention := range mentions[m.Channel] {
+			if mention.Reply {
+				out[i].ReplyMentionCount++
+			}
+		}
 		if last := marks[m.Channel].Message; last != "" {
 			out[i].LastReadMessageID = &last
 		}
+		if !m.Closed || m.ClosedSeq > from[m.Channel].Seq { // a closed conversation's head is known
+			uncounted = append(uncounted, &out[i])
+		}
+	}
+	return out, c.countUnread(ctx, u, uncounted, from)
+}
+
+// countUnread sets the UnreadCount of each state.
+func (c *Counter) countUnread(ctx context.Context, u readstate.User, states []*chat.ReadState, from map[topology.ChannelID]readstate.From) error {
+	refs := make([]topology.ChannelRef, len(states))
+	for i, s := range states {
+		refs[i] = topology.ChannelRef{Place: u.Place, Channel: s.ChannelID}
+	}
+	heads, err := c.channels.Heads(ctx, refs)
+	if err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
@@ -234,16 +302,16 @@ func (c *Counter) computeStates(ctx context.Context, p topology.Place, u topolog
 		if heads[i].Seq <= read {
 			continue
 		}
-		own, ok := c.authors.countOwnCached(ref, u, read, heads[i].Seq)
-		if out[i].UnreadCount = uint64(heads[i].Seq-read) - own; ok {
+		excluded, ok := c.authors.countExcludedCached(ref, u.ID, read, heads[i])
+		if states[i].UnreadCount = uint64(heads[i].Seq-read) - excluded; ok {
 			continue
 		}
 		g.Go(func() error {
-			out[i].UnreadCount = uint64(heads[i].Seq-read) - c.authors.countOwn(ctx, ref, u, read, heads[i].Seq)
+			states[i].UnreadCount = uint64(heads[i].Seq-read) - c.authors.countExcluded(ctx, ref, u.ID, read, heads[i])
 			return nil
 		})
 	}
-	return out, g.Wait()
+	return g.Wait()
 }
 
 // Limits on the scan that excludes a user's own messages from unread counts.

@@ -103,6 +103,14 @@ func (r *channels) ChannelsOf(_ context.Context, _ topology.Place, u topology.Us
 	return out, r.err
 }
 
+func (r *channels) AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error) {
+	return r.ChannelsOf(ctx, p, u)
+}
+
+func (r *channels) DeletedSeqs(context.Context, topology.ChannelRef, topology.Seq, int) ([]topology.Seq, error) {
+	return nil, r.err
+}
+
 func (r *channels) Member(_ context.Context, _ topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error) {
 	m, ok := r.members[ch][u]
 	return m, ok, r.err
@@ -408,7 +416,7 @@ func TestCounter_OldReplies(t *testing.T) {
 	r.kept = 100
 	counter := unread.New(r, r, marks, router.NewLocal(router.LocalConfig{}))
 	got, err := counter.MarkRead(t.Context(), place, "bob", "C1", first.ID)
-	if d := cmp.Diff(chat.ReadState{ChannelID: "C1", UnreadCount: 1, MentionCount: 1}, got); err != nil || d != "" {
+	if d := cmp.Diff(chat.ReadState{ChannelID: "C1", UnreadCount: 1, MentionCount: 1, ReplyMentionCount: 1}, got); err != nil || d != "" {
 		t.Errorf("%v\n%s", err, d)
 	}
 	for name, id := range map[string]topology.MessageID{
@@ -437,7 +445,7 @@ func TestCounter_MarkAllRead(t *testing.T) {
 	}
 	for _, u := range us {
 		got, err := counter.State(t.Context(), place, u, "C1")
-		if d := cmp.Diff(chat.ReadState{ChannelID: "C1", MentionCount: 1, LastReadMessageID: &last.ID}, got); err != nil || d != "" {
+		if d := cmp.Diff(chat.ReadState{ChannelID: "C1", MentionCount: 1, ReplyMentionCount: 1, LastReadMessageID: &last.ID}, got); err != nil || d != "" {
 			t.Fatalf("%s: %v\n%s", u, err, d)
 		}
 	}
@@ -462,6 +470,9 @@ func (m *model) state(ch topology.ChannelID, log []change.Change, me topology.Us
 		}
 		if m.mentions[c.Rev] && unread && (c.Kind == change.Message || c.Rev > m.reply) {
 			out.MentionCount++
+			if c.Kind == change.Reply {
+				out.ReplyMentionCount++
+			}
 		}
 	}
 	return out

@@ -8,8 +8,10 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/eventlog"
+	"parley/cell/inbox"
 	"parley/cell/msglog"
 	"parley/cell/readstate"
+	"parley/cell/router"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -71,20 +73,26 @@ func (r cachedReader) Changes(ctx context.Context, ch topology.ChannelRef, after
 // without noticeably delaying badges.
 const mentionsBatchDelay = 100 * time.Millisecond
 
-// mentionIndexer records mentions in the read state store.
+// mentionIndexer records mentions and thread activity in the read state store.
 type mentionIndexer struct {
 	changes   Changes
 	readState readstate.Store
+	bus       router.Bus
 	log       *slog.Logger
 }
 
 // NewMentions returns a worker for the consumer group that indexes mentions, including those in
 // replies. Mentions after a user's read position count as unread.
 func NewMentions(events eventlog.Log, c Changes, readState readstate.Store, log *slog.Logger) (*Worker, error) {
+	return NewNotifyingMentions(events, c, readState, nil, log)
+}
+
+// NewNotifyingMentions is like NewMentions, and also tells connected users when their counts change.
+func NewNotifyingMentions(events eventlog.Log, c Changes, readState readstate.Store, bus router.Bus, log *slog.Logger) (*Worker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	m := &mentionIndexer{changes: c, readState: readState, log: log}
+	m := &mentionIndexer{changes: c, readState: readState, bus: bus, log: log}
 	return New(Config{Group: "mentions", Gather: mentionsBatchDelay}, Deps{Events: events, Handle: m.handle, Log: log})
 }
 
@@ -92,7 +100,7 @@ func (m *mentionIndexer) handle(ctx context.Context, events []eventlog.Event) er
 	var order []topology.ChannelRef
 	revs := make(map[topology.ChannelRef][]topology.Rev)
 	for _, e := range events {
-		if e.Plain || (e.Kind != change.Message && e.Kind != change.Reply) {
+		if !affectsReadState(e) {
 			continue
 		}
 		if revs[e.Channel] == nil {
@@ -126,28 +134,20 @@ func (m *mentionIndexer) index(ctx context.Context, ch topology.ChannelRef, revs
 		if len(changes) == 0 {
 			return problem.New(problem.Unavailable, "cannot index mentions: rev %d is not readable from the channel log yet", after+1)
 		}
-		var found []readstate.Mention
+		found := make([]*change.Change, 0, len(changes))
 		for i := range changes {
 			if c := &changes[i].Change; c.Rev <= last {
-				found = appendMentions(found, ch, c)
+				found = append(found, c)
 			}
 		}
-		if len(found) > 0 {
-			if err := m.readState.AddMentions(ctx, found); err != nil {
-				return err
-			}
+		if err := inbox.Derive(ch, found).Apply(ctx, m.readState, m.bus); err != nil {
+			return err
 		}
 		after = changes[len(changes)-1].Rev
 	}
 	return nil
 }
 
-func appendMentions(to []readstate.Mention, ch topology.ChannelRef, c *change.Change) []readstate.Mention {
-	for _, u := range c.Mentions {
-		to = append(to, readstate.Mention{
-			User: readstate.User{Place: ch.Place, ID: u}, Channel: ch.Channel,
-			Seq: c.HeadSeq, Rev: c.Rev, Reply: c.Kind == change.Reply, Author: c.Author,
-		})
-	}
-	return to
+func affectsReadState(e eventlog.Event) bool {
+	return e.Kind == change.MessageDeleted || !e.Plain && (e.Kind.IsPost() || e.Kind == change.Edited)
 }

@@ -1,0 +1,137 @@
+package inbox
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"parley/cell/change"
+	"parley/cell/directory"
+	"parley/cell/history"
+	"parley/cell/readstate"
+	"parley/cell/unread"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// unreadScanMax is the number of mentions that one request for unread mentions examines.
+const unreadScanMax = 500
+
+// mention is an entry in a user's list of mentions.
+type mention struct {
+	mentionRef
+
+	channel topology.ChannelID
+	unread  bool
+}
+
+// reader holds a user's memberships and read positions.
+type reader struct {
+	readstate.User
+
+	members map[topology.ChannelID]directory.Membership
+	from    map[topology.ChannelID]readstate.From
+}
+
+// Mentions returns a page of the messages and replies that mention a user, newest first.
+func (s *Service) Mentions(ctx context.Context, u readstate.User, q PageQuery) (out chat.MentionPage, err error) {
+	r, err := s.loadReader(ctx, u)
+	if err != nil {
+		return out, err
+	}
+	if err := s.backfill(ctx, r); err != nil {
+		return out, err
+	}
+	scan := q
+	if q.Unread {
+		scan.Limit = unreadScanMax
+	}
+	ms, next, err := s.scanMentions(ctx, r, scan)
+	if err != nil {
+		return out, err
+	}
+	if err := s.flagUnread(ctx, r, ms); err != nil {
+		return out, err
+	}
+	ms = slices.DeleteFunc(ms, func(m mention) bool { return q.Unread && !m.unread })
+	if ms, out.Next = pageOf(ms, q, func(m mention) string { return string(m.id) }); out.Next == "" {
+		out.Next = next
+	}
+	out.Mentions, err = loadEach(ctx, ms, func(ctx context.Context, m mention) (chat.Mention, error) {
+		current, err := s.Channels.Get(ctx, refOf(u, m.channel), m.id)
+		if err == nil && !slices.Contains(current.Mentions, u.ID) && !slices.Contains(current.Mentions, change.MentionAll) {
+			err = problem.New(problem.NotFound, "the message no longer mentions the user")
+		}
+		return chat.Mention{Message: history.ToWireFor(m.channel, &current, u.ID), Unread: m.unread}, err
+	})
+	return out, err
+}
+
+func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, error) {
+	ms, err := s.Directory.AllChannelsOf(ctx, u.Place, u.ID)
+	if err != nil {
+		return reader{}, err
+	}
+	marks, err := s.Store.Marks(ctx, u)
+	r := reader{User: u, members: make(map[topology.ChannelID]directory.Membership, len(ms)), from: unread.Starts(ms, marks)}
+	for _, m := range ms {
+		r.members[m.Channel] = m
+	}
+	return r, err
+}
+
+// scanMentions merges the user's own mention records with those of the user's channels. The cursor
+// next may name a message that the user can no longer read, but that the user was mentioned in.
+func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out []mention, next string, err error) {
+	qs := []readstate.Query{{User: r.User, Kind: readstate.KindMention}}
+	for ch := range r.members {
+		qs = append(qs, channelQuery(r.Place, ch, readstate.KindMention))
+	}
+	for i := range qs {
+		qs[i].Before, qs[i].Limit = q.After, q.Limit+1
+	}
+	qs[0].Limit = readstate.QueryLimitMax
+	found, err := s.Store.Records(ctx, qs)
+	if err != nil {
+		return nil, "", err
+	}
+	for i, rs := range found {
+		if len(rs) == qs[i].Limit { // the merge is complete only down to this item
+			next = max(next, rs[len(rs)-1].Item)
+		}
+	}
+	for _, record := range slices.Concat(found...) {
+		m, ok := decodeMention(record.Value)
+		if _, member := r.members[record.Channel]; ok && member && m.author != r.ID && record.Item >= next {
+			out = append(out, mention{mentionRef: m, channel: record.Channel})
+		}
+	}
+	slices.SortFunc(out, func(a, b mention) int { return strings.Compare(string(b.id), string(a.id)) })
+	if out = slices.Compact(out); len(out) > q.Limit {
+		return out[:q.Limit], string(out[q.Limit-1].id), nil
+	}
+	return out, next, nil
+}
+
+// flagUnread sets the unread flags. A mention in a reply from before thread tracking is also read
+// once mention_count no longer includes it.
+func (s *Service) flagUnread(ctx context.Context, r reader, ms []mention) error {
+	ts := threadSet{}
+	var qs []readstate.Query
+	for _, m := range ms {
+		if m.root != "" && ts[m.root] == nil {
+			qs = append(qs, ts.get(r.User, m.channel, m.root).queries()...)
+		}
+	}
+	if _, err := s.fill(ctx, r.User, ts, qs); err != nil {
+		return err
+	}
+	for i, m := range ms {
+		ms[i].unread = r.from[m.channel].Counts(m.headSeq, readstate.Mention{Rev: m.rev, Reply: m.root != ""}.StoredRev())
+		if t := ts[m.root]; t != nil {
+			ms[i].unread = m.seq > t.read() && (ms[i].unread || t.mentions[m.seq] > r.members[m.channel].JoinedRev)
+		}
+	}
+	return nil
+}
