@@ -340,8 +340,8 @@ func (s otherMark) Marks(context.Context, readstate.User) (map[topology.ChannelI
 
 type moreMentions struct{ readstate.Store }
 
-func (s moreMentions) Mentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID]uint64, error) {
-	n, err := s.Store.Mentions(ctx, u, from)
-	n["C1"]++
+func (s moreMentions) ListMentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID][]readstate.MentionAt, error) {
+	n, err := s.Store.ListMentions(ctx, u, from)
+	n["C1"] = append(n["C1"], readstate.MentionAt{Seq: 1, Rev: 1})
 	return n, err
 }

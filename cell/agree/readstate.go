@@ -16,6 +16,8 @@ type channelMentions struct {
 	// count those written by an earlier version, which cannot be distinguished from mentions that
 	// predate the log.
 	older tally
+	// current holds the mentions in each message and reply, by rev, for undoing them after an edit.
+	current map[topology.Rev][]topology.UserID
 
 	top    []digest
 	before topology.Seq
@@ -25,42 +27,63 @@ type channelMentions struct {
 
 // tally counts mentions.
 type tally struct {
-	direct map[topology.UserID]uint64 // mentions by other users, in changes that do not mention the whole channel
-	all    uint64                     // changes that mention the whole channel
-	allBy  map[topology.UserID]uint64 // whole-channel mentions by author
+	direct map[topology.UserID]int // mentions by other users, in changes that do not mention the whole channel
+	all    int                     // changes that mention the whole channel
+	allBy  map[topology.UserID]int // whole-channel mentions by author
 }
 
 func newTally() tally {
-	return tally{direct: map[topology.UserID]uint64{}, allBy: map[topology.UserID]uint64{}}
+	return tally{direct: map[topology.UserID]int{}, allBy: map[topology.UserID]int{}}
 }
 
 // add counts the mentions in the message at seq or in a reply to it.
 func (n *channelMentions) add(ch *change.Change, seq topology.Seq) {
-	if seq <= n.before {
-		n.older.add(ch)
-		return
-	}
-	n.tally.add(ch)
+	n.set(ch.Rev, seq, ch.Author, ch.Mentions)
 }
 
-func (n *tally) add(ch *change.Change) {
-	if slices.Contains(ch.Mentions, change.MentionAll) {
-		n.all++
-		n.allBy[ch.Author]++
+// amend applies an edit or deletion to the counts, and ignores other changes.
+func (n *channelMentions) amend(ch *change.Change) {
+	t := ch.Target
+	if t == nil || t.Rev < n.first || ch.Kind != change.Edited && ch.Kind != change.MessageDeleted {
 		return
 	}
-	for _, u := range ch.Mentions {
-		if u != ch.Author {
-			n.direct[u]++
+	seq := t.Seq
+	if root, err := change.ParseID(t.Root); err == nil {
+		seq = root.Seq
+	}
+	n.set(t.Rev, seq, t.Author, ch.Mentions)
+}
+
+func (n *channelMentions) set(rev topology.Rev, seq topology.Seq, author topology.UserID, mentions []topology.UserID) {
+	counts := &n.tally
+	if seq <= n.before {
+		counts = &n.older
+	}
+	counts.add(author, n.current[rev], -1)
+	counts.add(author, mentions, 1)
+	if delete(n.current, rev); len(mentions) > 0 {
+		n.current[rev] = mentions
+	}
+}
+
+func (n *tally) add(author topology.UserID, mentions []topology.UserID, delta int) {
+	if slices.Contains(mentions, change.MentionAll) {
+		n.all += delta
+		n.allBy[author] += delta
+		return
+	}
+	for _, u := range mentions {
+		if u != author {
+			n.direct[u] += delta
 		}
 	}
 }
 
-func (n *tally) count(u topology.UserID) uint64 { return n.direct[u] + n.all - n.allBy[u] }
+func (n *tally) count(u topology.UserID) int { return n.direct[u] + n.all - n.allBy[u] }
 
 // expected returns the range of valid mention counts for a user who has read none of the retained
 // log.
-func (n *channelMentions) expected(u topology.UserID) (lo, hi uint64) {
+func (n *channelMentions) expected(u topology.UserID) (lo, hi int) {
 	lo = n.count(u)
 	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
 }
@@ -69,7 +92,7 @@ func (n *channelMentions) expected(u topology.UserID) (lo, hi uint64) {
 type workspaceMentions map[topology.ChannelID]*channelMentions
 
 func (m workspaceMentions) addChannel(ch topology.ChannelID) *channelMentions {
-	n := &channelMentions{tally: newTally(), older: newTally()}
+	n := &channelMentions{tally: newTally(), older: newTally(), current: map[topology.Rev][]topology.UserID{}}
 	m[ch] = n
 	return n
 }
@@ -122,14 +145,15 @@ func (c *checker) checkReadState(ctx context.Context, u readstate.User, m worksp
 			from[ms.Channel] = readstate.From{Seq: n.before, Rev: n.first - min(n.first, 1)} // mentions older than the retained log cannot be verified
 		}
 	}
-	counts, err := c.Marks.Mentions(ctx, u, from)
+	listed, err := readstate.CurrentMentions(ctx, c.Marks, u, from)
 	if err != nil {
 		return err
 	}
 	for ch := range from {
-		c.report.Mentions += counts[ch]
-		if lo, hi := m[ch].expected(u.ID); counts[ch] < lo || counts[ch] > hi {
-			c.report.add(InReadState, ch, "user %s has %d mentions, but the log has %d", u.ID, counts[ch], hi)
+		count := len(listed[ch])
+		c.report.Mentions += uint64(count)
+		if lo, hi := m[ch].expected(u.ID); count < lo || count > hi {
+			c.report.add(InReadState, ch, "user %s has %d mentions, but the log has %d", u.ID, count, hi)
 		}
 	}
 	return nil
