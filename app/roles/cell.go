@@ -16,6 +16,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/gateway"
+	"parley/cell/inbox"
 	"parley/cell/msglog"
 	"parley/cell/pace"
 	"parley/cell/replica"
@@ -122,6 +123,7 @@ type cell struct {
 	cached   *directory.Cache
 	servers  *channel.Cluster
 	unread   *unread.Counter
+	inbox    *inbox.Service
 	roster   *roster.Roster
 	searches searchCounter
 	sizes    sizes
@@ -287,12 +289,13 @@ func (w *cell) wireServices() error {
 		marks = readers
 	}
 	w.unread = unread.New(w.cached, w.servers, marks, w.bus)
+	w.inbox = &inbox.Service{Directory: w.cached, Channels: w.servers, Store: marks, Unread: w.unread, Bus: w.bus, Now: time.Now}
 	w.roster = roster.New(w.rosterConfig(), w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
 	moves, source := w.wireMoves(marks, readers)
 	w.searches.Finder = w.newFinder()
 	w.handler = api.Handler(api.Deps{
-		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread,
+		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
 	})
@@ -325,7 +328,7 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 		ID: g.ID, Cell: w.ID, Region: w.Region, Incarnation: run, Listen: cmp.Or(g.LinkListen, g.LinkAddr), ResetKey: w.resetKey, TurnsMax: concurrency,
 		SessionsMax: w.SessionsMax, Net: w.Net,
 	}, gateway.Deps{
-		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread,
+		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread, Inbox: w.inbox,
 		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer,
 		Metrics: prometheus.WrapRegistererWith(prometheus.Labels{"gateway": string(g.ID)}, w.metrics.newRegistry(string(g.ID))),
 	})

@@ -20,7 +20,9 @@ func workers() []string { return []string{workerMentions, workerSearch} }
 func (w *cell) wireWorkers() error {
 	changes := worker.FromMemory(w.servers, worker.FromLog(w.messages))
 	for name, build := range map[string]func() (*worker.Worker, error){
-		workerMentions: func() (*worker.Worker, error) { return worker.NewMentions(w.events, changes, w.marks, w.log) },
+		workerMentions: func() (*worker.Worker, error) {
+			return worker.NewNotifyingMentions(w.events, changes, w.marks, w.bus, w.log)
+		},
 		workerSearch: func() (*worker.Worker, error) {
 			return worker.NewSearchIndexer(worker.SearchDeps{
 				Events: w.events, Changes: changes, History: w.history, Directory: w.cached, Index: w.index, Pacer: w.pacer, Log: w.log,

@@ -16,6 +16,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/dnd"
+	"parley/cell/inbox"
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/internal/problem"
@@ -65,6 +66,7 @@ type Deps struct {
 	Roster    Roster
 	Channels  channel.Servers
 	Unread    Unread
+	Inbox     *inbox.Service
 	Marks     readstate.Store
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
@@ -84,6 +86,7 @@ type API struct {
 	roster    Roster
 	channels  channel.Servers
 	unread    Unread
+	inbox     *inbox.Service
 	marks     readstate.Store
 	search    Search
 	rebuild   Rebuild
@@ -105,7 +108,7 @@ func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
 		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
-		unread: d.Unread, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
+		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {
 		a.keys = func() []token.Key { return nil }

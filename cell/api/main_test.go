@@ -22,6 +22,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/finder"
+	"parley/cell/inbox"
 	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/roster"
@@ -52,6 +53,7 @@ type cell struct {
 	control *http.Client
 	epoch   string
 	index   *index
+	inbox   *inbox.Service
 	doc     *document
 	online  *presence.Memory
 }
@@ -126,9 +128,14 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	})
 	c.check(err)
 	c.run(indexer.Run)
+	mentions, err := worker.NewNotifyingMentions(db.Events(), worker.FromLog(db.Log()), db.ReadState(), bus, log)
+	c.check(err)
+	c.run(mentions.Run)
+	counter := unread.New(cached, servers, db.ReadState(), bus)
+	c.inbox = &inbox.Service{Directory: cached, Channels: servers, Store: db.ReadState(), Unread: counter, Bus: bus, Now: time.Now}
 	c.serve(api.Handler(api.Deps{
 		Cell: "eu-1", Directory: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
-		Channels: servers, Unread: unread.New(cached, servers, db.ReadState(), bus), Marks: db.ReadState(), Now: time.Now, Log: log,
+		Channels: servers, Unread: counter, Inbox: c.inbox, Marks: db.ReadState(), Now: time.Now, Log: log,
 		Search:   finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
 		Presence: c.online,
 		Rebuild:  rebuild.New(cached, servers, c.index, time.Now),
