@@ -58,10 +58,11 @@ type copier struct {
 	dirWrites         uint64               // the source directory's write counter at the last copy
 	positionsCopiedAt time.Time            // when read positions were last copied
 	positionsToken    string               // token for requesting only read positions changed since then
-	legacySource      bool                 // the source cell does not support CopyNews
-	finalPass         bool                 // the source cell is fenced, so users are waiting
-	backlog           uint64               // the workers' backlog at the last check
-	backlogShrankAt   time.Time            // when the backlog last decreased
+	records           recordsCursor
+	legacySource      bool      // the source cell does not support CopyNews
+	finalPass         bool      // the source cell is fenced, so users are waiting
+	backlog           uint64    // the workers' backlog at the last check
+	backlogShrankAt   time.Time // when the backlog last decreased
 
 	mu             sync.Mutex
 	lastAwaited    time.Time                           // when a caller last waited for progress

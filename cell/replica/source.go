@@ -71,7 +71,8 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyHeads): s.heads,
 		log:   s.changes,
 		marks: s.positions,
-		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums): s.checksums,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords): s.records,
+		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums):   s.checksums,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
@@ -276,14 +277,15 @@ func (s *Source) positions(ctx context.Context, row directory.Workspace, r *http
 
 // selectUsers returns the users whose read positions the request needs.
 func (s *Source) selectUsers(row directory.Workspace, r *http.Request) (w userSelection) {
-	w.users, w.incremental, w.token = s.Readers.Since(row.Place(), r.URL.Query().Get("since"))
+	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.Place(), r.URL.Query().Get("since"))
 	return w
 }
 
 type userSelection struct {
-	users       []topology.UserID // sorted by ID
-	incremental bool              // select only the listed users instead of all
-	token       string            // token for the next incremental request
+	users       []topology.UserID        // sorted by ID
+	changed     map[positionKey]struct{} // the positions of those users that changed
+	incremental bool                     // select only the listed users instead of all
+	token       string                   // token for the next incremental request
 }
 
 // page returns the next page of selected users.
@@ -337,13 +339,16 @@ func (s *Source) positionsPage(ctx context.Context, row directory.Workspace, sel
 	if err != nil {
 		return out, err
 	}
-	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: isFenced(row), Token: selection.token}
+	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: isFenced(row), Token: selection.token, Records: true}
 	for i, u := range us {
 		if len(all[i]) == 0 && i < len(us)-1 { // always include the last user, who is the cursor for the next page
 			continue
 		}
 		user := cellapi.CopyUser{User: u}
 		for ch, m := range all[i] {
+			if _, changed := selection.changed[positionKey{u, ch}]; selection.incremental && !changed {
+				continue
+			}
 			user.Marks = append(user.Marks, cellapi.CopyMark{Channel: ch, Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message})
 		}
 		out.Users = append(out.Users, user)

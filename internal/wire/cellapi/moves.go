@@ -180,6 +180,8 @@ type CopyMarksPage struct {
 	More  bool       `json:"more"`
 	Final bool       `json:"final"`
 	Token string     `json:"token,omitempty"` // ?since= value, taken before the page was read; empty means that a full scan is needed again
+
+	Records bool `json:"records,omitempty"` // the source cell serves CopyRecords; older releases have none
 }
 
 // CopyUser holds one user's read positions.
