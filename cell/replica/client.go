@@ -80,6 +80,7 @@ func (r *sourceClient) send(ctx context.Context, q request) error {
 		return err
 	}
 	q.query.Set("move", strconv.FormatUint(uint64(r.move), 10))
+	q.query.Set("format", strconv.Itoa(cellapi.CopyFormat))
 	if r.urgent.Load() {
 		q.query.Set(cellapi.CopyUrgent, "")
 	}

@@ -2,72 +2,39 @@ package replica
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"sync"
+	"time"
 
-	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/pace"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
 
 // Before the source cell drops its copy of a workspace, the target cell compares all messages with
-// its own, channel by channel. Each cell reads its own stores, and only checksums cross the
-// network.
+// its own, as of cutover. Each cell reads its own stores, and only checksums cross the network.
 
-// checksumBatchSize is the number of changes per checksum request. A cell reads them in one time
-// slice of background work.
-const checksumBatchSize = 5000
+const (
+	// checksumBatchSize is the number of messages per checksum request. A cell reads them in one
+	// time slice of background work.
+	checksumBatchSize = 5000
+	// channelCost is the cost of starting to read a channel, in messages.
+	channelCost = 8
+	// maxBatchRetryDelay ends the retries of a batch. The delay doubles from minPassDelay.
+	maxBatchRetryDelay = 10 * time.Second
+)
 
-// checksums serves the message checksums of the requested ranges.
-func (s *Source) checksums(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
-	ranges, err := parseRanges(r)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]cellapi.CopySum, len(ranges))
-	for i, want := range ranges {
-		if out[i], err = s.checksum(ctx, row.Place(), want); err != nil {
-			return nil, err
-		}
-	}
-	return json.Marshal(out)
-}
+// mismatchError describes a difference between the cells.
+type mismatchError string
 
-// checksum hashes the messages in a range. It skips other kinds of changes, which may have expired
-// in one of the cells.
-func (s *Source) checksum(ctx context.Context, p topology.Place, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
-	all := sha256.New()
-	var buf []byte
-	for want.After < want.UpTo {
-		rows, err := s.readPage(ctx, p, want)
-		if err != nil {
-			return out, err
-		}
-		for _, row := range rows {
-			want.After = row.Rev
-			c, err := change.Decode(row.Blob)
-			if err != nil {
-				return out, err
-			}
-			if c.Kind != change.Message && c.Kind != change.Reply {
-				continue
-			}
-			c.Confirmed = 0 // commit metadata, not message content
-			buf = c.Append(buf[:0])
-			_, _ = all.Write(buf) // never fails
-			out.Messages++
-		}
-	}
-	out.Sum = hex.EncodeToString(all.Sum(nil))
-	return out, nil
-}
+func (e mismatchError) Error() string { return string(e) }
 
 // comparison is one verification run for a workspace that moved to this cell.
 type comparison struct {
@@ -94,81 +61,129 @@ func (c *comparison) update(do func(result *cellapi.CopyCompared)) {
 
 // run compares all channels of the source cell that still exist in this cell.
 func (c *comparison) run(ctx context.Context) error {
-	query := url.Values{}
-	for more := true; more; {
-		page, _, err := get[cellapi.CopyHeadsPage](ctx, c.remote, cellapi.CopyHeads, query)
-		if err != nil {
-			return err
+	source, _, err := get[cellapi.CopySource](ctx, c.remote, cellapi.CopyState, url.Values{})
+	if err != nil {
+		return err
+	}
+	err = c.remote.eachHeadsPage(ctx, func(page cellapi.CopyHeadsPage) error {
+		if source.Format == 0 {
+			return c.compareLogs(ctx, page.Heads)
 		}
-		for _, h := range page.Heads {
-			if err := c.compareChannel(ctx, h); err != nil {
+		return c.eachBatch(ctx, page.Heads, c.compareDigests)
+	})
+	if mismatch, ok := errors.AsType[mismatchError](err); ok {
+		c.update(func(result *cellapi.CopyCompared) { result.Differs = string(mismatch) })
+		return nil
+	}
+	return err
+}
+
+// eachBatch hashes this cell's messages up to the given heads and calls handle with each batch.
+func (c *comparison) eachBatch(ctx context.Context, heads []cellapi.CopyHead, handle func(context.Context, []spanDigest) error) error {
+	queue := make([]cellapi.CopySpan, len(heads))
+	for i, h := range heads {
+		queue[i] = cellapi.CopySpan{Channel: h.Channel, UpTo: h.Rev, Limit: checksumBatchSize}
+	}
+	for len(queue) > 0 {
+		n := batchLen(queue, func(s cellapi.CopySpan) topology.Rev { return s.UpTo })
+		var own []spanDigest
+		err := retryBatch(ctx, func() error {
+			spans, err := withoutDeleted(ctx, c.local.Directory, c.place, queue[:n], func(s cellapi.CopySpan) topology.ChannelID { return s.Channel })
+			if err != nil {
 				return err
 			}
-			if c.snapshot().Differs != "" {
-				return nil
+			if own, err = paced(ctx, c.local.Pacer, func() ([]spanDigest, error) { return c.local.digestAll(ctx, c.place, spans) }); err != nil {
+				return err
 			}
-		}
-		if more = page.More && len(page.Heads) > 0; more {
-			query.Set("after", string(page.Heads[len(page.Heads)-1].Channel))
-		}
-	}
-	return nil
-}
-
-func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) error {
-	for after := topology.Rev(0); after < h.Rev; after += checksumBatchSize {
-		want := cellapi.CopyRange{Channel: h.Channel, After: after, UpTo: min(after+checksumBatchSize, h.Rev)}
-		own, err := c.localChecksum(ctx, want)
-		if err != nil {
-			if _, gone := c.local.Directory.Directory.Channel(ctx, c.place, h.Channel); problem.Is(gone, problem.NotFound) { // the channel was deleted after the move
-				return nil
-			}
-			return err
-		}
-		theirs, err := c.remote.checksum(ctx, want)
-		if err != nil {
-			return err
-		}
-		c.update(func(result *cellapi.CopyCompared) {
-			if own != theirs {
-				result.Differs = problem.Show(problem.New(problem.Conflict, "messages in channel %s between rev %d and %d do not match: the target cell has %d, the source cell has %d",
-					h.Channel, want.After+1, want.UpTo, own.Messages, theirs.Messages))
-				return
-			}
-			result.Messages += own.Messages
+			return handle(ctx, own)
 		})
-		if own != theirs {
-			return nil
+		if err != nil {
+			return err
+		}
+		queue = queue[n:]
+		for i := range own {
+			if own[i].full() {
+				queue = append(queue, own[i].rest)
+			}
 		}
 	}
 	return nil
 }
 
-// localChecksum computes this cell's checksum as paced background work.
-func (c *comparison) localChecksum(ctx context.Context, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
-	done, err := c.local.Pacer.Acquire(ctx, pace.Import)
+// batchLen returns the number of leading items that fit in one request, and at least one.
+func batchLen[T any](items []T, changes func(T) topology.Rev) int {
+	cost := topology.Rev(0)
+	for i, item := range items {
+		if cost += changes(item) + channelCost; i > 0 && cost > checksumBatchSize {
+			return i
+		}
+	}
+	return len(items)
+}
+
+// retryBatch calls do again while a cell is unavailable or its history lags, as it does just after
+// cutover. It also rechecks a mismatch twice, because a read may have raced with an amendment or
+// with the channel's deletion.
+func retryBatch(ctx context.Context, do func() error) error {
+	rechecks := 2
+	for delay := minPassDelay; ; delay *= 2 {
+		err := do()
+		if _, mismatch := errors.AsType[mismatchError](err); mismatch && rechecks > 0 {
+			rechecks--
+		} else if !problem.Is(err, problem.Unavailable) {
+			return err
+		}
+		if delay > maxBatchRetryDelay || sleep.For(ctx, delay) != nil {
+			return err
+		}
+	}
+}
+
+// paced runs do in a time slice of background work.
+func paced[T any](ctx context.Context, p *pace.Pacer, do func() ([]T, error)) ([]T, error) {
+	done, err := p.Acquire(ctx, pace.Import)
 	if err != nil {
-		return out, err
+		return nil, err
 	}
 	defer done()
-	return c.local.checksum(ctx, c.place, want)
+	return do()
 }
 
-// checksum fetches the source cell's checksum of a range.
-func (r *sourceClient) checksum(ctx context.Context, want cellapi.CopyRange) (cellapi.CopySum, error) {
-	body, err := json.Marshal([]cellapi.CopyRange{want})
+// compareDigests has the source cell hash the same spans, without the parts amended since cutover.
+func (c *comparison) compareDigests(ctx context.Context, own []spanDigest) error {
+	spans, covered, sums := make([]cellapi.CopySpan, len(own)), make([]cellapi.CopyRange, len(own)), make([]cellapi.CopySum, len(own))
+	for i := range own {
+		spans[i], sums[i] = own[i].span, own[i].sum()
+		covered[i] = cellapi.CopyRange{Channel: spans[i].Channel, UpTo: spans[i].UpTo}
+	}
+	return c.match(ctx, cellapi.CopyDigests, spans, covered, sums)
+}
+
+// match posts query to the source cell and returns a mismatchError unless the response equals own.
+// covered locates each checksum for the error message.
+func (c *comparison) match(ctx context.Context, part string, query any, covered []cellapi.CopyRange, own []cellapi.CopySum) error {
+	body, err := json.Marshal(query)
 	if err != nil {
-		return cellapi.CopySum{}, err
+		return err
 	}
-	b, err := r.fetch(ctx, http.MethodPost, cellapi.CopySums, url.Values{}, body)
+	b, err := c.remote.fetch(ctx, http.MethodPost, part, url.Values{}, body)
 	if err != nil {
-		return cellapi.CopySum{}, err
+		return err
 	}
-	var out []cellapi.CopySum
-	if err := json.Unmarshal(b, &out); err != nil || len(out) != 1 {
-		return cellapi.CopySum{}, problem.New(problem.Internal, "failed to decode the source cell's checksum")
+	var theirs []cellapi.CopySum
+	if err := json.Unmarshal(b, &theirs); err != nil || len(theirs) != len(own) {
+		return problem.New(problem.Internal, "failed to decode the source cell's checksums")
 	}
-	return out[0], nil
+	var messages int64
+	for i, r := range covered {
+		if own[i] != theirs[i] {
+			return mismatchError(fmt.Sprintf("messages in channel %s between rev %d and %d do not match: the target cell has %d, the source cell has %d",
+				r.Channel, r.After+1, r.UpTo, own[i].Messages, theirs[i].Messages))
+		}
+		messages += own[i].Messages
+	}
+	c.update(func(result *cellapi.CopyCompared) { result.Messages += messages })
+	return nil
 }
 
 // compare handles StepCompare. It starts a comparison unless one is running, and waits up to

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -53,13 +52,14 @@ type copier struct {
 	cutover atomic.Bool   // the source cell was told to fence the workspace
 
 	// Owned by the run goroutine.
-	ids               []topology.ChannelID // channel IDs from the last listing
-	dirCopied         bool                 // the directory has been copied completely
-	dirWrites         uint64               // the source directory's write counter at the last copy
-	positionsCopiedAt time.Time            // when read positions were last copied
-	positionsToken    string               // token for requesting only read positions changed since then
+	headsToken        []byte    // requests the heads that changed after those that the copy has reached
+	dirFormat         int       // the source cell's format at the last directory copy
+	dirCopied         bool      // the directory has been copied completely
+	dirWrites         uint64    // the source directory's write counter at the last copy
+	positionsCopiedAt time.Time // when read positions were last copied
+	positionsToken    string    // token for requesting only read positions changed since then
 	records           recordsCursor
-	legacySource      bool      // the source cell does not support CopyNews
+	legacySource      bool      // the source cell does not support CopyChanged
 	finalPass         bool      // the source cell is fenced, so users are waiting
 	backlog           uint64    // the workers' backlog at the last check
 	backlogShrankAt   time.Time // when the backlog last decreased
@@ -69,7 +69,7 @@ type copier struct {
 	heads          map[topology.ChannelID]topology.Rev // channel heads in the copy
 	positionHashes map[topology.UserID]uint64          // hash of each user's copied read positions
 	progress       cellapi.CopyProgress
-	changed        chan struct{} // closed and replaced when progress.Level or progress.Passes changes
+	changed        chan struct{} // closed and replaced when the Level, Passes or Hopeless field of progress changes
 }
 
 func newCopier(t Target, bus router.Bus, row directory.Workspace) *copier {
@@ -184,9 +184,9 @@ func (c *copier) sleep(ctx context.Context, d time.Duration) bool {
 func (c *copier) updateProgress(do func(p *cellapi.CopyProgress)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	level, passes := c.progress.Level, c.progress.Passes
+	was := c.progress
 	do(&c.progress)
-	if c.progress.Level != level || c.progress.Passes != passes {
+	if c.progress.Level != was.Level || c.progress.Passes != was.Passes || c.progress.Hopeless != was.Hopeless {
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
@@ -198,13 +198,13 @@ func (c *copier) snapshot() (cellapi.CopyProgress, <-chan struct{}) {
 	return c.progress, c.changed
 }
 
-// await blocks until the copy reaches level, it has completed the given number of passes, or ctx is
-// done. If passes is 0, await waits only for the level and starts the next pass immediately.
+// await blocks until the copy reaches level, completes the given number of passes or fails
+// permanently, or ctx is done. If passes is 0, await starts the next pass immediately.
 func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int) cellapi.CopyProgress {
 	c.cutover.Store(level == cellapi.CopyWhole)
 	for {
 		p, changed := c.snapshot()
-		if p.Level >= level || passes > 0 && p.Passes >= passes {
+		if p.Level >= level || p.Hopeless || passes > 0 && p.Passes >= passes {
 			return p
 		}
 		c.mu.Lock()
@@ -240,11 +240,8 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	p, _ := c.snapshot()
 	c.finalPass = source.Move == c.remote.move && source.State == string(directory.StateFenced)
 	c.remote.urgent.Store(c.finalPass || c.remote.urgent.Load())
-	if c.directoryStale(source) {
-		if err := c.copyDirectory(ctx, source.Tables); err != nil {
-			return 0, err
-		}
-		c.dirCopied, c.dirWrites = true, source.Writes
+	if err := c.copyDirectory(ctx, source); err != nil {
+		return 0, err
 	}
 	closed := c.directoryClosed(source)
 	both, work := errgroup.WithContext(ctx)
@@ -315,11 +312,6 @@ func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, sourc
 	return row, source, heads, err
 }
 
-// directoryStale reports whether the source cell's directory has writes that were not copied yet.
-func (c *copier) directoryStale(source cellapi.CopySource) bool {
-	return !c.dirCopied || c.dirWrites != source.Writes && !failpoint.Mutant(failpoint.LeaveRows)
-}
-
 // directoryClosed reports whether the source cell's directory is closed to writes and its outbox is
 // empty.
 func (c *copier) directoryClosed(source cellapi.CopySource) bool {
@@ -360,47 +352,6 @@ func (c *copier) updateWorkerBacklog(ctx context.Context) {
 	c.updateProgress(func(p *cellapi.CopyProgress) { p.Waiting = int64(min(n, 1<<62)) })
 }
 
-// copyDirectory synchronizes the given directory tables from the source cell.
-func (c *copier) copyDirectory(ctx context.Context, tables []string) error {
-	known := map[string]bool{}
-	for _, t := range directory.CopiedTables() {
-		known[t] = true
-	}
-	for _, t := range tables {
-		if !known[t] {
-			return problem.New(problem.Unsupported, "the source cell has directory table %s, which the target cell's version does not support; upgrade the target cell first", t)
-		}
-		if err := c.copyTable(ctx, t); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *copier) copyTable(ctx context.Context, name string) error {
-	query := url.Values{"table": {name}}
-	for {
-		rows, size, err := get[directory.TablePage](ctx, c.remote, cellapi.CopyRows, query)
-		if err != nil {
-			return err
-		}
-		changed, err := c.Directory.PutTable(ctx, c.place, c.claim, rows)
-		if err != nil {
-			return err
-		}
-		c.updateProgress(func(p *cellapi.CopyProgress) { p.Rows += int64(changed); p.Bytes += size })
-		last, err := rows.Last()
-		if err != nil || !rows.More || last == nil {
-			return err
-		}
-		after, err := json.Marshal(last)
-		if err != nil {
-			return err
-		}
-		query.Set("after", string(after))
-	}
-}
-
 // Size and concurrency limits. A batch is a set of channels fetched in one request. Its channels
 // are committed concurrently.
 const (
@@ -436,7 +387,11 @@ func (c *copier) copyChannels(ctx context.Context, src sourceHeads) error {
 		behind = behind[n:]
 		g.Go(func() error { return c.copyBatch(ctx, batch) })
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil {
+		return err // the next pass presents the same token and gets these heads again
+	}
+	c.headsToken = src.token
+	return nil
 }
 
 // loadLocalHeads loads the local head of each channel that this copier has not written to yet.
@@ -471,7 +426,7 @@ func (c *copier) missingRanges(heads []cellapi.CopyHead) (behind []cellapi.CopyR
 	if missing > maxUrgentChanges && !c.finalPass { // on the first pass, or after an operator paused the move
 		c.remote.urgent.Store(false)
 	}
-	c.updateProgress(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(heads)), missing })
+	c.updateProgress(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(c.heads)), missing })
 	return behind
 }
 

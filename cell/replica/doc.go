@@ -12,6 +12,9 @@
 //	M2 A copied change counts only after it is committed in the same way as a post.
 //	M3 The directory is compared again after its last write, that is, when the
 //	   workspace is closing and its outbox is empty.
-//	M4 A copy is complete when its heads equal those returned by Shut, and the read
-//	   positions were read after the workspace was fenced.
+//	M4 A copy is complete when it has reached the heads that every shard's owner
+//	   reported after stopping writes, and the read positions were read after the
+//	   workspace was fenced.
+//	M5 A pass requests only what changed after a token. The copier keeps a token
+//	   only once it has stored everything that came with it.
 package replica

@@ -49,43 +49,6 @@ func (s *Source) streamChanges(out *chunkWriter, row directory.Workspace, r *htt
 	return s.send(out, l, row, r, math.MaxInt)
 }
 
-// streamDelta sends a page of channel heads, followed by the changes that the target cell lacks.
-func (s *Source) streamDelta(out *chunkWriter, row directory.Workspace, r *http.Request) error {
-	l, page, err := s.newDeltaReader(row, r)
-	if err != nil {
-		return err
-	}
-	limit := deltaBytes
-	if l.fenced {
-		limit = chunkBytes
-	}
-	if err := out.send(page); err != nil {
-		return err
-	}
-	return s.send(out, l, row, r, limit)
-}
-
-func (s *Source) newDeltaReader(row directory.Workspace, r *http.Request) (l *logReader, page []byte, err error) {
-	l, err = s.newLogReader(row, r)
-	if err != nil {
-		return nil, nil, err
-	}
-	have := make(map[topology.ChannelID]topology.Rev, len(l.ranges))
-	for _, known := range l.ranges {
-		have[known.Channel] = known.After
-	}
-	heads, err := s.headsPage(r.Context(), row, r)
-	if err != nil {
-		return nil, nil, err
-	}
-	l.ranges = make([]cellapi.CopyRange, len(heads.Heads))
-	for i, h := range heads.Heads {
-		l.ranges[i] = cellapi.CopyRange{Channel: h.Channel, After: min(have[h.Channel], h.Rev), UpTo: h.Rev}
-	}
-	page, err = json.Marshal(heads)
-	return l, page, err
-}
-
 // send streams chunks until l is exhausted or at least limit bytes have been sent.
 func (s *Source) send(out *chunkWriter, l *logReader, row directory.Workspace, r *http.Request, limit int) error {
 	for sent := 0; !l.done() && sent < limit; {
@@ -114,16 +77,21 @@ type logReader struct {
 }
 
 func (s *Source) newLogReader(row directory.Workspace, r *http.Request) (*logReader, error) {
-	ranges, err := parseRanges(r)
-	return &logReader{Source: s, place: row.Place(), fenced: row.State == directory.StateFenced, urgent: isUrgent(r), ranges: ranges}, err
+	ranges, err := parseList[cellapi.CopyRange](r)
+	return s.logReaderFor(row, r, ranges), err
 }
 
-func parseRanges(r *http.Request) (ranges []cellapi.CopyRange, err error) {
+func (s *Source) logReaderFor(row directory.Workspace, r *http.Request, ranges []cellapi.CopyRange) *logReader {
+	return &logReader{Source: s, place: row.Place(), fenced: row.State == directory.StateFenced, urgent: isUrgent(r), ranges: ranges}
+}
+
+// parseList decodes a request body that lists ranges or spans.
+func parseList[T any](r *http.Request) (list []T, err error) {
 	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxRequestBytes))
-	if err := d.Decode(&ranges); err != nil || len(ranges) > maxRanges {
+	if err := d.Decode(&list); err != nil || len(list) > maxRanges {
 		return nil, problem.Field("body", "must be a list of at most %d ranges of changes", maxRanges)
 	}
-	return ranges, nil
+	return list, nil
 }
 
 // done reports whether all ranges have been read.

@@ -44,26 +44,29 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // cell is a test cell that can be the source or the target of a move.
 type cell struct {
-	t       *testing.T
-	rows    *directory.Cache
-	db      *pebbledb.DB
-	marks   *replica.Readers
-	servers *channel.Cluster
-	roster  *roster.Roster
-	there   presence.Store
-	orders  *replica.Orders
-	addr    string
-	oldest  atomic.Uint64 // oldest log rev visible to the target cell
-	lost    atomic.Uint64 // seq of messages that history lacks
-	asked   atomic.Int32  // number of log requests from other cells
-	pacer   *pace.Pacer
-	older   atomic.Bool  // respond like an older build that does not support CopyPieces
-	spoil   atomic.Int32 // number of responses to corrupt
+	id            topology.CellID
+	t             *testing.T
+	rows          *directory.Cache
+	db            *pebbledb.DB
+	marks         *replica.Readers
+	servers       *channel.Cluster
+	roster        *roster.Roster
+	there         presence.Store
+	orders        *replica.Orders
+	addr          string
+	oldest        atomic.Uint64 // oldest log rev visible to the target cell
+	lost          atomic.Uint64 // seq of messages that history lacks
+	asked         atomic.Int32  // number of log requests from other cells
+	pacer         *pace.Pacer
+	intercept     atomic.Pointer[interceptor]
+	restartServer func()                                 // replaces the channel server
+	tamper        atomic.Pointer[func(*history.Message)] // modifies messages read from history
+	spoil         atomic.Int32                           // number of responses to corrupt
 }
 
 func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 	t.Helper()
-	c := &cell{t: t, pacer: pace.New(nil), there: presence.NewMemory(time.Now), servers: channel.NewCluster(channel.ClusterConfig{Cell: id})}
+	c := &cell{id: id, t: t, pacer: pace.New(nil), there: presence.NewMemory(time.Now), servers: channel.NewCluster(channel.ClusterConfig{Cell: id})}
 	log, bus := slog.New(slog.DiscardHandler), router.NewLocal(router.LocalConfig{})
 	var err error
 	c.db, err = pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
@@ -76,34 +79,33 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 	c.rows = directory.NewCache(d, directory.CacheConfig{})
 	cfg := channel.Default()
 	cfg.ID, cfg.Cell, cfg.OwnershipEvery = topology.ServerID(id+"-cs"), id, 20*time.Millisecond
-	s, err := channel.New(cfg, channel.Deps{
-		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
-	})
-	c.must(err)
-	c.run(s.Run)
+	stopServer := func() {}
+	c.restartServer = func() {
+		stopServer()
+		s, err := channel.New(cfg, channel.Deps{
+			Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
+		})
+		c.must(err)
+		stopServer = c.run(s.Run)
+	}
+	c.restartServer()
 	c.roster = roster.New(roster.Config{}, c.rows, c.servers, bus, time.Now, log)
 
 	certs, err := ca.Issue(pki.Identity{Region: "eu", Cell: id, Role: pki.RoleGateway, Name: string(id)}, []string{"127.0.0.1"})
 	c.must(err)
 	mux := http.NewServeMux()
-	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{c.db.Log(), &c.oldest}, History: lossyHistory{c.db.History(), &c.lost}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
+	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{c.db.Log(), &c.oldest}, History: lossyHistory{c.db.History(), &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
 	source.Register(mux)
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if c.older.Load() {
-			if strings.HasSuffix(r.URL.Path, "/"+cellapi.CopyNews) {
-				http.NotFound(w, r)
-				return
-			}
-			q := r.URL.Query()
-			q.Del(cellapi.CopyPieces)
-			q.Del("since")
-			r.URL.RawQuery = q.Encode()
-		}
 		if strings.HasSuffix(r.URL.Path, "/"+cellapi.CopyLog) {
 			c.asked.Add(1)
 		}
 		if c.spoil.Add(-1) >= 0 {
 			w = spoiled{w}
+		}
+		if serve := c.intercept.Load(); serve != nil {
+			(*serve)(w, r, mux)
+			return
 		}
 		mux.ServeHTTP(w, r)
 	}))
@@ -125,6 +127,8 @@ func (w spoiled) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(append([]byte{b[0] ^ 1}, b[1:]...))
 }
 
+func (w spoiled) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
 func (c *cell) must(err error) {
 	c.t.Helper()
 	if err != nil {
@@ -132,7 +136,7 @@ func (c *cell) must(err error) {
 	}
 }
 
-func (c *cell) run(part func(context.Context, func()) error) {
+func (c *cell) run(part func(context.Context, func()) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready := make(chan struct{})
 	var work sync.WaitGroup
@@ -142,7 +146,9 @@ func (c *cell) run(part func(context.Context, func()) error) {
 		}
 	})
 	<-ready
-	c.t.Cleanup(func() { cancel(); work.Wait() })
+	stop = func() { cancel(); work.Wait() }
+	c.t.Cleanup(stop)
+	return stop
 }
 
 // order sends a move order and retries until it completes.
@@ -223,7 +229,9 @@ func TestMove(t *testing.T) {
 func testMove(t *testing.T, older bool) {
 	t.Helper()
 	from, to, copyTo := pair(t)
-	from.older.Store(older)
+	if older {
+		from.serveWith(olderRelease(t, addedColumns()))
+	}
 	var last [5]change.Change
 	say := func(round int) {
 		for i := range 100 {
@@ -307,15 +315,7 @@ func TestCompare(t *testing.T) {
 	to.order("open", 7, opened)
 	from.order("moved", 7, opened)
 	to.post(there, 1, "said since")
-	compare := func() cellapi.CopyCompared {
-		for range 20 {
-			if s := to.order(cellapi.StepCompare, 7, func(o *cellapi.MoveOrder) { o.From = []string{from.addr} }); s.Compared.Done {
-				return *s.Compared
-			}
-		}
-		t.Fatal("the comparison did not finish")
-		return cellapi.CopyCompared{}
-	}
+	compare := func() cellapi.CopyCompared { return to.compareWith(from, 7) }
 	if is := compare(); is != (cellapi.CopyCompared{Done: true, Messages: 40}) {
 		t.Errorf("comparison result = %+v", is)
 	}
@@ -400,14 +400,20 @@ func (l lateLog) Tail(ctx context.Context, ch topology.ChannelRef, from topology
 	return l.Store.Tail(ctx, ch, from, limit)
 }
 
-// lossyHistory omits one message.
+// lossyHistory omits one message and modifies others.
 type lossyHistory struct {
 	history.Store
-	seq *atomic.Uint64
+	seq    *atomic.Uint64
+	tamper *atomic.Pointer[func(*history.Message)]
 }
 
 func (h lossyHistory) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
 	ms, err := h.Store.Page(ctx, ch, q)
+	if tamper := h.tamper.Load(); tamper != nil {
+		for i := range ms {
+			(*tamper)(&ms[i])
+		}
+	}
 	return slices.DeleteFunc(ms, func(m history.Message) bool { return uint64(m.Seq) == h.seq.Load() }), err
 }
 
@@ -504,7 +510,7 @@ func TestLost(t *testing.T) {
 		from.post(here, 1, "said long ago")
 		from.post(here, 1, "said now")
 		ref := topology.ChannelRef{Place: here, Channel: from.channel(1)}
-		from.logOf(ref) // the copier requests only changes that history has applied
+		from.logOf(ref)
 		lose(from, ref)
 		from.order("lend", 7)
 		if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, why) {

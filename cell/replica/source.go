@@ -41,6 +41,7 @@ const (
 type Channels interface {
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
 	Shut(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
+	Changed(ctx context.Context, q channel.ChangedQuery) ([]channel.ShardChanges, error)
 	// Recent returns the changes after a rev if they are in memory.
 	Recent(ch topology.ChannelRef, after topology.Rev, limit int) []channel.Event
 }
@@ -63,7 +64,7 @@ type Source struct {
 // Register adds the source's handlers to mux.
 func (s *Source) Register(mux *http.ServeMux) {
 	log, marks := "POST "+cellapi.PathCopy("{id}", cellapi.CopyLog), "GET "+cellapi.PathCopy("{id}", cellapi.CopyMarks)
-	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyNews), s.streamHandler(s.streamDelta))
+	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyChanged), s.streamHandler(s.streamChanged))
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
 	for part, handler := range map[string]func(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
@@ -71,8 +72,10 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyHeads): s.heads,
 		log:   s.changes,
 		marks: s.positions,
-		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords): s.records,
-		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums):   s.checksums,
+		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums):       s.checksums,
+		"POST " + cellapi.PathCopy("{id}", cellapi.CopyDigests):    s.digests,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyChangedRows): s.changedRows,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords):     s.records,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
@@ -147,7 +150,17 @@ func (s *Source) authorize(r *http.Request) (directory.Workspace, error) {
 	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != row.Reader || row.Reading != topology.Move(move) || !here {
 		return row, problem.New(problem.Denied, "cell %q is not authorized to read the workspace for move %d", peer.Cell, move)
 	}
-	return row, nil
+	return row, checkFormat(row, r)
+}
+
+// checkFormat refuses a target cell that would drop data that it does not know. Such a cell may
+// still verify a move that has already committed.
+func checkFormat(row directory.Workspace, r *http.Request) error {
+	format, _ := strconv.Atoi(r.URL.Query().Get("format")) // 0 if absent
+	if format >= cellapi.CopyFormat || row.State == directory.StateMoved {
+		return nil
+	}
+	return problem.New(problem.Unsupported, "cell %s runs an older release than the source cell and cannot store all of the workspace's data; upgrade it first", row.Reader)
 }
 
 func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Request) ([]byte, error) {
@@ -161,6 +174,7 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 	}
 	out := cellapi.CopySource{
 		State: string(row.State), Move: row.Move, Pending: pending, Tables: directory.CopiedTables(), Writes: writes, ToolsSince: row.ToolsSince,
+		Format: cellapi.CopyFormat,
 	}
 	if row.State == directory.StateClosing {
 		online, err := s.Presence.Present(ctx, row.Place(), maxOnlineUsers)
@@ -182,6 +196,22 @@ func (s *Source) rows(ctx context.Context, row directory.Workspace, r *http.Requ
 		return nil, err
 	}
 	return json.Marshal(rows)
+}
+
+func (s *Source) changedRows(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+	var after directory.RowCursor
+	if err := decode([]byte(r.URL.Query().Get("after")), &after); err != nil {
+		return nil, problem.Field("after", "is not a valid cursor: %v", err)
+	}
+	upTo, err := strconv.ParseUint(r.URL.Query().Get("up_to"), 10, 64)
+	if err != nil {
+		return nil, problem.Field("up_to", "must be a value of the write counter")
+	}
+	changes, err := s.Directory.ChangedRows(ctx, row.Place(), after, upTo, rowsPage)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(changes)
 }
 
 func (s *Source) heads(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
@@ -222,8 +252,7 @@ func (s *Source) headsPage(ctx context.Context, row directory.Workspace, r *http
 // readConcurrency limits concurrent reads from one store.
 const readConcurrency = 32
 
-// serverRevs adapts a channel server call to return only the head revs. The first pass does not use
-// it, to spare the servers from loading channels that are mostly idle.
+// serverRevs adapts a channel server call to return only the head revs.
 func (s *Source) serverRevs(heads func(context.Context, []topology.ChannelRef) ([]channel.Head, error)) func(context.Context, []topology.ChannelRef) ([]topology.Rev, error) {
 	return func(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
 		hs, err := heads(ctx, refs)

@@ -192,7 +192,7 @@ func (c *cell) startGateway(i int) {
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{
 			Cell: c.id, Directory: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread,
-			Marks: c.readers, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source,
+			Marks: c.readers, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Presence: c.presence,
 		}),
 	}
 	p := c.start(string(id), g.Run, serve.Run, c.leases.gateway(entry))

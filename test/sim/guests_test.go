@@ -16,10 +16,11 @@ import (
 // guest is a user who repeatedly joins and leaves a channel, so that the directory also changes
 // during a move.
 type guest struct {
-	user  topology.UserID
-	room  topology.ChannelID
-	edges []*client.Client
-	in    bool // membership according to the last successful response
+	user    topology.UserID
+	room    topology.ChannelID
+	edges   []*client.Client
+	in      bool  // membership according to the last successful response
+	failure error // the last failed request
 }
 
 // invite creates a guest. Calling leave closes its connections.
@@ -57,6 +58,7 @@ func (g *guest) turn(c *client.Client) (done bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	if _, err := do(ctx, g.room); err != nil {
+		g.failure = fmt.Errorf("a membership change failed: %w", err)
 		return false
 	}
 	g.in = !g.in

@@ -55,6 +55,9 @@ func (sc scenario) travel(t *testing.T, moves int, mishaps []mishap) check.Repor
 			if err == nil {
 				err = g.check(w)
 			}
+			if err == nil && len(mishaps)+len(sc.mutants) == 0 {
+				err = g.failure
+			}
 			if err != nil {
 				w.found = append(w.found, check.Result{Name: "moves", Verdict: check.Violated, First: err.Error()})
 				return
@@ -147,6 +150,14 @@ func TestMoves_KeepTheirPromises(t *testing.T) {
 	}
 }
 
+// TestMoves_DirectoryWritesWait checks that without faults, no request fails because it arrives
+// while the directory is closed.
+func TestMoves_DirectoryWritesWait(t *testing.T) {
+	if r := (scenario{speed: 5, rooms: 2}).travel(t, 4, nil); r.Verdict() != check.OK {
+		t.Error(verdict(r))
+	}
+}
+
 // TestMoves_EachStepIsNeeded disables one step of a move at a time and checks that a heavy workload
 // detects a violation.
 func TestMoves_EachStepIsNeeded(t *testing.T) {
@@ -161,6 +172,7 @@ func TestMoves_EachStepIsNeeded(t *testing.T) {
 		{failpoint.LeaveTurns, slow, 4},
 		{failpoint.LookOnce, slow, 4},
 		{failpoint.LeaveMarks, 0, 4},
+		{failpoint.NoTracking, 0, 4},
 		{failpoint.LeaveRows, 0, 4},
 		{failpoint.WriteClosing, 0, 16},
 		{failpoint.OldKeys, 0, 4},

@@ -30,8 +30,21 @@ const (
 	CopyLog   = "log"   // POST CopyRanges to get their changes; see package replica
 	CopyMarks = "marks" // returns a CopyMarksPage; takes ?after=, and a page's Token in ?since= for updates only
 	CopySums  = "sums"  // POST CopyRanges to get a CopySum for each
-	CopyNews  = "news"  // POST CopyRanges to get heads (?after= as for CopyHeads) and all newer changes; UpTo is unused
+
+	CopyChanged     = "changed"      // POST the last CopyChangedPage.Token, if any, to get a stream of CopyChangedPages
+	CopyChangedRows = "changed-rows" // returns changed directory rows; takes ?after= (JSON) and CopySource.Writes in ?up_to=
+	CopyDigests     = "digests"      // POST CopySpans to get a CopySum for each
 )
+
+// CopyFormat is the version of the workspace data that this release stores. The target cell sends
+// it in ?format=, and the source cell refuses a lower one. Increment it when an older cell would
+// drop or misread data. Format 0 has no message amendments or direct messages, and does not serve
+// CopyChanged, CopyChangedRows or CopyDigests.
+const CopyFormat = 1
+
+// CopyInline is a query parameter for CopyChanged. It requests the changes in the last page's
+// ranges, up to a size limit, as further chunks of the response.
+const CopyInline = "inline"
 
 // StepCompare is a read-only MoveOrder.Step. The target cell compares the workspace with the copy
 // that the source cell retains, before that copy is deleted.
@@ -46,9 +59,8 @@ const CopyUrgent = "urgent"
 
 // CopyPieces is a query parameter that requests changes as a stream of chunks. The response has
 // content type TypePieces, and each chunk is preceded by its varint length and its SHA-256. An
-// older cell without streaming support sends a single chunk as a normal response. CopyNews is
-// always streamed: its first chunk is a CopyHeadsPage, and range indexes in later chunks refer to
-// the heads in that page.
+// older cell without streaming support sends a single chunk as a normal response. CopyChanged is
+// always streamed.
 const (
 	CopyPieces = "pieces"
 	TypePieces = "application/vnd.parley.pieces"
@@ -144,6 +156,29 @@ type CopySource struct {
 	Online []topology.UserID `json:"online,omitempty"`
 	// ToolsSince is a time in µs. Service tokens issued at or before it are revoked.
 	ToolsSince int64 `json:"tools_since,omitempty"`
+	Format     int   `json:"format,omitempty"` // see CopyFormat
+}
+
+// CopyChangedPage lists channels that may have changed after the request's token. Each range ends
+// at the channel's head. Only the last page has a Token, and a response without it is incomplete.
+// Final means that the source cell will append no more changes to any channel.
+type CopyChangedPage struct {
+	Ranges []CopyRange `json:"ranges"`
+	Token  []byte      `json:"token,omitempty"`
+	Final  bool        `json:"final,omitempty"`
+}
+
+// CopySpan selects up to Limit messages that a channel had at rev UpTo. Each top-level message is
+// followed by its replies, and the span starts after reply number Reply of message Seq.
+type CopySpan struct {
+	Channel topology.ChannelID `json:"channel"`
+	UpTo    topology.Rev       `json:"up_to"`
+	Seq     topology.Seq       `json:"seq,omitempty"`
+	Reply   topology.Seq       `json:"reply,omitempty"`
+	Limit   int                `json:"limit"`
+	// Amended holds the revs of the messages that were amended after UpTo. The checksum omits their
+	// reactions and pins. True means edited or deleted, and omits the text too.
+	Amended map[topology.Rev]bool `json:"amended,omitempty"`
 }
 
 // CopyHeadsPage is a page of channel heads. Final means that the source cell will append no more
