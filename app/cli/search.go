@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"parley/app/chatui/typeset"
 	"parley/client"
+	"parley/internal/localzone"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -18,14 +20,18 @@ import (
 func searchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "search QUERY", Short: "Search messages",
-		Long: "Search messages and thread replies in the channels that you can read.\n\n" +
+		Long: "Search messages and thread replies in the channels and direct conversations that you can read.\n\n" +
 			"Query syntax (quote the query for your shell):\n\n" +
 			"  deploy failed       both words, in any order\n" +
 			"  \"deploy failed\"     exact phrase\n" +
 			"  deploy -staging     exclude a word\n" +
 			"  from:ann in:#ops    filter by author and channel\n" +
 			"  before:2026-03-01   before a day, a month (2026-03) or a year\n" +
-			"  after:2026-03       after a day, a month or a year\n\n" + userAuthHelp,
+			"  after:2026-03       after a day, a month or a year\n" +
+			"  on:yesterday        during a day, a month or a year\n" +
+			"  in:@ann             in your direct conversation with a user\n" +
+			"  is:dm is:thread     direct messages, thread replies\n" +
+			"  has:link            also has:pin, has:reaction and has::tada:\n\n" + userAuthHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usage("%s requires a QUERY argument; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
@@ -38,6 +44,7 @@ func searchCommand() *cobra.Command {
 	var q client.SearchQuery
 	channel := f.String("channel-id", "", "search only the channel with this ID")
 	f.StringVar(&q.Before, "before", "", "return only messages older than this message ID, date or time")
+	f.StringVar(&q.TimeZone, "tz", "", "IANA time zone of the dates in the query (default: the local time zone)")
 	f.BoolVar(&q.Relevant, "relevant", false, "sort by relevance instead of newest first")
 	f.IntVar(&q.Limit, "limit", 20, fmt.Sprintf("maximum number of results, 1 to %d", chat.SearchPageMax))
 	f.StringVar(&q.Cursor, "cursor", "", "pagination cursor (next_cursor of the previous page)")
@@ -55,6 +62,7 @@ func searchCommand() *cobra.Command {
 			return err
 		}
 		q.Text, q.Channel = strings.Join(args, " "), topology.ChannelID(*channel)
+		q.TimeZone = cmp.Or(q.TimeZone, localzone.Name())
 		page, err := edges[0].Search(cmd.Context(), q)
 		if err != nil {
 			return err
@@ -111,6 +119,7 @@ func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *
 			}
 			if ch, err := c.Channel(ctx, id); err == nil {
 				names.AddChannels(ch)
+				users = append(users, ch.UserIDs...)
 			}
 		}
 	}

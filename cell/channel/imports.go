@@ -1,6 +1,7 @@
 package channel
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,8 +18,8 @@ import (
 // would give the channel's next posts visibly wrong timestamps.
 const maxImportSkew = 5 * time.Minute
 
-// ImportedAt returns the number of messages in a channel that is being imported and whose head is
-// rev. The first rev is the channel's creation; every other rev is a message.
+// ImportedAt returns the number of changes after the channel's creation, up to rev. In a channel that
+// is being imported, that is the number of messages if none has follow-ups; see CountImported.
 func ImportedAt(rev topology.Rev) uint64 {
 	if rev == 0 {
 		return 0
@@ -26,8 +27,8 @@ func ImportedAt(rev topology.Rev) uint64 {
 	return uint64(rev) - 1
 }
 
-// Import commits a batch of imported messages if this server owns the shard, and returns the number
-// of messages imported so far. Imports are not latency-sensitive, so it waits instead of failing
+// Import commits a batch of imported messages if this server owns the shard, and returns
+// ImportedAt of the new head. Imports are not latency-sensitive, so it waits instead of failing
 // while the history store lags.
 func (s *Server) Import(ctx context.Context, im Import) (uint64, error) {
 	n, err := withReadmission(func() (uint64, error) { return s.importBatch(ctx, im) })
@@ -37,6 +38,10 @@ func (s *Server) Import(ctx context.Context, im Import) (uint64, error) {
 
 func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	if err := s.checkImport(im); err != nil {
+		return 0, err
+	}
+	changes, bytes, err := s.measureImport(im)
+	if err != nil {
 		return 0, err
 	}
 	sh, err := s.ownedShard(im.Channel)
@@ -71,17 +76,13 @@ func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	}
 	defer sh.release(c)
 	op := &importOp{Import: im, info: info}
-	if err := op.checkResumable(ctx, c); err != nil {
+	if err := op.checkPrecondition(ctx, c); err != nil {
 		return 0, err
 	}
 	if err := op.findRoots(ctx, c); err != nil {
 		return 0, err
 	}
-	bytes := 0
-	for i := range im.Messages {
-		bytes += len(im.Messages[i].Text)
-	}
-	res, err := sh.submit(ctx, newRequest(c, shutCount, len(im.Messages), bytes, op.stage))
+	res, err := sh.submit(ctx, newRequest(c, shutCount, changes, bytes, op.stage))
 	return res.count, err
 }
 
@@ -97,17 +98,37 @@ func (s *Server) checkImport(im Import) error {
 		if m.Author == "" || len(m.Author) > 64 {
 			return problem.Field(field("user_id"), "must be a user ID")
 		}
-		if m.TS <= 0 || (i > 0 && m.TS <= im.Messages[i-1].TS) {
+		if m.TS <= 0 || (i > 0 && m.TS <= im.Messages[i-1].lastTS()) {
 			return problem.Field(field("ts"), "must be later than the timestamp of the previous message")
 		}
 		if m.TS > latest {
 			return problem.Field(field("ts"), "is more than 5 minutes in the future")
 		}
-		if err := checkText(field("text"), m.Text); err != nil {
+		if err := cmp.Or(checkText(field("text"), m.Text), m.checkFollowUps(field, latest)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// measureImport returns the size of a batch in the log, or an error if the log cannot take it.
+func (s *Server) measureImport(im Import) (changes, bytes int, err error) {
+	for i := range im.Messages {
+		changes, bytes = changes+1, bytes+len(im.Messages[i].Text)
+		for _, c := range im.Messages[i].followUps() {
+			changes, bytes = changes+1, bytes+len(c.Text)
+		}
+		if changes > chat.ImportBatchMax {
+			return 0, 0, problem.Field("messages", "must contain at most %d messages, edits, reactions, pins and broadcasts in total", chat.ImportBatchMax)
+		}
+	}
+	switch {
+	case changes == len(im.Messages):
+		return changes, bytes, nil
+	case bytes > chat.ImportBodyBytesMax:
+		return 0, 0, problem.Field("messages", "must contain at most %d bytes of text; an edit or broadcast repeats the text", chat.ImportBodyBytesMax)
+	}
+	return changes, bytes, s.checkUpgraded()
 }
 
 // waitForHistory blocks while the history store's lag is over the limit.
@@ -129,31 +150,37 @@ func (s *Server) waitForHistory(ctx context.Context) error {
 // importOp holds the state of an in-flight Import request.
 type importOp struct {
 	Import
-	info  Info
-	after int64                       // timestamp of the newest message; set only for a visible channel
-	roots map[topology.Seq]threadRoot // existing thread roots that the batch replies to
+	info    Info
+	head    topology.Rev                // the rev at which newest and missing were read
+	newest  change.Change               // the newest message or reply
+	missing int                         // see importProgress
+	roots   map[topology.Seq]threadRoot // existing thread roots that the batch replies to
 }
 
-// checkResumable checks that an import into a visible channel can resume, which requires that no
-// user has posted there. The result is valid as long as the channel's head is AtRev.
-func (op *importOp) checkResumable(ctx context.Context, c *openChannel) error {
-	if op.AtRev == 0 {
-		return nil
-	}
+// checkPrecondition checks From or AtRev. An import into a visible channel also requires that no user
+// has posted there. The result is valid as long as the channel's head is op.head.
+func (op *importOp) checkPrecondition(ctx context.Context, c *openChannel) (err error) {
 	c.mu.Lock()
-	head := c.tail.head
+	op.head = c.tail.head.Rev
 	c.mu.Unlock()
-	if head.Rev != op.AtRev {
-		return errRevMismatch(head.Rev, op.AtRev)
+	if op.AtRev != 0 && op.head != op.AtRev {
+		return errRevMismatch(op.head, op.AtRev)
 	}
-	last, err := Newest(ctx, c.sh.s, c.ref, head.Rev)
-	if err != nil {
+	if op.newest, err = Newest(ctx, c.sh.s, c.ref, op.head); err != nil {
 		return err
 	}
-	if Posted(&last) {
+	if Posted(&op.newest) {
 		return problem.New(problem.Conflict, "cannot resume the import: a user has posted in the channel, and imported messages would appear after that post")
 	}
-	op.after = last.TS
+	if op.AtRev != 0 {
+		return nil
+	}
+	p := progressOf(&op.newest, op.head)
+	if op.missing = p.missing; op.From != p.messages {
+		return &problem.Error{
+			Kind: problem.Conflict, Field: "from", Msg: fmt.Sprintf("from: %d messages have been imported, not %d; resume from that count", p.messages, op.From),
+		}
+	}
 	return nil
 }
 
@@ -185,7 +212,9 @@ func (op *importOp) findRoots(ctx context.Context, c *openChannel) error {
 				return err
 			}
 		}
-		op.roots[seq] = threadRoot{asOf: asOf, id: m.ID, seq: seq, count: topology.Seq(m.ReplyCount)}
+		if m.Flags&change.Broadcast == 0 { // the copy of a reply has no thread of its own
+			op.roots[seq] = threadRoot{asOf: asOf, id: m.ID, seq: seq, count: topology.Seq(m.ReplyCount)}
+		}
 	}
 	return nil
 }
@@ -198,28 +227,19 @@ func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if op.AtRev != 0 && op.AtRev != d.head.Rev {
 		return result{}, false, errRevMismatch(d.head.Rev, op.AtRev)
 	}
-	if in := ImportedAt(d.head.Rev); op.AtRev == 0 && op.From != in {
+	if op.head != d.head.Rev {
 		return result{}, false, &problem.Error{
-			Kind: problem.Conflict, Field: "from", Msg: fmt.Sprintf("from: %d messages have been imported, not %d; resume from that count", in, op.From),
+			Kind: problem.Conflict, Field: "from", Msg: "from: another batch was imported in the meantime; fetch the channel again and resume from its count",
 		}
 	}
 	// Only messages are ordered by timestamp. The creation and membership changes carry the
 	// server's time, whereas the first imported message keeps its original time.
-	after := op.after
-	if op.AtRev == 0 && d.head.Rev > 1 {
-		after = d.head.TS
-	}
-	if op.Messages[0].TS <= after {
+	if op.missing == 0 && op.Messages[0].TS <= op.newest.TS {
 		return result{}, false, problem.Field("messages[0].ts", "must be later than the timestamp of the newest message in the channel")
 	}
 	trial := *d
 	trial.threads, trial.entries = maps.Clone(d.threads), nil
 	ids := map[topology.Seq]topology.MessageID{}
-	for i := range d.entries {
-		if e := &d.entries[i]; e.Kind == change.Message {
-			ids[e.Seq] = e.ID
-		}
-	}
 	for i := range op.Messages {
 		if err := op.stageMessage(ctx, &trial, ids, i); err != nil {
 			return result{}, false, err
@@ -233,7 +253,14 @@ func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 // stageMessage adds message i of the batch to d.
 func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology.Seq]topology.MessageID, i int) error {
 	m := &op.Messages[i]
+	followUps := m.followUps()
+	if i == 0 && op.missing > 0 {
+		return op.stageMissing(d, followUps)
+	}
 	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text}
+	if m.Broadcast {
+		c.Flags = change.Broadcast
+	}
 	var n topology.Seq
 	if m.Root != 0 {
 		c.Kind = change.Reply
@@ -251,9 +278,40 @@ func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology
 		c.Root = t.id
 		n++
 	}
+	c.Count = op.progress(d, i, len(followUps))
 	done := d.add(c, m.TS, op.info.Number, m.Root, n)
 	if done.Kind == change.Message {
 		ids[done.Seq] = done.ID
 	}
+	op.stageFollowUps(d, i, done.AsTarget(), followUps)
 	return nil
+}
+
+// stageMissing completes the first message of the batch, whose post is already in the log.
+func (op *importOp) stageMissing(d *draft, followUps []change.Change) error {
+	target := cmp.Or(op.newest.Target, op.newest.AsTarget()) // the newest post may be a broadcast copy
+	logged := len(followUps) - op.missing
+	if logged < 0 || target.TS != op.Messages[0].TS || target.Rev+topology.Rev(logged) != op.head {
+		return problem.Field("messages[0]", "must repeat the message at which the import was interrupted")
+	}
+	op.stageFollowUps(d, 0, target, followUps[logged:])
+	return nil
+}
+
+func (op *importOp) stageFollowUps(d *draft, i int, target *change.Target, followUps []change.Change) {
+	for n, c := range followUps {
+		if c.Target = target; c.Kind.IsPost() {
+			c.Count = op.progress(d, i, len(followUps)-n-1)
+		}
+		d.add(c, c.TS, op.info.Number, 0, 0)
+	}
+}
+
+// progress returns Change.Count for the draft's next post, which belongs to message i of the batch.
+// See followUpBits.
+func (op *importOp) progress(d *draft, i, followUps int) uint64 {
+	if op.AtRev != 0 {
+		return 0
+	}
+	return (ImportedAt(d.head.Rev)-op.From-uint64(i))<<followUpBits | uint64(followUps) //nolint:gosec // both are below ImportBatchMax
 }
