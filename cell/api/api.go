@@ -31,6 +31,7 @@ type Directory interface {
 	Workspaces
 	People
 	Channels
+	ImportedConversations
 	LookBook
 	SignIns
 }
