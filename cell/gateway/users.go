@@ -182,7 +182,7 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 				g.scheduleResync(u)
 			}
 		}
-		if readErr := g.sendReadStates(ctx, u, reads, all); readErr != nil {
+		if readErr := g.sendStateEvents(ctx, u, reads, all); readErr != nil {
 			u.mu.Lock()
 			u.allReadsDirty = true
 			u.mu.Unlock()
@@ -215,9 +215,18 @@ func (g *Gateway) resyncUsers() {
 	}
 }
 
-// sendReadStates sends the state that the given notices name, or all state, to each of the
+// sendReadStates is like sendStateEvents, for the read states of channels.
+func (g *Gateway) sendReadStates(ctx context.Context, u *user, chs map[topology.ChannelID]struct{}, all bool) error {
+	notices := make(map[router.Notice]struct{}, len(chs))
+	for ch := range chs {
+		notices[router.Notice{Kind: router.NoticeReadState, Channel: ch}] = struct{}{}
+	}
+	return g.sendStateEvents(ctx, u, notices, all)
+}
+
+// sendStateEvents sends the state that the given notices name, or all state, to each of the
 // user's sessions.
-func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[router.Notice]struct{}, all bool) error {
+func (g *Gateway) sendStateEvents(ctx context.Context, u *user, reads map[router.Notice]struct{}, all bool) error {
 	if !all && len(reads) == 0 {
 		return nil
 	}
