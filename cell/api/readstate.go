@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -15,6 +16,11 @@ type Unread interface {
 	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
 	MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error
 	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
+	Closed(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
+}
+
+type unreadIn struct {
+	Closed string `query:"closed" enum:"true,false" doc:"true selects only the closed conversations that have unread messages, and false omits them"`
 }
 
 type markReadIn struct {
@@ -26,6 +32,7 @@ func (a *API) registerReadState(doc huma.API) {
 	const base = "/api/v1/channels/{channel_id}"
 	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
 	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
+	a.registerInbox(doc)
 }
 
 func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadState], error) {
@@ -40,11 +47,23 @@ func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadStat
 	return respond(s), nil
 }
 
-func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadResponse], error) {
-	c := callerOf(ctx)
-	states, err := a.unread.All(ctx, c.Place, c.User)
-	if err != nil {
-		return nil, err
+func (a *API) listUnread(ctx context.Context, in *unreadIn) (_ *body[chat.UnreadResponse], err error) {
+	c, states := callerOf(ctx), []chat.ReadState{}
+	if in.Closed != "true" {
+		if states, err = a.unread.All(ctx, c.Place, c.User); err != nil {
+			return nil, err
+		}
+	}
+	if in.Closed != "false" {
+		closed, err := a.unread.Closed(ctx, c.Place, c.User)
+		if err != nil {
+			return nil, err
+		}
+		listed := make(map[topology.ChannelID]bool, len(states)) // a conversation may have closed meanwhile
+		for _, s := range states {
+			listed[s.ChannelID] = true
+		}
+		states = append(states, slices.DeleteFunc(closed, func(s chat.ReadState) bool { return listed[s.ChannelID] })...)
 	}
 	return respond(chat.UnreadResponse{Channels: states}), nil
 }

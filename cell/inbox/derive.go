@@ -78,6 +78,9 @@ func Derive(ch topology.ChannelRef, changes []*change.Change) *Update {
 // addPost handles a message or reply. Only a reply that names its root's author in Subjects affects
 // threads. Imported replies and those of older releases do not, so no replay makes them unread.
 func (d *Update) addPost(c *change.Change) {
+	if len(c.Mentions) == 0 && len(c.Subjects) == 0 {
+		return
+	}
 	t, tracked := c.AsTarget(), c.Kind == change.Reply && len(c.Subjects) > 0
 	for _, u := range c.Mentions {
 		d.setMention(u, t, c.Rev, true)

@@ -81,8 +81,8 @@ func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, err
 	return r, err
 }
 
-// scanMentions merges the user's own mention records with those of the user's channels. The cursor
-// next may name a message that the user can no longer read, but that the user was mentioned in.
+// scanMentions merges the user's own mention records with those of the user's channels.
+// It reads far ahead in the former, to skip channels that the user is not a member of.
 func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out []mention, next string, err error) {
 	qs := []readstate.Query{{User: r.User, Kind: readstate.KindMention}}
 	for ch := range r.members {

@@ -33,10 +33,10 @@ type thread struct {
 	resets  uint64
 	resetAt topology.Seq // reply count when the user last marked the thread as unread
 
-	started  topology.Seq // first tracked reply, if the user wrote the root
-	replied  topology.Seq // the user's latest reply
-	named    []topology.Seq
-	mentions map[topology.Seq]topology.Rev // named, and the replies that mention the whole channel
+	started  topology.Seq                  // first tracked reply, if the user wrote the root
+	replied  topology.Seq                  // the user's latest reply
+	named    []topology.Seq                // replies that mention the user by name
+	mentions map[topology.Seq]topology.Rev // replies that mention the user or the whole channel
 	last     topology.Seq
 	lastID   topology.MessageID
 	deleted  []topology.Seq

@@ -38,9 +38,34 @@ func (c *copier) maybeCopyPositions(ctx context.Context, nearCutover bool) error
 	return err
 }
 
-// copyPositions copies users' read positions, keeping the higher of the local and remote values.
-// final reports whether they can no longer change in the source cell.
+// copyPositions copies users' read positions and records. final reports whether they can no longer
+// change in the source cell. The first response shows whether that cell has records. From then on,
+// both requests share a round trip.
 func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
+	if !c.records.supported {
+		if final, err = c.copyMarks(ctx); err != nil || !c.records.supported {
+			return final, err
+		}
+		recordsFinal, err := c.copyRecords(ctx, &c.records)
+		return final && recordsFinal, err
+	}
+	var recordsFinal bool
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() (err error) {
+		recordsFinal, err = c.copyRecords(ctx, &c.records)
+		return err
+	})
+	g.Go(func() (err error) {
+		final, err = c.copyMarks(ctx)
+		return err
+	})
+	err = g.Wait()
+	return final && recordsFinal, err
+}
+
+// copyMarks copies users' read positions, keeping the higher of the local and remote values.
+// final reports whether they can no longer change in the source cell.
+func (c *copier) copyMarks(ctx context.Context) (final bool, err error) {
 	final = true
 	since, next, begun := c.positionsToken, "", false
 	after, more := topology.UserID(""), true
@@ -51,6 +76,7 @@ func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
 		}
 		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(len(b)) })
 		final = final && page.Final
+		c.records.supported = c.records.supported || page.Records
 		if !begun {
 			next, begun = page.Token, true
 		}
