@@ -175,6 +175,7 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		l.mentions.add(ch, root.Seq)
 	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
 		l.amend(ch)
+		l.mentions.amend(ch)
 	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated: // not messages
 	}
 }
