@@ -46,7 +46,8 @@ func (t *importJob) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&t.dry, "dry-run", false, "validate the export without importing it; with --workspace, also preview the result")
 }
 
-const importLong = `Import the channels, messages and users of a Slack workspace export (a ZIP file).
+const importLong = `Import the users, channels and direct messages of a Slack workspace export (a ZIP file), with their
+threads, reactions and pins.
 
 Run the command again to resume an interrupted import or to add the new messages of a later export.
 If users have posted in an imported channel since, the new messages go into a separate channel, such
@@ -165,8 +166,27 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 func (t *importJob) reportExportOnly(cmd *cobra.Command) error {
 	im := importer.New(nil, t.export, t.options)
 	showNotes(cmd.ErrOrStderr(), im.Notes())
-	fmt.Fprintf(cmd.ErrOrStderr(), "export is valid: %d users, %d channels\n", len(t.export.Users), len(t.export.Channels))
+	direct := showContents(cmd.ErrOrStderr(), t.export)
+	fmt.Fprintf(cmd.ErrOrStderr(), "export is valid: %d users, %d channels\n", len(t.export.Users), len(t.export.Channels)-direct)
 	return t.writeReport(im, nil)
+}
+
+// showContents summarizes what can be imported besides plain channels and messages, and returns the
+// number of direct conversations.
+func showContents(w io.Writer, e *slack.Export) (direct int) {
+	archived := 0
+	for i := range e.Channels {
+		if e.Channels[i].Direct {
+			direct++
+		} else if e.Channels[i].Archived {
+			archived++
+		}
+	}
+	if t := e.Totals; direct+archived > 0 || t != (slack.Totals{}) {
+		fmt.Fprintf(w, "export includes %d direct conversations, %d archived channels, %d reactions, %d pins, %d edited messages, %d thread broadcasts\n",
+			direct, archived, t.Reactions, t.Pins, t.Edited, t.Broadcasts)
+	}
+	return direct
 }
 
 // newAdminClient returns a client with admin access to workspace.
@@ -224,7 +244,11 @@ func (t *importJob) writeReport(im *importer.Importer, results []importer.Result
 func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, results []importer.Result, verb string) error {
 	table := table{head: []string{"CHANNEL", "ID", "MESSAGES", "NEW", "THREADS", "REPLIES", "MEMBERS"}}
 	var sum importer.Result
+	direct := 0
 	for _, r := range results {
+		if r.Direct {
+			direct += r.Messages
+		}
 		table.add(r.Channel, orDash(string(r.ID)), strconv.Itoa(r.Messages), strconv.Itoa(r.Added), strconv.Itoa(r.Threads), strconv.Itoa(r.Replies), strconv.Itoa(r.Members))
 		sum.Messages += r.Messages
 		sum.Added += r.Added
@@ -237,6 +261,7 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 	if slices.ContainsFunc(im.Notes(), func(n slack.Note) bool { return n.Kind == importer.NoteNamesake }) {
 		fmt.Fprintln(errs, "to merge users with the same name, map them with --users; see `"+cmd.CommandPath()+" --help`")
 	}
+	showContents(errs, t.export)
 	outcomes := map[string]int{}
 	for _, p := range im.People() {
 		outcomes[p.Outcome]++
@@ -245,7 +270,9 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 		outcomes[chat.UserFound], outcomes[chat.UserJoined], outcomes[chat.UserAdded])
 	took := time.Since(t.began).Round(100 * time.Millisecond)
 	switch before := sum.Messages - sum.Added; {
-	case verb == "compared", before == 0:
+	case verb == "compared":
+		fmt.Fprintf(errs, "%d messages compared in %s\n", sum.Messages-direct, took)
+	case before == 0:
 		fmt.Fprintf(errs, "%d messages %s in %s\n", sum.Messages, verb, took)
 	case sum.Added == 0:
 		fmt.Fprintf(errs, "all %d messages were already imported; nothing changed\n", before)

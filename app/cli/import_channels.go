@@ -26,13 +26,22 @@ func importListCommand() *cobra.Command {
 			t := table{head: []string{"SOURCE", "CHANNEL", "ID", "TOP-LEVEL", "FINISHED", "NEW POSTS"}}
 			for _, s := range all {
 				for _, ch := range s.Channels {
-					t.add(s.Source, ch.Channel, string(ch.ID), strconv.FormatUint(uint64(ch.TopLevel), 10), yesNo(ch.Finished), yesNo(ch.Posted))
+					topLevel, posted := importActivity(ch)
+					t.add(s.Source, ch.Channel, string(ch.ID), topLevel, yesNo(ch.Finished), posted)
 				}
 			}
 			return showJSON(cmd, all, t)
 		})
 	}
 	return cmd
+}
+
+// importActivity formats the columns that admins cannot see for a direct conversation.
+func importActivity(ch importer.Made) (topLevel, posted string) {
+	if ch.Direct {
+		return "-", "-"
+	}
+	return strconv.FormatUint(uint64(ch.TopLevel), 10), yesNo(ch.Posted)
 }
 
 func yesNo(b bool) string {
@@ -110,7 +119,8 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 			left = append(left, ch.Channel)
 		}
 		out = append(out, dropResult{ch, gone})
-		t.add(ch.Channel, string(ch.ID), strconv.FormatUint(uint64(ch.TopLevel), 10), yesNo(gone))
+		topLevel, _ := importActivity(ch)
+		t.add(ch.Channel, string(ch.ID), topLevel, yesNo(gone))
 	}
 	errs, done := cmd.ErrOrStderr(), "dropped"
 	if dry {

@@ -78,14 +78,14 @@ func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPa
 	if j, err := asJSON(cmd); err != nil || j {
 		return showJSON(cmd, page, table{})
 	}
-	names := resolveNames(cmd.Context(), c, page)
+	names, members := resolveNames(cmd.Context(), c, page)
 	t := table{head: []string{"TIME", "CHANNEL", "USER", "TEXT", "MESSAGE"}}
 	for _, m := range page.Messages {
 		text := snippet(names, m)
 		if m.ThreadRoot != nil {
 			text = "↳ " + text
 		}
-		t.add(formatTime(int64(m.TS)), channelLabel(names, m.ChannelID), names.Person(m.UserID), text, string(m.MessageID))
+		t.add(formatTime(int64(m.TS)), channelLabel(names, m.ChannelID, members[m.ChannelID]), names.Person(m.UserID), text, string(m.MessageID))
 	}
 	if len(page.Messages) == 0 && page.Degraded {
 		fmt.Fprintln(cmd.ErrOrStderr(), "no results found in recent messages")
@@ -106,20 +106,20 @@ func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPa
 	return printAll(cmd, []table{t})
 }
 
-// resolveNames fetches the names of the users and channels in page. If a lookup fails, the output
-// shows IDs instead.
-func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *typeset.Names {
-	names := typeset.NewNames("")
+// resolveNames fetches the names of the users and channels in page, and the members of direct
+// conversations. If a lookup fails, the output shows IDs instead.
+func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) (*typeset.Names, map[topology.ChannelID][]topology.UserID) {
+	names, members := typeset.NewNames(""), map[topology.ChannelID][]topology.UserID{}
 	var users []topology.UserID
 	for _, m := range page.Messages {
 		users = append(users, names.Strangers(m.Message)...)
 		for _, id := range referencedChannels(m) {
-			if _, ok := names.Channel(id); ok {
+			if _, ok := members[id]; ok {
 				continue
 			}
 			if ch, err := c.Channel(ctx, id); err == nil {
 				names.AddChannels(ch)
-				users = append(users, ch.UserIDs...)
+				members[id], users = ch.UserIDs, append(users, ch.UserIDs...)
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *
 			names.AddPeople(found...)
 		}
 	}
-	return names
+	return names, members
 }
 
 // referencedChannels returns the channel of m and the channels mentioned in its text.
@@ -145,11 +145,16 @@ func referencedChannels(m chat.FoundMessage) []topology.ChannelID {
 	return ids
 }
 
-func channelLabel(names *typeset.Names, id topology.ChannelID) string {
+// channelLabel returns a channel's name, or the members of a direct conversation.
+func channelLabel(names *typeset.Names, id topology.ChannelID, members []topology.UserID) string {
 	if name, ok := names.Channel(id); ok {
 		return name
 	}
-	return string(id)
+	var labels []string
+	for _, u := range members {
+		labels = append(labels, "@"+names.Person(u))
+	}
+	return cmp.Or(strings.Join(labels, ","), string(id))
 }
 
 // Number of characters that a snippet shows before and after the first match.

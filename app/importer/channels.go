@@ -71,6 +71,10 @@ func (im *Importer) warnDestination(c *channel) {
 	last := c.parts[len(c.parts)-1]
 	why := warnOlderMessages
 	switch {
+	case c.Direct:
+		why = warnDirectAgain
+	case last.Archived:
+		why = warnArchived
 	case last.Private != c.Private:
 		why = warnVisibilityChanged
 	case last.Posted:
@@ -100,21 +104,33 @@ func (c *channel) primary() *part {
 // publish makes new channels visible and adds their members. Existing channels already got their
 // members from syncMembers.
 func (im *Importer) publish(ctx context.Context, c *channel) error {
+	if c.Direct {
+		return im.publishDirect(ctx, c)
+	}
 	for _, p := range c.all() {
 		touched := p.counts.messages > 0 || p.Importing || p.complete
-		if !touched || p.Posted || p.Origin == "" {
+		if !touched || p.Posted || p.Archived || p.isDirect() || p.Origin == "" {
 			continue
 		}
-		if !p.complete {
-			if _, err := im.api.FinishImport(ctx, p.ID); err != nil {
-				return err
-			}
-		}
-		if err := im.addMembers(ctx, c, p.ID, p.Importing); err != nil {
+		if err := im.publishPart(ctx, c, p); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// publishPart archives last, because an archived channel accepts no new members.
+func (im *Importer) publishPart(ctx context.Context, c *channel, p *part) error {
+	if !p.complete {
+		if _, err := im.api.FinishImport(ctx, p.ID); err != nil {
+			return err
+		}
+	}
+	err := im.addMembers(ctx, c, p.ID, p.Importing)
+	if err == nil && c.Archived && !p.Default {
+		_, err = im.api.UpdateChannel(ctx, p.ID, chat.UpdateChannelRequest{Archived: new(true)})
+	}
+	return err
 }
 
 // all returns the visible parts followed by the staging part, if any.
@@ -228,10 +244,14 @@ func (im *Importer) results(all []*channel) []Result {
 			if p.counts.messages == 0 && (i < len(parts)-1 || len(out) > before) {
 				continue
 			}
-			added := c.added[p.ID]
+			added, name := c.added[p.ID], p.Name
+			if c.Direct { // the stored name is opaque
+				name = c.Name
+			}
 			out = append(out, Result{
-				Channel: p.Name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
+				Channel: name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
 				Members: im.memberCount(c), Already: !p.Importing && added == 0, Added: added, From: c.Name,
+				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments,
 			})
 		}
 	}

@@ -86,16 +86,16 @@ func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
 			return mismatchf("channel %s: message at %s is missing", c.primary().Name, m.TS)
 		}
 		p.counts.add(&m)
+		if p.isDirect() {
+			im.warn(warnUnverified, 1, c.Channel, c.Name)
+			continue
+		}
 		if err := im.compareMessage(p, s, &m, absent, p.ImportDigest == whole); err != nil {
 			return err
 		}
-		if s.words != hashWords(m.Text) {
-			c.edits++
-		}
+		im.countDifferences(c, s, &m)
 	}
-	if c.edits > 0 {
-		im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
-	}
+	im.warnDifferences(c)
 	return im.checkMembers(c)
 }
 
@@ -109,7 +109,7 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 	switch {
 	case got.author != hashString(string(im.users[want.User])):
 		return mismatchf("channel %s: author of message at %s differs from the export (%s)", p.Name, want.TS, want.User)
-	case strict && got.text != hashString(im.rewriteMentions(want.Text)):
+	case strict && !got.textReplaced(want) && got.text != hashString(im.rewriteMentions(want.Text)):
 		return mismatchf("channel %s: text of message at %s differs from the export", p.Name, want.TS)
 	case (got.root == 0) != (root == 0), root != 0 && topology.Seq(got.root) != p.seq(root):
 		return mismatchf("channel %s: thread of message at %s differs from the export", p.Name, want.TS)
@@ -121,7 +121,7 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 // left since.
 func (im *Importer) checkMembers(c *channel) error {
 	p := c.parts[len(c.parts)-1]
-	if want := len(im.members(c)); !p.Posted && p.MemberCount < want {
+	if want := len(im.members(c)); !p.Posted && !p.isDirect() && p.MemberCount < want {
 		return mismatchf("channel %s has %d members, but the export has %d", p.Name, p.MemberCount, want)
 	}
 	return nil

@@ -397,3 +397,13 @@ func (w *workspace) After(_ context.Context, ch topology.ChannelID, after topolo
 func (w *workspace) Replies(_ context.Context, ch topology.ChannelID, root, after topology.MessageID, limit int) (chat.MessagePage, error) {
 	return w.page(ch, &root, after, limit)
 }
+
+// Archived channels and direct conversations are tested against the real API, in cell/api.
+
+func (w *workspace) UpdateChannel(context.Context, topology.ChannelID, chat.UpdateChannelRequest) (chat.Channel, error) {
+	return chat.Channel{}, problem.New(problem.Unsupported, "the fake workspace cannot archive channels")
+}
+
+func (w *workspace) FinishDMImport(context.Context, topology.ChannelID, []topology.UserID) error {
+	return problem.New(problem.Unsupported, "the fake workspace has no direct conversations")
+}

@@ -54,11 +54,18 @@ type Messages interface {
 	Replies(ctx context.Context, ch topology.ChannelID, root, after topology.MessageID, limit int) (chat.MessagePage, error)
 }
 
+// Publisher is the API for the final step of importing archived channels and direct conversations.
+type Publisher interface {
+	UpdateChannel(ctx context.Context, ch topology.ChannelID, r chat.UpdateChannelRequest) (chat.Channel, error)
+	FinishDMImport(ctx context.Context, ch topology.ChannelID, us []topology.UserID) error
+}
+
 // API is the workspace admin API. *client.Client implements it.
 type API interface {
 	People
 	Channels
 	Messages
+	Publisher
 }
 
 // Progress counts the messages processed by an import or check. It is safe to read concurrently.
@@ -81,6 +88,10 @@ type Result struct {
 	Already  bool               `json:"already,omitempty"` // fully imported before this run
 	Added    int                `json:"added"`             // messages imported by this run
 	From     string             `json:"from"`              // the channel's name in the export
+	Direct   bool               `json:"direct,omitempty"`
+	Archived bool               `json:"archived,omitempty"` // archived in the export
+
+	slack.Totals // of the exported messages
 }
 
 // Options configures an import.
@@ -161,7 +172,8 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(all) > 0 && !slices.ContainsFunc(all, func(c *channel) bool { return !c.isLegacy() }) {
+	if slices.ContainsFunc(all, (*channel).isLegacy) && !slices.ContainsFunc(all, func(c *channel) bool { return !c.isLegacy() && !c.Direct }) {
+		all = slices.DeleteFunc(all, func(c *channel) bool { return c.Direct })
 		return im.preview(all) // a legacy import matched users by name only, so they would all be duplicated
 	}
 	if err := im.putUsers(ctx, false); err != nil {

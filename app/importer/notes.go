@@ -20,13 +20,18 @@ const NoteNamesake = "person-namesake"
 //nolint:gochecknoglobals // constants
 var (
 	warnEdited            = warning{"edited-since", true, "messages edited in Slack after an earlier import; the original text is kept"}
+	warnAmended           = warning{"amended-since", true, "previously imported messages that lack a reaction, pin or broadcast of the export; they are not changed"}
+	warnPinLimit          = warning{"pin-limit", true, "pins in channels that already have 100; the messages are imported unpinned"}
+	warnUnverified        = warning{"direct-unverified", true, "direct messages that were not compared, because admins cannot read them"}
+	warnDirectAgain       = warning{"direct-beside", false, "direct conversations that were imported before; new messages go to a separate, read-only conversation"}
+	warnArchived          = warning{"channel-beside-archived", false, "channels that are archived in Parley; new messages go to a separate channel"}
 	warnRestarted         = warning{"begun-anew", false, "unfinished hidden channels from another export, imported again from the start"}
 	warnChannelRenamed    = warning{"channel-renamed", false, "channels renamed because their name is already taken"}
 	warnNewPosts          = warning{"channel-beside", false, "channels with new posts since the last import; new messages go to a separate channel"}
 	warnVisibilityChanged = warning{"channel-beside-private", false, "channels made private or public since the last import; new messages go to a separate channel"}
 	warnOlderMessages     = warning{"channel-beside-older", false, "channels missing messages older than their newest one; those messages go to a separate channel"}
 	warnMemberLeft        = warning{"member-left", false, "members removed from private channels that they left in Slack since the last import"}
-	warnLegacyImport      = warning{"earlier-version", false, "channels imported by an earlier version of Parley; drop and reimport them to resolve mentions and links"}
+	warnLegacyImport      = warning{"earlier-version", false, "channels imported by an earlier version of Parley; drop and reimport them to resolve mentions and links and to get direct messages"}
 	warnUnfinished        = warning{"unfinished", true, "hidden channels from an interrupted import of another export; rerun that import or drop them"}
 	warnNameConflict      = warning{NoteNamesake, false, "users created under a different name because an existing user has the same name"}
 	warnAlreadyMapped     = warning{"person-settled", false, "users marked as new in --users but matched by an earlier import; the match is kept unless you enter another user's name or ID"}
@@ -39,6 +44,9 @@ func (im *Importer) warn(o warning, n int, ch *slack.Channel, example string) {
 }
 
 func (im *Importer) warnAt(o warning, n int, file string, line int, example string) {
+	if n == 0 {
+		return
+	}
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	i := slices.IndexFunc(im.notes, func(n slack.Note) bool { return n.Kind == o.kind })

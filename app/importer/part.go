@@ -23,6 +23,8 @@ type part struct {
 
 	// complete is set if the part was created from this export and has all its messages.
 	complete bool
+	// from and until are the period, inclusive, that a published direct conversation covers.
+	from, until chat.Timestamp
 	// topLevel holds the timestamps of the top-level messages in ascending order, starting at seq
 	// 1.
 	topLevel []chat.Timestamp
@@ -42,12 +44,14 @@ type part struct {
 // counts tallies the exported messages in a channel.
 type counts struct {
 	messages, replies int
+	amendments        slack.Totals
 
 	threads map[chat.Timestamp]struct{} // keyed by root timestamp
 }
 
 func (c *counts) add(m *slack.Message) {
 	c.messages++
+	c.amendments.Add(m.Amendments)
 	if m.Root == 0 {
 		return
 	}
@@ -65,10 +69,32 @@ type fingerprint struct {
 	// Hashes of the author, the full text, and the text without mention targets. The last is the
 	// same in the workspace and in every export.
 	author, text, words uint32
+
+	edited            chat.Timestamp
+	reactions         uint32
+	pinned, broadcast bool
+	hidden            bool // the content is unknown, because the message was deleted or not read
 }
 
+//nolint:gosec // a channel's message and reaction counts fit in 32 bits
 func fingerprintOf(m *chat.Message, root int) fingerprint {
-	return fingerprint{ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text)} //nolint:gosec // a channel's message count fits in 32 bits
+	f := fingerprint{
+		ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text),
+		pinned: m.PinnedBy != "", broadcast: m.Broadcast, hidden: m.Deleted,
+	}
+	if m.EditedTS != nil {
+		f.edited = *m.EditedTS
+	}
+	for _, r := range m.Reactions {
+		f.reactions += uint32(r.Count)
+	}
+	return f
+}
+
+// textReplaced reports whether the message was deleted, or edited later than the export shows. Only
+// its timestamp can then identify it.
+func (f fingerprint) textReplaced(m *slack.Message) bool {
+	return f.hidden || f.edited > m.Edited+maxShift
 }
 
 func hashString(s string) uint32 {
@@ -116,7 +142,7 @@ func (p *part) find(m *slack.Message) (fingerprint, bool) {
 		}
 		alone = alone && s.ts == m.TS
 	}
-	if exact && alone { // it was edited since
+	if exact && (alone || p.existing[i].textReplaced(m)) { // it was edited since
 		return p.existing[i], true
 	}
 	return fingerprint{}, false
@@ -172,6 +198,9 @@ func (im *Importer) requestAccess(ctx context.Context, ch chat.AdminChannel) err
 // messages always come first.
 func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, error) {
 	p := newPart(ch)
+	if p.isDirect() {
+		return p, p.readPeriod()
+	}
 	if err := im.requestAccess(ctx, ch); err != nil {
 		return nil, err
 	}
@@ -190,12 +219,7 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 		g.SetLimit(threadConcurrency)
 		for i := range ms {
 			m := &ms[i]
-			p.topLevel = append(p.topLevel, m.TS)
-			if own, ok := parseOriginalTime(m.Text); ok {
-				p.retimed[own] = m.TS
-			} else {
-				p.existing = append(p.existing, fingerprintOf(m, 0))
-			}
+			p.addTopLevel(m)
 			if seq := len(p.topLevel); m.ReplyCount > 0 {
 				g.Go(func() (err error) {
 					threads[i], err = im.readThread(ctx, m, seq)
@@ -212,6 +236,17 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 	}
 	slices.SortFunc(p.existing, func(a, b fingerprint) int { return cmp.Compare(a.ts, b.ts) })
 	return p, nil
+}
+
+// addTopLevel records a stored top-level message. Copies of thread roots and of broadcast replies
+// take a seq but are not messages of the export.
+func (p *part) addTopLevel(m *chat.Message) {
+	p.topLevel = append(p.topLevel, m.TS)
+	if own, ok := parseOriginalTime(m.Text); ok {
+		p.retimed[own] = m.TS
+	} else if m.BroadcastOf == nil {
+		p.existing = append(p.existing, fingerprintOf(m, 0))
+	}
 }
 
 func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int) (out []fingerprint, err error) {

@@ -34,17 +34,19 @@ type channel struct {
 	warned bool                       // the destination warning has been recorded
 	done   int                        // messages counted in Progress
 	edits  int                        // imported messages whose text differs from the export
+
+	incomplete int // imported messages that lack an amendment of the export
 }
 
 // formatVersion is the version of the export conversion. Unfinished imports of another version
 // start over.
-const formatVersion = "2"
+const formatVersion = "3"
 
 // digestOf identifies the messages imported into a channel. An empty subset means all messages of
 // ch.
 func (im *Importer) digestOf(ch *slack.Channel, subset string) string {
 	h := sha256.Sum256([]byte(strings.Join([]string{formatVersion, im.export.Digest, ch.ID, subset}, "\n")))
-	return hex.EncodeToString(h[:])
+	return hex.EncodeToString(h[:]) + periodSuffix(ch)
 }
 
 // legacyDigest returns the digest that format versions before 2 used for a whole channel.
@@ -86,7 +88,7 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 			return err
 		}
 		c.parts = append(c.parts, p)
-		if !a.Posted && a.Private == c.Private { // never append private messages to a public part
+		if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && a.Private == c.Private { // never append private messages to a public part
 			c.open = append(c.open, p)
 		}
 	}
@@ -137,8 +139,8 @@ func (im *Importer) planStaging(c *channel) error {
 // findExisting looks up m among the previously imported messages.
 func (c *channel) findExisting(m *slack.Message) (*part, fingerprint, bool) {
 	for _, p := range c.parts {
-		if p.complete {
-			return p, fingerprint{}, true
+		if p.complete || p.from <= m.TS && m.TS <= p.until {
+			return p, fingerprint{hidden: true}, true
 		}
 		if s, ok := p.find(m); ok {
 			return p, s, true
@@ -184,15 +186,18 @@ func (im *Importer) previewChannel(c *channel) error {
 		if err != nil {
 			return err
 		}
-		p, _, in := c.findExisting(&m)
-		if !in {
-			if m.Absent != 0 {
-				continue
-			}
+		if m.Absent != 0 {
+			continue
+		}
+		p, stored, in := c.findExisting(&m)
+		if in {
+			im.countDifferences(c, stored, &m)
+		} else {
 			p = c.target(m.TS)
 			c.added[p.ID]++
 		}
 		p.counts.add(&m)
 	}
+	im.warnDifferences(c)
 	return nil
 }

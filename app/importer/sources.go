@@ -18,6 +18,8 @@ type Made struct {
 	TopLevel topology.Seq       `json:"top_level"` // messages, without replies
 	Finished bool               `json:"finished"`  // visible to users
 	Posted   bool               `json:"posted"`    // a user has posted since the import
+	// Direct marks a direct conversation, for which TopLevel and Posted are unknown.
+	Direct bool `json:"direct,omitempty"`
 
 	rev topology.Rev
 }
@@ -43,7 +45,7 @@ func Sources(ctx context.Context, api Channels) ([]Source, error) {
 			out = slices.Insert(out, at, Source{Source: name})
 		}
 		out[at].Channels = append(out[at].Channels, Made{
-			Channel: a.Name, ID: a.ID, TopLevel: a.Seq, Finished: !a.Importing, Posted: a.Posted, rev: a.Rev,
+			Channel: a.Name, ID: a.ID, TopLevel: a.Seq, Finished: !a.Importing, Posted: a.Posted, Direct: a.Kind != "", rev: a.Rev,
 		})
 	}
 	return out, nil

@@ -54,11 +54,12 @@ type writer struct {
 	c      *channel
 	absent map[chat.Timestamp]slack.Message // placeholders for thread roots missing from the export
 
-	to     *part
-	out    []pendingMessage // the next batch
-	size   int
-	offset int            // messages assigned to the hidden part, including those sent by an earlier run
-	last   chat.Timestamp // latest timestamp in the target part
+	to        *part
+	out       []pendingMessage // the next batch
+	size      int
+	reactions int            // in the next batch
+	offset    int            // messages assigned to the hidden part, including those sent by an earlier run
+	last      chat.Timestamp // latest timestamp in the target part
 }
 
 // pendingMessage is a message in the next batch.
@@ -69,8 +70,8 @@ type pendingMessage struct {
 	copied bool           // a copied thread root, which does not count as an exported message
 }
 
-// A batch holds about maxBatchMessages messages and at most maxBatchBytes of text. JSON escaping
-// can grow the text sixfold, which still fits the API's 8 MiB limit. Committing a batch delays user
+// A batch holds about maxBatchMessages messages and reactions, and at most maxBatchBytes of text.
+// JSON escaping can grow the text sixfold, which still fits the API's 8 MiB limit. Committing a batch delays user
 // posts; batches of 1000 delay them by 60 ms without speeding up the import.
 const (
 	maxBatchMessages = 200
@@ -90,9 +91,7 @@ func (im *Importer) stream(ctx context.Context, c *channel) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
-	if c.edits > 0 {
-		im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
-	}
+	im.warnDifferences(c)
 	return nil
 }
 
@@ -106,9 +105,7 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 	if p, s, in := w.c.findExisting(m); in {
 		p.counts.add(m)
 		w.addProgress(1)
-		if !p.complete && s.words != hashWords(m.Text) {
-			w.c.edits++
-		}
+		w.im.countDifferences(w.c, s, m)
 		return nil
 	}
 	if to := w.c.target(m.TS); to != w.to {
@@ -120,7 +117,7 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 			return err
 		}
 	}
-	l := pendingMessage{ImportMessage: chat.ImportMessage{UserID: w.im.users[m.User], TS: m.TS, Text: w.im.rewriteMentions(m.Text)}}
+	var l pendingMessage
 	if m.Root != 0 {
 		var err error
 		if l.root, err = w.ensureRoot(ctx, m); err != nil {
@@ -128,8 +125,7 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 		}
 	}
 	w.to.counts.add(m)
-	if l.TS <= w.last {
-		l.TS = w.last + 1
+	if l.ImportMessage = w.im.convert(m, max(m.TS, w.last+1)); l.TS != m.TS {
 		w.to.retimed[m.TS] = l.TS
 	}
 	return w.add(ctx, l)
@@ -157,14 +153,19 @@ func (w *writer) addProgress(n int) {
 
 // add puts a message into the batch.
 func (w *writer) add(ctx context.Context, l pendingMessage) error {
-	if len(w.out) >= maxBatchMessages || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
+	if len(w.out)+w.reactions >= maxBatchMessages || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
 	}
 	w.out = append(w.out, l)
 	w.size += len(l.Text)
-	w.last = l.TS
+	for _, r := range l.Reactions {
+		w.reactions += len(r.UserIDs)
+	}
+	if w.last = l.TS; l.Broadcast {
+		w.last++ // the timestamp of the copy
+	}
 	return nil
 }
 
@@ -242,6 +243,9 @@ func (w *writer) flush(ctx context.Context) error {
 			i, _ := slices.BinarySearch(w.to.topLevel, l.root)
 			l.RootSeq = topology.Seq(i + 1) //nolint:gosec // slice indexes are not negative
 		}
+		if l.Broadcast {
+			w.to.topLevel = append(w.to.topLevel, l.TS+1)
+		}
 		batch[i] = l.ImportMessage
 	}
 	send := w.sendVisible
@@ -252,7 +256,7 @@ func (w *writer) flush(ctx context.Context) error {
 		return err
 	}
 	w.addProgress(countExported(w.out))
-	w.out, w.size = w.out[:0], 0
+	w.out, w.size, w.reactions = w.out[:0], 0, 0
 	return nil
 }
 
@@ -274,6 +278,7 @@ func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) er
 		if err == nil {
 			w.to.Rev, w.to.Seq = done.Rev, topology.Seq(len(w.to.topLevel))
 			w.c.added[w.to.ID] += countExported(w.out)
+			w.im.warn(warnPinLimit, done.SkippedPins, w.c.Channel, w.to.Name)
 			return nil
 		}
 		p, _ := errors.AsType[*problem.Error](err)
@@ -295,7 +300,7 @@ func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) er
 // has changed.
 func (w *writer) refresh(ctx context.Context) error {
 	now, err := w.im.api.AdminChannel(ctx, w.to.Name)
-	if problem.Is(err, problem.NotFound) || (err == nil && (now.ID != w.to.ID || now.Posted || now.Seq != w.to.Seq)) {
+	if problem.Is(err, problem.NotFound) || (err == nil && (now.ID != w.to.ID || now.Posted || now.Archived || now.Seq != w.to.Seq)) {
 		return errChannelChanged
 	}
 	w.to.Rev = now.Rev

@@ -42,6 +42,7 @@ func (a *API) registerAdmin(doc huma.API) {
 	route(a, doc, http.MethodGet, base+"/imports", "admin-list-imports", "List channels with finished or ongoing imports, sorted by name", http.StatusOK, 0, a.listImports)
 	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import", "admin-import", "Import the next batch of messages into a channel", http.StatusOK, chat.ImportBodyBytesMax, a.importBatch)
 	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish", "admin-finish-import", "Finish an import: make the channel visible and mark imported messages as read", http.StatusOK, chat.BodyBytesMax, a.finishImport)
+	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish_dm", "admin-finish-dm-import", "Finish an import by turning the hidden private channel into a direct conversation", http.StatusNoContent, chat.BodyBytesMax, a.finishDirectImport)
 }
 
 func requireAdmin(ctx context.Context) (caller, error) {
@@ -115,7 +116,7 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 		found, err := a.directory.ChannelByName(ctx, c.Place, r.Name)
 		// An export file can contain a public and a private channel with the same name.
 		differentOrigin := found.Origin != "" && r.Origin != "" && found.Origin != r.Origin
-		if err == nil && found.ImportDigest == r.ImportDigest && !differentOrigin {
+		if err == nil && found.ImportDigest == r.ImportDigest && !differentOrigin && !found.IsDirect() {
 			return a.adminChannelResponse(ctx, c, found)
 		}
 	}
@@ -146,6 +147,9 @@ func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*body[chat.Ad
 		return nil, err
 	}
 	row, err := a.directory.ChannelByName(ctx, c.Place, in.Name)
+	if err == nil && row.IsDirect() {
+		err = problem.New(problem.NotFound, "no such channel")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -197,6 +201,10 @@ func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Chan
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(channelConcurrency)
 	for i, row := range rows {
+		if row.IsDirect() {
+			out[i] = importedConversation(&row)
+			continue
+		}
 		g.Go(func() error {
 			ch, err := a.describeChannel(ctx, c, row)
 			if err != nil {
@@ -206,8 +214,8 @@ func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Chan
 				Channel: ch, Importing: row.Importing, ImportDigest: row.ImportDigest, Origin: row.Origin, Rev: heads[i].Rev, Seq: heads[i].Seq,
 			}
 			if row.Importing {
-				out[i].Imported = channel.ImportedAt(heads[i].Rev)
-				return nil
+				out[i].Imported, err = channel.CountImported(ctx, a.channels, refs[i], heads[i].Rev)
+				return err
 			}
 			newest, err := channel.Newest(ctx, a.channels, refs[i], heads[i].Rev)
 			out[i].Posted = channel.Posted(&newest)
@@ -217,62 +225,12 @@ func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Chan
 	return out, g.Wait()
 }
 
-func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportResponse], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if n := len(in.Body.Messages); n < 1 || n > chat.ImportBatchMax {
-		return nil, problem.Field("messages", "must contain 1 to %d messages", chat.ImportBatchMax)
-	}
-	im := channel.Import{
-		Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, From: in.Body.From, AtRev: in.Body.AtRev,
-		Messages: make([]channel.Imported, len(in.Body.Messages)),
-	}
-	if im.AtRev != 0 {
-		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
-			return nil, err
-		} else if row.ImportDigest == "" {
-			return nil, problem.New(problem.Conflict, "cannot import into this channel because it was not created by an import")
-		}
-	}
-	if err := a.checkAuthors(ctx, c.Place, in.Body.Messages); err != nil {
-		return nil, err
-	}
-	for i, m := range in.Body.Messages {
-		im.Messages[i] = channel.Imported{Author: m.UserID, TS: int64(m.TS), Text: m.Text, Root: m.RootSeq}
-	}
-	n, err := a.channels.Import(ctx, im)
-	if err != nil {
-		return nil, err
-	}
-	out := chat.ImportResponse{Imported: n, Rev: topology.Rev(n) + 1}
-	if im.AtRev != 0 {
-		out.Imported = uint64(len(im.Messages))
-	}
-	return respond(out), nil
-}
-
-// checkAuthors verifies that every message's author is a user in the workspace.
-func (a *API) checkAuthors(ctx context.Context, p topology.Place, ms []chat.ImportMessage) error {
-	seen := map[topology.UserID]bool{}
-	for i, m := range ms {
-		if seen[m.UserID] {
-			continue
-		}
-		seen[m.UserID] = true
-		if _, err := a.directory.User(ctx, p, m.UserID); problem.Is(err, problem.NotFound) {
-			return problem.Field(fmt.Sprintf("messages[%d].user_id", i), "%.64q is not a user in this workspace", m.UserID)
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.AdminChannel], error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := a.adminVisibleChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	if err := a.directory.FinishImport(ctx, c.Place, in.Channel); err != nil {

@@ -12,12 +12,13 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channelEntry is a channel from channels.json or groups.json, with its message files.
+// channelEntry is a channel or direct conversation, with its message files.
 type channelEntry struct {
 	Channel
 
 	folder         string // the channel's original name in the export
 	topic, purpose string
+	pins           []pinJSON
 	files          []file
 }
 
@@ -34,18 +35,27 @@ func (r *reader) readChannels() error {
 	}
 	r.assignFolders(all)
 	for i := range all {
-		if err := r.loadChannel(&all[i]); err != nil {
+		l := &all[i]
+		if n := len(l.Members); l.Direct && (n == 0 || n > chat.DMUsersMax) {
+			r.countFolder("direct-message", l.folder, l.files)
+			continue
+		}
+		if err := r.loadChannel(l); err != nil {
 			return err
 		}
-		r.export.Channels = append(r.export.Channels, all[i].Channel)
+		if l.Direct && l.Count == 0 { // Slack also lists conversations that were only opened
+			continue
+		}
+		r.export.Channels = append(r.export.Channels, l.Channel)
 	}
 	return nil
 }
 
-// listChannels reads channels.json and groups.json. A channel that appears in both is private.
+// listChannels reads the lists of channels and direct conversations. An entry that appears in several
+// lists gets the most restricted access.
 func (r *reader) listChannels() (all []channelEntry, err error) {
 	at := map[string]int{}
-	for _, f := range append(r.popList("channels.json"), r.popList("groups.json")...) {
+	for _, f := range slices.Concat(r.popList("channels.json"), r.popList("groups.json"), r.popList("dms.json"), r.popList("mpims.json")) {
 		err := r.warnings.readList(f, func(raw []byte, where position) error {
 			var c channelJSON
 			if ok, err := r.warnings.decode(raw, where, &c); err != nil || !ok {
@@ -55,11 +65,10 @@ func (r *reader) listChannels() (all []channelEntry, err error) {
 				r.warnings.add("no-entry", 1, where, string(raw))
 				return nil
 			}
-			l := r.convertChannel(c, where)
-			l.Private = l.Private || f.base == "groups.json"
+			l := r.convertChannel(c, f.base, where)
 			if i, known := at[l.ID]; known {
 				r.warnings.add("listed-twice", 1, where, l.ID)
-				all[i].Private = all[i].Private || l.Private
+				all[i].restrict(&l.Channel)
 				return nil
 			}
 			at[l.ID] = len(all)
@@ -73,24 +82,33 @@ func (r *reader) listChannels() (all []channelEntry, err error) {
 	return all, nil
 }
 
-// convertChannel converts a Slack channel to a valid Parley channel.
-func (r *reader) convertChannel(c channelJSON, at position) channelEntry {
-	l := channelEntry{folder: firstNonBlank(c.Name, c.ID), topic: c.Topic.Value, purpose: c.Purpose.Value}
+// restrict applies the access restrictions of a duplicate entry.
+func (l *channelEntry) restrict(other *Channel) {
+	if other.Direct && !l.Direct {
+		l.Channel, l.topic, l.purpose = *other, "", ""
+	}
+	l.Private = l.Private || other.Private
+}
+
+// convertChannel converts an entry of the named list to a valid Parley channel.
+func (r *reader) convertChannel(c channelJSON, list string, at position) channelEntry {
+	l := channelEntry{folder: firstNonBlank(c.Name, c.ID), topic: c.Topic.Value, purpose: c.Purpose.Value, pins: c.Pins}
 	l.Channel = Channel{
-		ID: cleanID(firstNonBlank(c.ID, c.Name)), Name: cleanChannel(l.folder), Private: c.Private, Archived: c.Archived, File: at.file, Line: at.line,
+		ID: cleanID(firstNonBlank(c.ID, c.Name)), Name: cleanChannel(l.folder), Private: c.Private || list == "groups.json",
+		Archived: c.Archived, File: at.file, Line: at.line,
 	}
 	if l.Name == "" {
 		l.Name = cleanChannel("channel-" + l.ID)
 	}
-	if l.Name != norm.NFC.String(c.Name) {
+	if list == "dms.json" || list == "mpims.json" {
+		l.Direct, l.Private, l.Archived, l.topic, l.purpose = true, true, false, "", ""
+		l.Name = cleanChannel("dm-" + l.ID)
+	} else if l.Name != norm.NFC.String(c.Name) {
 		r.warnings.add("channel-name", 1, at, c.Name+" → "+l.Name)
-	}
-	if c.Archived {
-		r.warnings.add("archived-channel", 1, at, l.Name)
 	}
 	if c.Created >= earliest.Unix() && c.Created <= r.now.Add(maxCreatedSkew).Unix() {
 		l.Created = chat.Timestamp(c.Created * 1_000_000)
-	} else {
+	} else if !l.Direct {
 		r.warnings.add("channel-created", 1, at, l.Name)
 	}
 	r.users.teamHints[cleanID(c.ContextTeam)]++
@@ -147,6 +165,12 @@ func (r *reader) assignFolders(all []channelEntry) {
 func (r *reader) loadChannel(l *channelEntry) error {
 	slices.SortStableFunc(l.files, func(a, b file) int { return cmp.Or(cmp.Compare(a.base, b.base), cmp.Compare(a.path, b.path)) })
 	clear(r.threads)
+	r.pins = map[chat.Timestamp]string{}
+	for _, p := range l.pins {
+		if ts, ok := parseTS(p.ID); ok {
+			r.pins[ts] = p.User
+		}
+	}
 	if err := r.stage.clear(); err != nil {
 		return wrapWriteError(err)
 	}

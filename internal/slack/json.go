@@ -41,6 +41,20 @@ type channelJSON struct {
 	Members     []string  `json:"members"`
 	Topic       valueJSON `json:"topic"`
 	Purpose     valueJSON `json:"purpose"`
+	Pins        []pinJSON `json:"pins"`
+}
+
+type pinJSON struct {
+	ID   string `json:"id"` // the message's timestamp
+	User string `json:"user"`
+}
+
+type pinnedInfoJSON struct {
+	By string `json:"pinned_by"`
+}
+
+type editedJSON struct {
+	TS string `json:"ts"`
 }
 
 type messageJSON struct {
@@ -63,8 +77,9 @@ type messageJSON struct {
 	Files       []fileJSON        `json:"files"`
 	Comment     commentJSON       `json:"comment"`
 	Reactions   []reactionJSON    `json:"reactions"`
-	Edited      *struct{}         `json:"edited"`
+	Edited      *editedJSON       `json:"edited"`
 	Pinned      []json.RawMessage `json:"pinned_to"`
+	PinnedInfo  pinnedInfoJSON    `json:"pinned_info"`
 	Starred     bool              `json:"is_starred"`
 }
 

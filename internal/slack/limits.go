@@ -12,6 +12,7 @@ const (
 	maxElementBytes     = 64 << 20 // per message, user or channel; a channel with a million members needs 14 MB
 	maxCompressionRatio = 200      // real exports reach about 15, a single repeated line about 1,000
 	ratioExemptBytes    = 64 << 20 // the ratio is not checked up to this uncompressed size
+	maxReactions        = 1_000    // per message, so that it fits in one import batch
 	bufferSize          = 64 << 10
 	exampleRunes        = 80
 	maxIDBytes          = 64

@@ -78,7 +78,7 @@ func TestChannels(t *testing.T) {
 			`"name":"general","created":9223372036854775807`, slack.Channel{Name: "general", Created: first - 1}, counts{"channel-created": 1},
 		},
 		"created after the first message": {`"name":"general","created":1600000099`, slack.Channel{Name: "general", Created: first - 1}, counts{}},
-		"archived":                        {`"name":"general","created":1500000000,"is_archived":true`, slack.Channel{Name: "general", Created: 1_500_000_000_000_000, Archived: true}, counts{"archived-channel": 1}},
+		"archived":                        {`"name":"general","created":1500000000,"is_archived":true`, slack.Channel{Name: "general", Created: 1_500_000_000_000_000, Archived: true}, counts{}},
 		"members": {
 			`"name":"general","created":1500000000,"members":["U2","UGONE","U2",null,"U1"]`,
 			slack.Channel{Name: "general", Created: 1_500_000_000_000_000, Members: []string{"U2", "UGONE", "U1"}},
@@ -155,7 +155,7 @@ func TestOpen_CountsWhatItLeaves(t *testing.T) {
 		"lost/2020-09-14.json": two, "lost/broken.json": `[{`, "integration_logs.json": "[]", "general/photo.png": "x", "general/deep/2020-09-14.json": two,
 		"general/canvas.json": `[{"id":"F1"}]`, "general/settings.json": `{"a":1}`, "general/2020-09-16.json": " \n",
 	})))
-	want := counts{"direct-message": 4, "unknown-folder": 4, "other-file": 2, "no-message": 2, "empty-file": 1}
+	want := counts{"direct-message": 2, "unknown-folder": 4, "other-file": 2, "no-message": 2, "empty-file": 1}
 	if d := cmp.Diff(want, told(e)); d != "" {
 		t.Errorf("(-want +got)\n%s", d)
 	}

@@ -29,6 +29,8 @@ type stagedMessage struct {
 	thread chat.Timestamp // timestamp of the thread root, which may be this message; 0 outside threads
 	text   string
 	at     position
+
+	amendments Amendments
 }
 
 // sortKey is the in-memory index entry for a staged message.
@@ -122,6 +124,7 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 	}
 	r.countUnsupported(m, at)
 	s.author = r.users.author(m, ts, at)
+	s.amendments = r.convertAmendments(m, s.author, ts, at)
 	if s.thread != 0 && s.thread < ts {
 		if _, ok := r.threads[s.thread]; !ok || m.ParentUser != "" {
 			r.threads[s.thread] = m.ParentUser
@@ -132,9 +135,6 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 
 // countUnsupported records warnings for the message's features that Parley does not support yet.
 func (r *reader) countUnsupported(m *messageJSON, at position) {
-	for _, x := range m.Reactions {
-		r.warnings.add("reaction", max(x.Count, len(x.Users)), at, ":"+x.Name+":")
-	}
 	for _, f := range m.allFiles() {
 		if f.unavailable() {
 			r.warnings.add("deleted-file", 1, at, f.ID)
@@ -142,10 +142,8 @@ func (r *reader) countUnsupported(m *messageJSON, at position) {
 			r.warnings.add("file", 1, at, firstNonBlank(f.Name, f.Title, f.ID))
 		}
 	}
-	for kind, is := range map[string]bool{"edit": m.Edited != nil, "pin": len(m.Pinned) > 0, "star": m.Starred, "also-to-channel": m.Subtype == "thread_broadcast"} {
-		if is {
-			r.warnings.add(kind, 1, at, m.Text)
-		}
+	if m.Starred {
+		r.warnings.add("star", 1, at, m.Text)
 	}
 }
 
@@ -158,6 +156,7 @@ func (s stagedMessage) encode(file int) []byte {
 	f.putInt(int64(file))
 	f.putInt(int64(s.at.line))
 	f.putText(s.text)
+	f.putAmendments(s.amendments)
 	return f
 }
 
@@ -165,6 +164,7 @@ func decodeStaged(f recordBuffer, files []file) stagedMessage {
 	s := stagedMessage{kind: f.text(), author: int(f.int()), user: f.text(), thread: f.time()}
 	s.at = position{files[f.int()].path, int(f.int())}
 	s.text = f.text()
+	s.amendments = f.amendments()
 	return s
 }
 

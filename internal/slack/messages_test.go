@@ -87,7 +87,7 @@ func TestMessages_WhatIsNone(t *testing.T) {
 		"what hangs on it": {
 			`{"user":"U1","text":"a","ts":"1600000005.000000","edited":{"user":"U1","ts":"1"},"is_starred":true,"pinned_to":["C1"],"reactions":[{"name":"+1","users":["U1","U2"],"count":2},{"name":"eyes","users":["U1"]}]}`,
 			[]string{"U1: a"},
-			counts{"edit": 1, "star": 1, "pin": 1, "reaction": 3},
+			counts{"star": 1},
 		},
 	})
 }
@@ -145,7 +145,7 @@ func TestMessages_Threads(t *testing.T) {
 			`{"user":"U1","text":"who?","ts":"1600000005.000000"},{"subtype":"thread_broadcast","user":"U2","text":"me","ts":"1600000006.000000","thread_ts":"1600000005.000000"},` +
 				`{"user":"U2","text":"me","ts":"1600000006.000000"},{"subtype":"reply_broadcast","user":"U2","text":"","ts":"1600000006.000001","attachments":[{"text":"me"}]}`,
 			[]string{"U1: who?", "U2: me ↳ 5.000000"},
-			counts{"also-to-channel": 2, "same-message": 1},
+			counts{"also-to-channel": 1, "same-message": 1},
 		},
 		"of one time with others": {
 			`{"user":"U1","text":"a","ts":"1600000005"},{"user":"U2","text":"b","ts":"1600000005","thread_ts":"1600000005"},{"user":"U1","text":"c","ts":"1600000006","thread_ts":"1600000005"}`,

@@ -1,5 +1,6 @@
 // Package slack reads a Slack workspace export: a ZIP file with users.json, channels.json (and
-// groups.json for private channels), and one JSON file per channel and day.
+// groups.json for private channels, dms.json and mpims.json for direct conversations), and
+// one JSON file per channel and day.
 //
 // Exports vary with their age and the tools that processed them, so parsing is lenient. The reader
 // enforces message ordering and safety limits, and reports other irregularities as warnings (see
@@ -39,6 +40,7 @@ type User struct {
 type Channel struct {
 	ID, Name, Topic   string // Name is valid in Parley; a public and a private channel may share it
 	Private, Archived bool
+	Direct            bool           // a direct conversation, which is private and has at least one message
 	Created           chat.Timestamp // always earlier than the first message
 	Members           []string       // unique user IDs
 	Count             int            // number of messages, including replies
@@ -72,6 +74,7 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 			f := recordBuffer(record)
 			m := Message{User: c.export.users.all[f.int()].ID, TS: f.time(), Root: f.time(), Absent: f.time()}
 			m.Text = c.export.addLabels(f.text())
+			m.Amendments = f.amendments()
 			if !yield(m, nil) {
 				return
 			}
@@ -91,6 +94,8 @@ type Message struct {
 	// Absent is set on a placeholder for a thread root that is missing from the export. It holds
 	// the missing root's timestamp.
 	Absent chat.Timestamp
+
+	Amendments
 }
 
 // Export is a parsed Slack export. The caller must close it.
@@ -99,6 +104,7 @@ type Export struct {
 	Team     string // Slack workspace ID; "" if the export has none
 	Users    []User
 	Channels []Channel
+	Totals   Totals
 	Notes    []Note // warnings about skipped or adjusted data
 
 	spool       *spool
@@ -202,6 +208,7 @@ type reader struct {
 	// threads maps the timestamp of each thread root referenced in the current channel to its
 	// author, if a reply names one.
 	threads map[chat.Timestamp]string
+	pins    map[chat.Timestamp]string // the current channel's pinned messages and who pinned them
 }
 
 func (r *reader) readAll(name string) error {
@@ -214,9 +221,7 @@ func (r *reader) readAll(name string) error {
 	if err := r.readChannels(); err != nil {
 		return err
 	}
-	if err := r.countSkipped(); err != nil {
-		return err
-	}
+	r.countSkipped()
 	if err := r.spool.flush(); err != nil {
 		return err
 	}

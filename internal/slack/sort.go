@@ -19,10 +19,11 @@ const (
 type sequencer struct {
 	*reader
 
-	ch    *Channel
-	files []file
-	from  spoolReader
-	last  chat.Timestamp
+	ch     *Channel
+	files  []file
+	from   spoolReader
+	pinned int
+	last   chat.Timestamp
 	// roots maps a thread's original timestamp to the imported root that its replies must
 	// reference. It contains only threads with replies.
 	roots map[chat.Timestamp]root
@@ -101,6 +102,7 @@ func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 			c := content{s.kind, s.user, s.text, s.author}
 			if i, ok := seen[c]; ok {
 				o.warnings.add("same-message", 1, s.at, s.text)
+				all[i].amendments.merge(s.amendments)
 				if all[i].thread == 0 || all[i].thread == k.ts { // the channel's copy of a reply may lack the thread timestamp
 					all[i].thread = cmp.Or(s.thread, all[i].thread)
 				}
@@ -170,7 +172,7 @@ func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) er
 
 // writeMessage writes a message, splitting it if it is too long.
 func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
-	m := Message{TS: max(ts, o.last+1)}
+	m := Message{TS: max(ts, o.last+1), Amendments: s.amendments}
 	switch {
 	case s.thread > ts:
 		o.warnings.add("early-reply", 1, s.at, s.text)
@@ -183,6 +185,13 @@ func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool
 	if isRoot {
 		o.roots[ts] = root{ts: cmp.Or(m.Root, m.TS), nested: m.Root != 0}
 	}
+	m.Broadcast = m.Broadcast && m.Root != 0
+	if m.PinnedBy != "" {
+		if o.pinned++; o.pinned > chat.PinsMax {
+			o.warnings.add("pin", 1, s.at, s.text)
+			m.PinnedBy = ""
+		}
+	}
 	parts := split(s.text)
 	if len(parts) > 1 {
 		o.warnings.add("long-text", 1, s.at, s.text)
@@ -191,7 +200,7 @@ func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool
 		if err := o.writeRecord(m, s.author); err != nil {
 			return err
 		}
-		m.TS++
+		m.TS, m.Amendments = o.last+1, Amendments{} // only the first part has them
 	}
 	return nil
 }
@@ -203,11 +212,16 @@ func (o *sequencer) writeRecord(m Message, author int) error {
 	f.putInt(int64(m.Root))
 	f.putInt(int64(m.Absent))
 	f.putText(m.Text)
+	f.putAmendments(m.Amendments)
+	o.export.Totals.Add(m.Amendments)
 	_, err := o.spool.add(f)
 	if o.ch.Count == 0 {
 		o.ch.First = m.TS
 	}
 	o.last, o.ch.Last = m.TS, m.TS
+	if m.Broadcast {
+		o.last++
+	}
 	o.ch.Count++
 	return err
 }

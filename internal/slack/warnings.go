@@ -32,9 +32,11 @@ type warningKind struct {
 
 // kinds describes every Note.Kind except those for system messages.
 var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant table
-	"reaction":       {true, "reactions, which Parley does not support yet"},
-	"edit":           {true, "edit markers on messages"},
-	"pin":            {true, "pins; the messages are imported unpinned"},
+	"reaction":       {true, "reactions whose user is not named in the export"},
+	"custom-emoji":   {true, "reactions with custom emoji, which Parley does not support"},
+	"reaction-limit": {true, "reactions beyond 50 emoji or 1,000 reactions per message"},
+	"edit":           {true, "edit history; only the current text is imported"},
+	"pin":            {true, "pins beyond 100 per channel; the messages are imported unpinned"},
 	"star":           {true, "stars; the messages are imported unstarred"},
 	"file":           {true, "files; only the name and link are imported"},
 	"deleted-file":   {true, "files deleted in Slack or hidden by the Slack plan's limits"},
@@ -43,7 +45,7 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"bad-time":       {true, "messages with a missing or invalid timestamp"},
 	"old-time":       {true, "messages dated before 2000; the timestamp is wrong or uses another unit"},
 	"future":         {true, "messages dated in the future"},
-	"direct-message": {true, "direct messages, which Parley does not support yet"},
+	"direct-message": {true, "direct messages in conversations with no listed members or more than 9"},
 	"unknown-folder": {true, "messages in folders that match no listed channel"},
 	"other-file":     {true, "files that contain no conversations"},
 	"no-message":     {true, "entries that are not messages, such as canvases"},
@@ -52,7 +54,6 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"purpose":        {true, "channel purposes too long to append to the topic"},
 	"topic-cut":      {true, "overlong channel topics, truncated"},
 
-	"archived-channel": {false, "archived channels, imported as active channels"},
 	"closed-account":   {false, "deactivated users, imported as active accounts"},
 	"channel-name":     {false, "channels renamed to follow Parley's naming rules"},
 	"channel-created":  {false, "channels without a valid creation date, dated by their first message"},
@@ -66,7 +67,7 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"empty-file":       {false, "empty files"},
 	"broken-character": {false, "entries with invalid characters, replaced with \uFFFD"},
 	"same-message":     {false, "duplicate messages, imported once"},
-	"also-to-channel":  {false, "replies also sent to the channel, imported into the thread only"},
+	"also-to-channel":  {false, "replies also sent to the channel in Slack's old format, imported into the thread only"},
 	"same-time":        {false, "messages with the same timestamp as another, placed directly after it"},
 	"long-text":        {false, "overlong messages, split into several"},
 	"thread-notice":    {false, "system and deleted messages, kept because they start a thread"},
