@@ -32,7 +32,7 @@ func (a *API) deleteChannel(ctx context.Context, in *deleteChannelIn) (*struct{}
 		return nil, err
 	}
 	if row.IsDirect() {
-		return nil, problem.New(problem.NotFound, "no such channel")
+		return nil, a.dropConversation(ctx, c, &row)
 	}
 	return nil, a.roster.Delete(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.AtRev, c.User)
 }
