@@ -248,6 +248,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.bus = g.deps.Bus.Attach(receiver{g})
 	g.bus.Follow(router.BeaconTopic)
 	g.bus.Follow(router.MovesTopic)
+	g.bus.Follow(router.MembersTopic)
 	g.bus.Follow(router.ArrivalsTopic)
 	g.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()

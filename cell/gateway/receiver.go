@@ -50,6 +50,8 @@ func (g *Gateway) handleMessage(m router.Message) error {
 			return err
 		}
 		g.handleBeacons(bs)
+	case m.Topic == router.MembersTopic:
+		return g.handleMembersNotice(m.Payload)
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
 		g.spawn(func(ctx context.Context) { g.announceMove(ctx, ws) })
