@@ -19,6 +19,7 @@ type schema struct {
 	Properties map[string]schema `json:"properties"`
 	Items      *schema           `json:"items"`
 	Enum       []any             `json:"enum"`
+	Additional any               `json:"additionalProperties"` // the empty schema allows any property
 }
 
 // document is the OpenAPI document.
@@ -112,6 +113,9 @@ func (d *document) wrong(s schema, v any, at string) string {
 		}
 		for name, value := range v {
 			p, known := s.Properties[name]
+			if extra, ok := s.Additional.(map[string]any); !known && ok && len(extra) == 0 {
+				continue
+			}
 			if !known {
 				return at + " has " + name
 			}
