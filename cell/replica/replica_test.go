@@ -64,7 +64,7 @@ type cell struct {
 	spoil         atomic.Int32                           // number of responses to corrupt
 }
 
-func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
+func newCell(t *testing.T, ca *pki.Authority, id topology.CellID, alter ...func(*channel.Config, *channel.Deps)) *cell {
 	t.Helper()
 	c := &cell{id: id, t: t, pacer: pace.New(nil), there: presence.NewMemory(time.Now), servers: channel.NewCluster(channel.ClusterConfig{Cell: id})}
 	log, bus := slog.New(slog.DiscardHandler), router.NewLocal(router.LocalConfig{})
@@ -79,12 +79,16 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 	c.rows = directory.NewCache(d, directory.CacheConfig{})
 	cfg := channel.Default()
 	cfg.ID, cfg.Cell, cfg.OwnershipEvery = topology.ServerID(id+"-cs"), id, 20*time.Millisecond
+	deps := channel.Deps{
+		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
+	}
+	for _, f := range alter {
+		f(&cfg, &deps)
+	}
 	stopServer := func() {}
 	c.restartServer = func() {
 		stopServer()
-		s, err := channel.New(cfg, channel.Deps{
-			Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
-		})
+		s, err := channel.New(cfg, deps)
 		c.must(err)
 		stopServer = c.run(s.Run)
 	}
@@ -94,7 +98,7 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 	certs, err := ca.Issue(pki.Identity{Region: "eu", Cell: id, Role: pki.RoleGateway, Name: string(id)}, []string{"127.0.0.1"})
 	c.must(err)
 	mux := http.NewServeMux()
-	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{c.db.Log(), &c.oldest}, History: lossyHistory{c.db.History(), &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
+	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
 	source.Register(mux)
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/"+cellapi.CopyLog) {
@@ -170,13 +174,13 @@ func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.Mov
 }
 
 // pair returns a source cell with a workspace, and a target cell.
-func pair(t *testing.T) (from, to *cell, copyTo func(cellapi.CopyLevel) cellapi.CopyProgress) {
+func pair(t *testing.T, alter ...func(*channel.Config, *channel.Deps)) (from, to *cell, copyTo func(cellapi.CopyLevel) cellapi.CopyProgress) {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	from, to = newCell(t, ca, "eu-1"), newCell(t, ca, "eu-2")
+	from, to = newCell(t, ca, "eu-1", alter...), newCell(t, ca, "eu-2")
 	from.must(from.rows.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	_, err = from.rows.PutUsers(t.Context(), here, []directory.User{{ID: "ann", Name: "ann"}, {ID: "bob", Name: "bob"}})
 	from.must(err)
@@ -389,8 +393,9 @@ type lateLog struct {
 	oldest *atomic.Uint64
 }
 
-func (l lateLog) Oldest(context.Context, topology.ChannelRef) (topology.Rev, error) {
-	return topology.Rev(max(l.oldest.Load(), 1)), nil
+func (l lateLog) Oldest(ctx context.Context, ch topology.ChannelRef) (topology.Rev, error) {
+	oldest, err := l.Store.Oldest(ctx, ch)
+	return max(topology.Rev(l.oldest.Load()), oldest), err
 }
 
 func (l lateLog) Tail(ctx context.Context, ch topology.ChannelRef, from topology.Rev, limit int) ([]msglog.Row, error) {
