@@ -14,6 +14,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/gateway"
+	"parley/cell/inbox"
 	"parley/cell/msglog"
 	"parley/cell/pebbledb"
 	"parley/cell/presence"
@@ -57,6 +58,7 @@ type process struct {
 	bus      *router.Local
 	cluster  *channel.Cluster
 	unread   *unread.Counter
+	inbox    *inbox.Service
 	roster   *roster.Roster
 	presence presence.Store
 	source   *replica.Source
@@ -85,6 +87,7 @@ func (c *cell) newProcess() *process {
 		cluster: channel.NewCluster(channel.ClusterConfig{Cell: c.id, Logger: c.log}), presence: presence.NewMemory(time.Now),
 	}
 	p.unread = unread.New(p.cached, p.cluster, p.readers, p.bus)
+	p.inbox = &inbox.Service{Directory: p.cached, Channels: p.cluster, Store: p.readers, Unread: p.unread, Bus: p.bus, Now: time.Now}
 	p.roster = roster.New(roster.Config{}, p.cached, p.cluster, p.bus, time.Now, c.log)
 	p.source = &replica.Source{Directory: p.cached, Channels: p.cluster, Log: c.store, History: c.db.History(), Marks: p.readers, Readers: p.readers, Presence: p.presence}
 	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
@@ -184,14 +187,14 @@ func (c *cell) startGateway(i int) {
 	g, err := gateway.New(gateway.Config{
 		ID: id, Cell: c.id, Region: "eu", Incarnation: entry.Incarnation, Listen: entry.LinkAddr, Net: c.net.of(at),
 	}, gateway.Deps{
-		TLS: b.Server(pki.RoleEdge), Directory: c.cached.Fresh(), Servers: c.cluster, Bus: c.bus, Unread: c.unread, Presence: c.presence,
+		TLS: b.Server(pki.RoleEdge), Directory: c.cached.Fresh(), Servers: c.cluster, Bus: c.bus, Unread: c.unread, Inbox: c.inbox, Presence: c.presence,
 		Now: time.Now, Log: c.log,
 	})
 	must(c.t, err)
 	serve := &h3.Server{
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{
-			Cell: c.id, Directory: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread,
+			Cell: c.id, Directory: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread, Inbox: c.inbox,
 			Marks: c.readers, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Presence: c.presence,
 		}),
 	}

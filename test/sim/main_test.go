@@ -144,6 +144,9 @@ func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 		channels = append(channels, id)
 	}
 	cfg := swarm.Config{Speed: sc.speed, Loop: true, History: rec, Seal: history.NewSealer(history.DefaultKey), OpMax: time.Minute, MarkEvery: sc.marks, Dial: w.people().DialContext}
+	if len(sc.mutants) == 0 { // the mutant scenarios are tuned for plain posts
+		cfg.Mix = 0.25
+	}
 	for i, id := range ids {
 		cfg.People = append(cfg.People, swarm.Person{
 			Name: users[i].Name, Role: history.RoleSwarm, Workspace: acme.Workspace, User: id, Token: w.tokenOf(id),
