@@ -161,7 +161,7 @@ func TestImport_DirectMessagesBelongToTheirMembers(t *testing.T) {
 		t.Error("opening a conversation returned the wrong channel")
 	}
 	before := c.as("", "GET", admin+"/imports", nil).body
-	c.post(pair, "hello")
+	c.as("Uann", "POST", "/api/v1/channels/"+string(pair)+"/messages", chat.PostRequest{Text: "hello", ClientMsgID: "k"}).into(201, &chat.Posted{})
 	c.expectImported(pair, "psst pair 0 []", "hello 0 []")
 	var unread chat.UnreadResponse
 	c.as("Ubob", "GET", "/api/v1/unread", nil).into(200, &unread)
