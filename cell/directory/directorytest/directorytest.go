@@ -60,6 +60,7 @@ func Run(t *testing.T, h Harness) {
 		{"C4_CreateChannelConflict", createChannelConflict},
 		{"C4_Importing", importing},
 		{"C4_Imports", imports},
+		{"C4_ImportedConversations", importedConversations},
 		{"C4_ConversationsAreUnique", conversationsAreUnique},
 		{"C4_ChannelSettings", channelSettings},
 		{"C7_ConversationsOpenAndClose", conversationsOpenAndClose},
