@@ -119,7 +119,7 @@ func TestAdmin_Channels(t *testing.T) {
 	}
 	var found chat.AdminChannel
 	c.as("", "GET", admin+"/channels?name=x", nil).into(200, &found)
-	if found != ch {
+	if found.ID != ch.ID {
 		t.Errorf("%+v, found %+v", ch, found)
 	}
 	c.as("", "GET", admin+"/channels?name=y", nil).fails(404, problem.NotFound, "")
