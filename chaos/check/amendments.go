@@ -96,7 +96,10 @@ func checkAmendmentsKept(r *Run, f *finding) {
 		w := writeOf(o)
 		if registers[w.register] = o.begin; o.ok() {
 			acked[w.register] = o
-		} else {
+		}
+		// A request that changed nothing leaves no idempotency record, so an earlier attempt that is
+		// stuck in a stalled gateway can still take effect.
+		if !o.ok() || o.end.Rev == 0 {
 			unknown[w] = true
 		}
 	}
