@@ -20,6 +20,10 @@ type engine interface {
 	// given placeholders. from goes after the SET clause, and the other fragment extends the WHERE
 	// clause.
 	inList(column, values string) (from, and string)
+	// joinUsers returns the rest of a FROM clause, and a WHERE clause, that find by index the users
+	// of workspace $1 and generation $2 whose column equals value, an expression over the preceding
+	// table. If many users share a value, it may return only two of them.
+	joinUsers(column, value string) string
 	// classify maps a database error to an error with a problem kind.
 	classify(err error) error
 	// rolledBack reports whether a failed COMMIT definitely had no effect.

@@ -48,10 +48,12 @@ func (d *Directory) resolveNames(ctx context.Context, p topology.Place, names []
 	}
 	args := []any{p.Workspace, p.Generation}
 	spelled, alike := placeholders(&args, names), placeholders(&args, folded)
+	const columns = `id, name`
+	scan := func(s scanner) (u User, err error) { err = s.Scan(&u.ID, &u.Name); return u, err }
 	// Match on name too: a process running an older version may be adding users without folded
 	// names.
-	us, err := queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2
-		AND (name IN (`+spelled+`) OR id IN (`+spelled+`) OR folded IN (`+alike+`))`, args...)
+	us, err := queryAll(ctx, d, scan, d.selectUsers(columns, `name`, spelled)+` UNION `+d.selectUsers(columns, `id`, spelled)+
+		` UNION `+d.selectUsers(columns, `folded`, alike), args...)
 	if err != nil {
 		return nil, err
 	}

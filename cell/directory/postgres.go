@@ -214,3 +214,11 @@ func (postgres) retryable(err error) bool {
 		return pgconn.SafeToRetry(err)
 	}
 }
+
+// joinUsers uses an ordered seek, which only the column's own index can serve without sorting. For
+// an equality condition in a workspace that has no statistics yet, as after an import or a move,
+// the planner may scan the whole workspace through another index.
+func (postgres) joinUsers(column, value string) string {
+	return ` CROSS JOIN LATERAL (SELECT * FROM users WHERE workspace = $1 AND generation = $2 AND ` + column + ` >= ` + value +
+		` ORDER BY ` + column + ` LIMIT 2) AS users WHERE ` + column + ` = ` + value
+}

@@ -67,6 +67,11 @@ func (sqliteEngine) inList(column, values string) (from, and string) {
 	return "", ` AND ` + column + ` IN (` + values + `)`
 }
 
+// joinUsers uses CROSS JOIN, which fixes the join order.
+func (sqliteEngine) joinUsers(column, value string) string {
+	return ` CROSS JOIN users WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + value
+}
+
 // rolledBack always returns true: SQLite rolls back a commit that it cannot write.
 func (sqliteEngine) rolledBack(error) bool { return true }
 

@@ -59,11 +59,17 @@ func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topolo
 		return out, nil
 	}
 	args := []any{p.Workspace, p.Generation}
-	rows, err := queryAll(ctx, d, scanUser, `SELECT `+userColumns+lookupClause(&args, us, `users`, `id`), args...)
+	query := d.selectUsers(userColumns, `id`, placeholders(&args, us))
+	rows, err := queryAll(ctx, d, scanUser, query, args...)
 	for _, u := range rows {
 		out[u.ID] = u
 	}
 	return out, err
+}
+
+// selectUsers returns a query for the users whose column matches one of the given placeholders.
+func (d *Directory) selectUsers(columns, column, values string) string {
+	return `SELECT ` + columns + ` FROM ` + valuesTable(values) + d.engine.joinUsers(column, `wanted.column1`)
 }
 
 // Users returns a page of users, sorted by ID.

@@ -24,9 +24,8 @@ func (d *Directory) FindUsers(ctx context.Context, p topology.Place, query strin
 	}
 	args := []any{p.Workspace, p.Generation, clampLimit(limit)}
 	matches := matchingNames(strings.Split(placeholders(&args, words), ", "))
-	// See lookupClause for the form of the join.
-	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+` LIMIT $3) AS matches
-		LEFT JOIN users ON name = candidate AND workspace = $1 AND generation = $2 WHERE COALESCE(workspace, '') <> '' ORDER BY candidate`, args...)
+	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+` LIMIT $3) AS matches`+
+		d.engine.joinUsers(`name`, `candidate`)+` ORDER BY candidate`, args...)
 }
 
 // matchingNames returns a query for the names that have all the prefixes with the given
