@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"parley/client"
-	"parley/internal/problem"
 )
 
 // ClientWithToken returns a client of the first edge.
@@ -12,17 +11,13 @@ func (c *Cluster) ClientWithToken(token string) (*client.Client, error) {
 	return client.New(client.Config{URL: c.info.Edges[0].URL, Token: token})
 }
 
-// DemoAdmin returns a client for an admin of the first workspace.
+// DemoAdmin returns a client with an admin service token for the first workspace.
 func (c *Cluster) DemoAdmin(ctx context.Context) (*client.Client, error) {
-	for _, u := range c.info.Workspaces[0].Users {
-		api, err := c.ClientWithToken(u.Token)
-		if err != nil {
-			return nil, err
-		}
-		if me, err := api.Me(ctx); err != nil || me.Admin {
-			return api, err
-		}
-		api.Close()
+	var out struct {
+		Token string `json:"token"`
 	}
-	return nil, problem.New(problem.Internal, "the demo workspace has no admin")
+	if err := c.command(ctx, callTimeout, &out, "workspace", "token", c.info.Workspaces[0].Slug, "--role", "admin"); err != nil {
+		return nil, err
+	}
+	return c.ClientWithToken(out.Token)
 }
