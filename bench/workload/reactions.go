@@ -136,7 +136,7 @@ func (r *reactors) react(ctx context.Context, within time.Duration) error {
 	for _, reaction := range m.Reactions {
 		counted += reaction.Count
 	}
-	if err == nil && counted != uint64(total) { //nolint:gosec // a product of lengths
+	if err == nil && counted != uint64(total) {
 		return problem.New(problem.Internal, "the message has %d reactions after %d were acknowledged", counted, total)
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,7 +120,7 @@ func TestAdmin_Channels(t *testing.T) {
 	}
 	var found chat.AdminChannel
 	c.as("", "GET", admin+"/channels?name=x", nil).into(200, &found)
-	if found.ID != ch.ID {
+	if !reflect.DeepEqual(found, ch) {
 		t.Errorf("%+v, found %+v", ch, found)
 	}
 	c.as("", "GET", admin+"/channels?name=y", nil).fails(404, problem.NotFound, "")

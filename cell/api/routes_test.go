@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -186,7 +187,7 @@ func TestChannels_CreateListGet(t *testing.T) {
 	var got chat.Channel
 	c.as("Ubob", "GET", "/api/v1/channels/"+string(ch.ID), nil).into(200, &got)
 	ch.IsMember = false
-	if got.ID != ch.ID {
+	if !reflect.DeepEqual(got, ch) {
 		t.Errorf("got %+v, want %+v", got, ch)
 	}
 	c.as("Ubob", "POST", "/api/v1/channels", chat.CreateChannelRequest{Name: "c"}).fails(409, problem.Conflict, "")
