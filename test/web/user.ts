@@ -144,6 +144,25 @@ export class User {
     return { mb: usedSize / 2 ** 20, nodes }
   }
 
+  /** Returns the contents of the page's IndexedDB databases and local storage as JSON. */
+  async storedData(): Promise<string> {
+    return this.page.evaluate(async () => {
+      const result = <T>(request: IDBRequest<T>) =>
+        new Promise<T>((resolve, reject) => {
+          request.onsuccess = () => resolve(request.result)
+          request.onerror = () => reject(request.error)
+        })
+      const data: unknown[] = [{ ...localStorage }]
+      for (const { name = '' } of await indexedDB.databases()) {
+        const db = await result(indexedDB.open(name))
+        for (const table of db.objectStoreNames)
+          data.push(await result(db.transaction(table).objectStore(table).getAll()))
+        db.close()
+      }
+      return JSON.stringify(data)
+    })
+  }
+
   /** Simulates switching to another window. */
   async blur(): Promise<void> {
     await this.page.evaluate(() => {

@@ -1,8 +1,9 @@
 import { sleep } from './api'
 import { MessageModel } from './message.svelte'
+import { channelPath } from './paths'
 import { toApiError, ApiError } from './problem'
 import { Queue, type QueuedMessage } from './queue'
-import type { WireMessage } from './wire'
+import type { Posted, WireMessage } from './wire'
 import type { WorkspaceModel } from './workspace.svelte'
 
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
@@ -139,6 +140,13 @@ export class Outbox {
     return this.#queue.update(r.id, (row) => (row.tried ? row : { ...row, text, linked: true, tried: Date.now() }))
   }
 
+  #post(r: QueuedMessage): Promise<Posted> {
+    const body = { text: r.text, client_msg_id: r.id, thread_root: r.root || undefined }
+    // Only the HTTP API supports broadcast replies.
+    if (r.broadcast) return this.ws.api.post(`${channelPath(r.channel)}/messages`, { ...body, broadcast: true })
+    return this.ws.stream.request({ type: 'post', channel_id: r.channel, ...body })
+  }
+
   async #send(r: QueuedMessage): Promise<void> {
     const m = this.items.find((i) => i.key === r.id)
     try {
@@ -147,14 +155,7 @@ export class Outbox {
       }
       const ready = await this.#prepare(r)
       if (!ready) return
-      const posted = await this.ws.stream.request({
-        type: 'post',
-        channel_id: r.channel,
-        text: ready.text,
-        client_msg_id: r.id,
-        thread_root: r.root || undefined,
-        broadcast: r.broadcast || undefined,
-      })
+      const posted = await this.#post(ready)
       m?.acked(posted)
       // An earlier attempt succeeded, and the stream has already passed its rev.
       if (posted.rev <= (this.ws.stream.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)
