@@ -49,8 +49,14 @@
     return channel.users[0]?.id === workspace.me.id ? t.notesStart : t.directStart(channel.name)
   })
 
-  /** Mentions that remain after the user has read the channel are in threads. */
-  const threadMentions = $derived(channel && !channel.direct && channel.unread === 0 ? channel.mentions : 0)
+  // Mentions that remain after the user has read the channel are in threads. The count is kept while a new message is
+  // unread, so that the banner does not flicker.
+  let lastCount = 0
+  const threadMentions = $derived.by(() => {
+    if (!channel || channel.direct) return 0
+    lastCount = channel.unread === 0 ? channel.mentions : Math.min(lastCount, channel.mentions)
+    return lastCount
+  })
 </script>
 
 {#if !room}
