@@ -94,7 +94,7 @@ func findUsers(t *testing.T, w *fixture) {
 		users[i] = directory.User{ID: topology.UserID(fmt.Sprint("U", combinations-i)), Name: name, DisplayName: "-" + strings.Join(pick("ann anna bo zoë 山田 007", i*37%combinations), "-")}
 	}
 	const letters = "c d e f g h i j k l m n o p q r s t u v w x y 1 2 3 4 5 6 7 8 9"
-	if _, err := w.Directory().PutUsers(bg(), w.place, append(users, directory.User{ID: "Ux", Name: "x", DisplayName: letters})); err != nil {
+	if _, err := w.Directory().PutUsers(bg(), w.place, slices.Concat(users, []directory.User{{ID: "Ux", Name: "x", DisplayName: letters}})); err != nil {
 		t.Fatal(err)
 	}
 	for bits := 1; bits < combinations; bits++ {
