@@ -17,7 +17,7 @@
 //	Mention        user, channel  message     rev               mentionRef
 //	ThreadMention  user, channel  root, seq   rev               mentionRef
 //	LastReply      channel        root        seq               reply ID
-//	DeletedReply   channel        root, seq   seq               none
+//	DeletedReply   channel        root, seq   reply seq         none
 //	Participant    channel        root, user  0                 none
 package inbox
 

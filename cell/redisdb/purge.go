@@ -59,13 +59,15 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 }
 
 // deleteRecordsScript deletes the records in KEYS[1] whose channel is among the arguments.
+//
+//nolint:dupword // Lua source
 const deleteRecordsScript = `
 local channels = {}
 for _, channel in ipairs(ARGV) do channels[channel] = true end
 for _, row in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do
   if channels[string.match(row, '%z(%Z*)')] then redis.call('ZREM', KEYS[1], row) end
 end
-return 1` //nolint:dupword // Lua source
+return 1`
 
 // queueRecordDeletes adds the command that deletes a user's records in chs, or all of them if chs is
 // empty.
