@@ -91,7 +91,8 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 	bodies := map[string]any{
 		"{channel_id}": `{"topic":"x"}`, "messages": `{"text":"x"}`, "{message_id}": `{"text":"x"}`, "members": `{"user_ids":["Ucid"]}`, "look": `{"why":"x"}`,
 		"mark_read": `{"last_read_message_id":"` + m + `"}`, "mark_unread": `{"message_id":"` + m + `"}`,
-		"import": chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
+		"finish_dm": `{"user_ids":["Uann","Ubob"]}`,
+		"import":    chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
 	}
 	for _, who := range [][2]string{{"Ucid", "1"}, {"Uroot", "1"}, {"Uroot", ""}, {"", "1"}, {"", ""}} { // "" is a legacy token
 		for path, methods := range c.doc.Paths {

@@ -150,6 +150,9 @@ func (s *session) replayClosed(ch topology.ChannelID, at, end topology.Rev) erro
 	if at >= end {
 		return nil
 	}
+	if _, err := s.g.describeChannel(s.ctx, s.place, ch); problem.Is(err, problem.NotFound) {
+		return nil // an imported conversation was deleted, and its log may be gone
+	}
 	return s.withFollower(ch, func(f *follower) error {
 		for at < end {
 			events, err := s.g.readLog(s.ctx, f.ref, at)
