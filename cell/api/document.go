@@ -52,7 +52,9 @@ func documentSocket(spec *huma.OpenAPI) {
 	events := &huma.Schema{Discriminator: &huma.Discriminator{PropertyName: "type", Mapping: map[string]string{}}}
 	for name, event := range chat.Events() {
 		s := schemas.Schema(reflect.TypeOf(event), true, "")
-		schemas.SchemaFromRef(s.Ref).Properties["type"].Enum = []any{name}
+		if kind := schemas.SchemaFromRef(s.Ref).Properties["type"]; len(kind.Enum) == 0 { // a schema for several types declares them
+			kind.Enum = []any{name}
+		}
 		if name == chat.TypeAck { // the other fields appear only in the ack of a post
 			schemas.SchemaFromRef(s.Ref).Required = []string{"type", "id"}
 		}
@@ -60,6 +62,7 @@ func documentSocket(spec *huma.OpenAPI) {
 		events.Discriminator.Mapping[name] = s.Ref
 	}
 	slices.SortFunc(events.OneOf, func(a, b *huma.Schema) int { return strings.Compare(a.Ref, b.Ref) })
+	events.OneOf = slices.CompactFunc(events.OneOf, func(a, b *huma.Schema) bool { return a.Ref == b.Ref })
 	text := func(name, doc string) *huma.Param {
 		return &huma.Param{Name: name, In: "query", Description: doc, Schema: &huma.Schema{Type: huma.TypeString}}
 	}

@@ -64,8 +64,8 @@ func TestDocument_HasTheLimits(t *testing.T) {
 	// Every WebSocket event type is documented with all its fields.
 	types := map[string]bounds{}
 	for _, s := range d.Components.Schemas {
-		if e := s.Properties["type"].Enum; len(e) == 1 {
-			types[e[0]] = s
+		for _, name := range s.Properties["type"].Enum {
+			types[name] = s
 		}
 	}
 	for name, event := range chat.Events() {
