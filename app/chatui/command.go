@@ -160,11 +160,9 @@ func (s *session) channelsCommand(ctx context.Context) ([]notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := s.unread(ctx)
-	if err != nil {
+	if err := s.loadUnread(ctx, list); err != nil {
 		return nil, err
 	}
-	list.setAll(state)
 	var lines []string
 	for _, p := range list.entries {
 		lines = append(lines, strings.TrimSpace(s.label(p.channel)+" "+p.badge()))

@@ -40,6 +40,26 @@ func (s *session) openDMs(ctx context.Context) ([]chat.Channel, error) {
 	return page.Channels, err
 }
 
+// loadUnread sets the list's unread counts. It also adds the closed direct conversations that have
+// unread messages.
+func (s *session) loadUnread(ctx context.Context, list *channelList) error {
+	state, err := s.unread(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range state.Channels {
+		if r.UnreadCount > 0 && list.get(r.ChannelID) == nil {
+			ch, err := s.channel(ctx, r.ChannelID)
+			if err != nil {
+				return err
+			}
+			list.add(ch)
+		}
+	}
+	list.setAll(state)
+	return nil
+}
+
 // label returns "#name" for a channel, and the other members for a direct conversation.
 func (s *session) label(ch chat.Channel) string {
 	if ch.Kind == "" {

@@ -113,6 +113,9 @@ func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 		}
 		return m.refreshChannel(v.ChannelID)
 	case chat.ChannelLost, chat.ChannelDeleted: // a deletion produces both events
+		if p := m.list.get(v.ChannelID); v.Closed && p != nil && p.unread > 0 {
+			return nil // an unread conversation stays in the list
+		}
 		had := m.list.get(v.ChannelID) != nil
 		m.list.remove(v.ChannelID)
 		switch {

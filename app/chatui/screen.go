@@ -111,11 +111,9 @@ func newScreen(ctx context.Context, g *errgroup.Group, cfg Config) (*screen, err
 		return nil, err
 	}
 	m.list.add(ch)
-	unread, err := s.unread(ctx)
-	if err != nil {
+	if err := s.loadUnread(ctx, m.list); err != nil {
 		return nil, err
 	}
-	m.list.setAll(unread)
 	m.current = location{channel: ch, pane: newPane(m.draw)}
 	return m, nil
 }
