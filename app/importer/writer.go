@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"parley/internal/problem"
 	"parley/internal/slack"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -18,6 +20,10 @@ var errChannelChanged = errors.New("channel was modified concurrently")
 // maxAttempts limits the retries after a concurrent channel change or a batch with an unknown
 // outcome.
 const maxAttempts = 8
+
+// creationDelay is the time between attempts while a channel's log is empty. If the request that
+// created the channel was interrupted, the cell completes it within ten seconds.
+const creationDelay = 2 * time.Second
 
 // importMessages imports the messages that c is missing, replanning if the channel changes
 // concurrently.
@@ -334,7 +340,9 @@ func (w *writer) sendHidden(ctx context.Context, batch []chat.ImportMessage) err
 		if now.ID != w.to.ID || !now.Importing {
 			return concurrentImportError(w.to.Name)
 		}
-		w.to.Imported = now.Imported
+		if w.to.Imported = now.Imported; now.Rev == 0 {
+			_ = sleep.For(ctx, creationDelay) // the next request reports a cancellation
+		}
 	}
 	return problem.New(problem.Unknown, "channel %s: cannot determine whether a batch was imported; run the command again", w.to.Name)
 }

@@ -78,7 +78,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 	a.roster.LogDefaultJoins(ctx, c.Place)
 	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed))}
 	for i, u := range placed {
-		out.Users[i], out.Outcomes[i] = u.User.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
+		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
 	}
 	return respond(out), nil
 }

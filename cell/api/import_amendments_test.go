@@ -114,8 +114,9 @@ func TestImport_AmendmentsSurviveInterruptionsAndLaterExports(t *testing.T) {
 	for limit := range int64(12) { // each run is interrupted one request later
 		ctx, cancel := context.WithCancel(t.Context())
 		var requests atomic.Int64
-		_, _ = importer.New(c.admin(func(*http.Request) {
-			if requests.Add(1) > limit {
+		_, _ = importer.New(c.admin(func(r *http.Request) {
+			// This cell has no outbox sweep to complete an interrupted creation.
+			if strings.Contains(r.URL.Path, "/channels/") && requests.Add(1) > limit {
 				cancel()
 			}
 		}), e, importer.Options{}).Run(ctx)

@@ -31,6 +31,7 @@ func (l truncatingLog) Append(ctx context.Context, s topology.Shard, t topology.
 }
 
 func TestImport_ResumesInTheMiddleOfAMessage(t *testing.T) {
+	t.Parallel()
 	want := []change.Kind{change.Message, change.Reply, change.Message, change.Edited, change.Reacted, change.Reacted, change.Pinned, change.Message}
 	for _, last := range []topology.Rev{3, 4, 6, 8} {
 		t.Run(fmt.Sprint("log ends at rev ", last), func(t *testing.T) {
