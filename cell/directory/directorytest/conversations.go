@@ -12,6 +12,7 @@ import (
 )
 
 func conversationsAreUnique(t *testing.T, w *fixture) {
+	t.Helper()
 	us := []topology.UserID{"U1", "U2", "U3", "U4", "U5", "U6", "U7", "U8", "U9", "U10"}
 	w.addUsers(t, w.place, us...)
 	rows := make([]directory.Channel, 9)
@@ -32,6 +33,7 @@ func conversationsAreUnique(t *testing.T, w *fixture) {
 }
 
 func conversationsOpenAndClose(t *testing.T, w *fixture) {
+	t.Helper()
 	w.addUsers(t, w.place, "U1", "U2")
 	_, err := w.Directory().CreateConversation(bg(), w.place, "D1", "U1", []topology.UserID{"U2"})
 	want(t, "CreateConversation", nil, err)
@@ -73,6 +75,7 @@ func conversationsOpenAndClose(t *testing.T, w *fixture) {
 }
 
 func channelSettings(t *testing.T, w *fixture) {
+	t.Helper()
 	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
 	w.channel(t, w.place, "C2", "U1")
