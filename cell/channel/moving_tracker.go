@@ -127,7 +127,7 @@ func (ts *changeTrackers) start(p topology.Place) Cursor {
 	if ts.byPlace == nil {
 		ts.byPlace = map[topology.Place][]*changeTracker{}
 	}
-	first := Cursor{Tracker: rand.Uint64() | 1} //nolint:gosec // the ID must be unique across processes, but is not a secret
+	first := Cursor{Tracker: rand.Uint64() | 1} // the ID must be unique across processes, but is not a secret
 	ts.byPlace[p] = append(ts.byPlace[p], &changeTracker{issued: first, sent: rangeSet{}, unsent: rangeSet{}, lastUsed: time.Now()})
 	return first
 }

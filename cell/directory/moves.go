@@ -152,18 +152,23 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 		if w = o.After(was); w == was {
 			return nil
 		}
-		if was.Generation != 0 && w.Generation != was.Generation {
-			if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
-				return err
-			}
-		}
-		if err := clearRowChanges(ctx, tx, w); err != nil {
-			return err
-		}
-		return updateWorkspace(ctx, tx, w)
+		return d.replaceWorkspace(ctx, tx, was, w)
 	})
 	if err != nil {
 		return Workspace{}, err
 	}
 	return w, nil
+}
+
+// replaceWorkspace stores a locked row after a step, and cleans up what the step made obsolete.
+func (d *Directory) replaceWorkspace(ctx context.Context, tx *txn, was, w Workspace) error {
+	if was.Generation != 0 && w.Generation != was.Generation {
+		if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
+			return err
+		}
+	}
+	if err := clearRowChanges(ctx, tx, w); err != nil {
+		return err
+	}
+	return updateWorkspace(ctx, tx, w)
 }

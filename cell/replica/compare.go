@@ -80,9 +80,9 @@ func (c *comparison) run(ctx context.Context) error {
 
 // eachBatch hashes this cell's messages up to the given heads and calls handle with each batch.
 func (c *comparison) eachBatch(ctx context.Context, heads []cellapi.CopyHead, handle func(context.Context, []spanDigest) error) error {
-	queue := make([]cellapi.CopySpan, len(heads))
-	for i, h := range heads {
-		queue[i] = cellapi.CopySpan{Channel: h.Channel, UpTo: h.Rev, Limit: checksumBatchSize}
+	queue := make([]cellapi.CopySpan, 0, len(heads))
+	for _, h := range heads {
+		queue = append(queue, cellapi.CopySpan{Channel: h.Channel, UpTo: h.Rev, Limit: checksumBatchSize})
 	}
 	for len(queue) > 0 {
 		n := batchLen(queue, func(s cellapi.CopySpan) topology.Rev { return s.UpTo })

@@ -120,6 +120,22 @@ func TestCompare_Amendments(t *testing.T) {
 	}
 }
 
+// A copy that was reconstructed from history matches its source, although their logs differ.
+func TestCompare_TrimmedLog(t *testing.T) {
+	t.Parallel()
+	from, to, _ := pair(t)
+	for i, last := range []change.Kind{change.Pinned, change.Unreacted, change.Unpinned, change.MessageDeleted} {
+		from.amendFirst(here, from.post(here, 0, fmt.Sprint("message ", i)), change.Edited, change.Reacted, change.Pinned, last)
+	}
+	newest := from.post(here, 0, "still in the log")
+	from.logOf(topology.ChannelRef{Place: here, Channel: "C0"})
+	from.oldest.Store(uint64(newest.Rev))
+	from.moveTo(to, 7, 1)
+	if got := to.compareWith(from, 7); got != (cellapi.CopyCompared{Done: true, Messages: 5}) {
+		t.Errorf("comparison = %+v", got)
+	}
+}
+
 // A source cell of an older release can delete its copy although the target has since erased text.
 func TestCompare_OlderSource(t *testing.T) {
 	t.Parallel()
