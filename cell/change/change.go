@@ -90,7 +90,7 @@ type Change struct {
 	Emoji    string  // Reacted, Unreacted: the canonical name, without colons
 	// Count is a total that includes this change. For Reacted and Unreacted, it counts the users with
 	// this reaction. For the deletion of a reply, it counts the thread's deleted replies. For an
-	// imported post, it counts the imported revs that are not posts.
+	// imported post, it records the import's progress; see followUpBits in package channel.
 	Count uint64
 
 	// Confirmed is the channel's confirmed head when this change was written. A reader that
