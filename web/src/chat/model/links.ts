@@ -24,7 +24,11 @@ export function urlAt(text: string, i: number): Link | undefined {
   // The library rejects underscores in host names, but they are common on private networks.
   const masked = (scheme + typed).replace(/\/\/[^/?#]*/, (host) => host.replaceAll('_', 'x').replaceAll('~', ' '))
   let end = (linkify.matchAtStart(masked)?.lastIndex ?? 0) - scheme.length
-  const line = text.slice(Math.max(0, i - lookBehind), i).split('\n').at(-1) ?? ''
+  const line =
+    text
+      .slice(Math.max(0, i - lookBehind), i)
+      .split('\n')
+      .at(-1) ?? ''
   const trailing = `.,;:!?'${[...'*_~'].filter((marker) => isOpen(line, marker)).join('')}`
   while (end > 0 && trailing.includes(typed[end - 1] ?? '')) end--
   const raw = typed.slice(0, Math.max(0, end))

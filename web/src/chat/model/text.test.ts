@@ -108,17 +108,29 @@ describe('a message body', () => {
     ['<https://bad.org/|bank.org>', '«link bank.org (https://bad.org/)»'],
     ['<https://x.org/a|x.org/a>', '«link x.org/a»'],
     ['see https://x.org/_a_/*b*.', 'see «link https://x.org/_a_/*b*».'],
-['https://x.org/id_ _see https://x.org/a_b_', '«link https://x.org/id_» «italic see «link https://x.org/a_b»»'],
-['_so_ https://x.org/id_ _https://x.org_ ~https://x.org~', '«italic so» «link https://x.org/id_» «italic «link https://x.org»» «struck «link https://x.org»»'],
-['看https://x.org/文档，@ida（https://x.org/b）で', '看«link https://x.org/文档»，«call ida»（«link https://x.org/b»）で'],
-['„https://x.org/a“ https://x.org/b… (https://x.org/C_(d))', '„«link https://x.org/a»“ «link https://x.org/b»… («link https://x.org/C_(d)»)'],
-['HTTP://x.org, www.x.org/a and ida+b@x.org.', '«link HTTP://x.org», «link www.x.org/a» and «link ida+b@x.org».'],
-['http://my_db:5432/a?b[]=1,2&c=$d+e http://[::1]:80/', '«link http://my_db:5432/a?b[]=1,2&c=$d+e» «link http://[::1]:80/»'],
-['https://x.org/a\u202egpj.exe', '«link https://x.org/a»\u202egpj.exe'],
-['很*好*的、これは_本_です *안녕*하세요', '很«bold 好»的、これは«italic 本»です «bold 안녕»하세요'],
-[':1234: :a::b: 好:tada:。 *:x:*', '«emoji 1234» «emoji a»«emoji b» 好«emoji tada»。 «bold «emoji x»»'],
-['```Python\nrun()\n```', 'block|run()'],
-['```ls\npwd\n``` ```bash\n```', 'block|ls\npwd\nblock|bash'],
+    ['https://x.org/id_ _see https://x.org/a_b_', '«link https://x.org/id_» «italic see «link https://x.org/a_b»»'],
+    [
+      '_so_ https://x.org/id_ _https://x.org_ ~https://x.org~',
+      '«italic so» «link https://x.org/id_» «italic «link https://x.org»» «struck «link https://x.org»»',
+    ],
+    [
+      '看https://x.org/文档，@ida（https://x.org/b）で',
+      '看«link https://x.org/文档»，«call ida»（«link https://x.org/b»）で',
+    ],
+    [
+      '„https://x.org/a“ https://x.org/b… (https://x.org/C_(d))',
+      '„«link https://x.org/a»“ «link https://x.org/b»… («link https://x.org/C_(d)»)',
+    ],
+    ['HTTP://x.org, www.x.org/a and ida+b@x.org.', '«link HTTP://x.org», «link www.x.org/a» and «link ida+b@x.org».'],
+    [
+      'http://my_db:5432/a?b[]=1,2&c=$d+e http://[::1]:80/',
+      '«link http://my_db:5432/a?b[]=1,2&c=$d+e» «link http://[::1]:80/»',
+    ],
+    ['https://x.org/a\u202egpj.exe', '«link https://x.org/a»\u202egpj.exe'],
+    ['很*好*的、これは_本_です *안녕*하세요', '很«bold 好»的、これは«italic 本»です «bold 안녕»하세요'],
+    [':1234: :a::b: 好:tada:。 *:x:*', '«emoji 1234» «emoji a»«emoji b» 好«emoji tada»。 «bold «emoji x»»'],
+    ['```Python\nrun()\n```', 'block|run()'],
+    ['```ls\npwd\n``` ```bash\n```', 'block|ls\npwd\nblock|bash'],
     ['*https://x.org/a* <https://x.org/?a&b>', '«bold «link https://x.org/a»» «link https://x.org/?a&b»'],
     ['*bold* _italic_ ~struck~', '«bold bold» «italic italic» «struck struck»'],
     ['*a _b_ c* (*d*), _*e*_!', '«bold a «italic b» c» («bold d»), «bold «italic e»»!'],
@@ -144,7 +156,7 @@ describe('a message body', () => {
       '*|**|* a|5*3*2 = 30|2 * 3 * 4|a *b|a* b*|**bold**|***|*_*|~_~ -_- ^_^ T_T|_ _|snake_case_name and __init__ and a_b_|' +
       "*.go, *.mod*|grep '.*foo.*' x|/* a */ b /* c */|f(*p, *q)|char **argv, **envp|~/bin and ~/lib|~5 to ~10|* one\n* two|" +
       'it`s, don`t|``|```|```open|x ``` y|a>b|1.5 m|- |*a *b c|_a _b c_d|' +
-'3c:ab:cd:0e:a:b|fe80::a:b:1|www:x:33:33::/var|std::x::y|main.py www.x git@x.org:a/b.git react@18.2.0|长*2*宽'
+      '3c:ab:cd:0e:a:b|fe80::a:b:1|www:x:33:33::/var|std::x::y|main.py www.x git@x.org:a/b.git react@18.2.0|长*2*宽'
     ).split('|'),
   )('preserves every character of %j', (text) => {
     expect(shown(parseBody(text, nameOf))).toBe(text)
