@@ -176,7 +176,7 @@ func TestPaths_UnknownOnesAreProblems(t *testing.T) {
 		{"PUT", "/api/v1/channels", "GET, HEAD, POST"},
 		{"DELETE", "/api/v1/channels/C1/messages", "GET, HEAD, POST"},
 		{"GET", "/api/v1/channels/C1/mark_read", "POST"},
-		{"PATCH", "/api/v1/users/me", "GET, HEAD"},
+		{"PUT", "/api/v1/users/me", "GET, HEAD, PATCH"},
 		{"GET", "/api/v1/channels/C1/members/U1", "DELETE"},
 		{"POST", "/internal/v1/workspaces", "GET, HEAD"},
 		{"DELETE", "/internal/v1/workspaces/W1", "PUT"},

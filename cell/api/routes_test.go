@@ -89,7 +89,7 @@ func testThread(t *testing.T, c *cell, base string, root topology.MessageID) {
 		t.Errorf("the root is %+v", m)
 	}
 	reply := string(replies[0].MessageID)
-	c.as("Uann", "GET", base+"/messages/"+reply, nil).fails(404, problem.NotFound, "")
+	c.as("Uann", "GET", base+"/messages/"+reply, nil).into(200, &chat.Message{})
 	c.as("Uann", "GET", base+"/messages/"+reply+"/replies", nil).fails(404, problem.NotFound, "")
 	other := c.post(topology.ChannelID(base[len("/api/v1/channels/"):]), "another").MessageID
 	for _, after := range []string{"x", string(root), string(other)} {

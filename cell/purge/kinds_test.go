@@ -39,7 +39,8 @@ func sources() map[string]source {
 	return map[string]source{
 		"Pebble": {"pebbledb/keys.go", `(?m)^\tprefix\w+\s+byte = '(.)'`, map[string]way{
 			"f": kept, "l": log, "d": log, "m": history, "h": history, "t": history, "k": history, "x": history, "u": history,
-			"e": expires, "o": kept, "r": marks, "n": mentions, "s": marks, "c": mentions,
+			"e": expires, "o": kept, "r": marks, "n": mentions, "s": marks, "c": mentions, "i": history,
+			"z": {"removed once its key range is compacted", "the target schedules its own compactions"},
 		}},
 		"directory": {"directory/migrations/*.sql", `CREATE TABLE (\w+)`, map[string]way{
 			"workspaces": workspaces,
@@ -48,7 +49,7 @@ func sources() map[string]source {
 			"counters": kept, "leases": kept,
 		}},
 		"Cassandra": {"cassandra/migrations/*.cql", `CREATE TABLE IF NOT EXISTS (\w+)`, map[string]way{
-			"fence": kept, "log": log, "dirty": log, "mark": history, "message": history, "reply": history, "dedupe": history,
+			"fence": kept, "log": log, "dirty": log, "mark": history, "message": history, "reply": history, "dedupe": history, "message_index": history,
 		}},
 		"Redis": {"redisdb/*.go", `KeyPrefix ?\+ ?":(\w+)`, map[string]way{
 			"r": marks, "t": fleeting, "p": fleeting, "check": kept,
