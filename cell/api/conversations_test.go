@@ -126,3 +126,19 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 		heal()
 	}
 }
+
+// Names and cursors in the list of imports must not show whether users already had a conversation.
+func TestDMs_AreNotRevealedByAnImport(t *testing.T) {
+	c := newCell(t)
+	c.conversation("Uann", "Ubob")
+	results := c.importAndCheck(c.richExport(""))
+	want := slices.Sorted(slices.Values([]string{"dm:" + string(results[2].ID), "dm:" + string(results[3].ID), "old", "team"}))
+	after := ""
+	for _, name := range want {
+		var page chat.ImportsPage
+		c.as("", "GET", admin+"/imports?limit=1&after="+after, nil).into(200, &page)
+		if after = page.Next; len(page.Channels) != 1 || page.Channels[0].Name != name || after != name && after != "" {
+			t.Fatalf("got %+v, want the name %s", page, name)
+		}
+	}
+}

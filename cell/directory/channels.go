@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
@@ -185,10 +186,25 @@ func (d *Directory) AllChannels(ctx context.Context, p topology.Place, after str
 }
 
 // Imports returns a page of the channels created by finished or running imports, sorted by name.
+// It names a direct conversation after its ID, because the stored name would tell an admin whether
+// the members already had a conversation.
 func (d *Directory) Imports(ctx context.Context, p topology.Place, after string, limit int) ([]Channel, error) {
-	return queryAll(ctx, d, scanChannel,
-		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name > $3 AND import_digest <> '' ORDER BY name LIMIT $4`,
-		p.Workspace, p.Generation, after, clampLimit(limit))
+	const (
+		prefix   = "dm:"
+		imported = `SELECT ` + channelColumns + ` FROM channels WHERE workspace = $1 AND generation = $2 AND import_digest <> '' AND `
+	)
+	rows, err := queryAll(ctx, d, scanChannel, imported+`participants = '' AND name > $3 ORDER BY name LIMIT $4`, p.Workspace, p.Generation, after, clampLimit(limit))
+	afterID, inRange := strings.CutPrefix(max(after, prefix), prefix)
+	if err != nil || !inRange {
+		return rows, err
+	}
+	direct, err := queryAll(ctx, d, scanChannel, imported+`participants <> '' AND id > $3 ORDER BY id LIMIT $4`, p.Workspace, p.Generation, afterID, clampLimit(limit))
+	for i := range direct {
+		direct[i].Name = prefix + string(direct[i].ID)
+	}
+	rows = append(rows, direct...)
+	slices.SortFunc(rows, func(a, b Channel) int { return strings.Compare(a.Name, b.Name) })
+	return rows[:min(len(rows), clampLimit(limit))], err
 }
 
 // FinishImport makes an imported channel visible. It is idempotent.
