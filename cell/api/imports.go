@@ -136,6 +136,12 @@ func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*stru
 	if n := len(in.Body.UserIDs); n < 1 || n > chat.DMUsersMax {
 		return nil, problem.Field("user_ids", "must contain 1 to %d users", chat.DMUsersMax)
 	}
+	// An older process would serve the conversation as a private channel, which admins can join.
+	if cluster, ok := a.channels.(interface{ CheckUpgraded() error }); ok {
+		if err := cluster.CheckUpgraded(); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
 		return nil, err
 	}
