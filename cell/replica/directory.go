@@ -17,6 +17,8 @@ import (
 // pass it copies only the changed rows, if the source cell records them.
 func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (err error) {
 	switch {
+	case source.Format > 0 && c.hasOutdatedProcess():
+		return problem.New(problem.Unsupported, "the processes of the target cell run different releases; finish upgrading it, then start the move again")
 	case source.Format < c.dirFormat:
 		return errPartlyUpgraded()
 	case !c.dirCopied, source.Format > c.dirFormat: // an upgrade changes rows without counting a write
@@ -32,6 +34,13 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 		c.dirCopied, c.dirWrites, c.dirFormat = true, source.Writes, source.Format
 	}
 	return err
+}
+
+// hasOutdatedProcess reports whether this cell has a process of an earlier release, which would serve
+// direct conversations as ordinary private channels.
+func (c *copier) hasOutdatedProcess() bool {
+	cluster, ok := c.Channels.(interface{ CheckUpgraded() error })
+	return ok && cluster.CheckUpgraded() != nil
 }
 
 // errPartlyUpgraded returns the error for a source process that is older than its cell's data, and

@@ -116,3 +116,14 @@ func TestIncompatibleReleases(t *testing.T) {
 		})
 	}
 }
+
+// An older process in the target cell would serve direct conversations as ordinary private channels.
+func TestPartlyUpgradedTarget(t *testing.T) {
+	t.Parallel()
+	from, to, copyTo := pair(t)
+	defer to.servers.TrackOutdated()()
+	from.order("lend", 7)
+	if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, "the target cell run different releases") || p.Rows != 0 {
+		t.Errorf("progress = %+v, want a permanent failure", p)
+	}
+}
