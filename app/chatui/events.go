@@ -83,7 +83,11 @@ func (m *screen) handleMessage(msg chat.Message, open bool) (cmd tea.Cmd) {
 	} else {
 		mentioned := m.s.names.Calls(msg.Text)
 		m.list.countMessage(msg, mentioned)
-		if in := m.list.get(msg.ChannelID); in != nil && !open && (mentioned || in.channel.Kind != "") {
+		switch in := m.list.get(msg.ChannelID); {
+		case in == nil || open:
+		case in.channel.Kind != "": // the count loaded when the conversation opened may include this message
+			cmd = tea.Batch(m.ring(), m.fetchUnread())
+		case mentioned:
 			cmd = m.ring()
 		}
 	}
