@@ -179,7 +179,7 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 		var err error
 		if list {
 			if err = g.syncChannelList(ctx, u); err != nil {
-				g.scheduleResync(u)
+				g.syncUser(u) // retry before the next tick, because a new conversation's messages wait for this
 			}
 		}
 		if readErr := g.sendStateEvents(ctx, u, reads, all); readErr != nil {

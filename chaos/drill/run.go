@@ -224,7 +224,7 @@ func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
 		if now := c.Progress("").Frames; now != last {
 			last, since = now, time.Now()
 		}
-		if time.Since(since) >= quietPeriod && c.Idle() {
+		if time.Since(since) >= quietPeriod && c.Idle() && c.DirectDelivered() {
 			return
 		}
 	}

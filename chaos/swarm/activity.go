@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -115,7 +116,29 @@ func (a *activity) sendDirect(ctx context.Context) {
 	}
 	if m, err := p.post(ctx, history.DoDirectPost, ch.ID, chat.PostRequest{Text: fmt.Sprint("direct message ", rec.Op)}); err == nil {
 		a.own = append(a.own, m)
+		p.s.mu.Lock()
+		defer p.s.mu.Unlock()
+		for _, u := range p.s.users {
+			if slices.Contains(members, u.User) {
+				p.s.undelivered[recipient{u, m.channel}] = m.rev
+			}
+		}
 	}
+}
+
+// recipient is a member of a direct conversation.
+type recipient struct {
+	user    *simUser
+	channel topology.ChannelID
+}
+
+// DirectDelivered reports whether every member has received the acked direct messages. If the notice
+// of a new conversation is lost, that takes until the gateway's next periodic check.
+func (s *Swarm) DirectDelivered() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.undelivered, func(r recipient, rev topology.Rev) bool { return r.user.stream.Cursors()[r.channel] >= rev })
+	return len(s.undelivered) == 0
 }
 
 func (a *activity) invoke(rec history.Record) history.Record {

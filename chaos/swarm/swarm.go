@@ -74,6 +74,7 @@ type Swarm struct {
 	skipped  int
 	scripted int
 
+	undelivered     map[recipient]topology.Rev
 	reactionTargets map[topology.ChannelID]postedMessage
 }
 
@@ -102,7 +103,7 @@ func New(cfg Config) (*Swarm, error) {
 		return nil, problem.Field("op_max", "must be 1 s to 5 min")
 	}
 	s := &Swarm{cfg: cfg, posts: map[string]*postStats{}, lines: map[int]postedMessage{}, run: time.Now().UnixMilli()}
-	s.reactionTargets = map[topology.ChannelID]postedMessage{}
+	s.reactionTargets, s.undelivered = map[topology.ChannelID]postedMessage{}, map[recipient]topology.Rev{}
 	for i, p := range cfg.People {
 		if len(p.Channels) == 0 {
 			return nil, problem.Field("users", "user %s has no channel to post to", p.Name)
