@@ -23,6 +23,7 @@ type group struct {
 	members     []member
 	buf         []byte    // WebSocket frames of the current batch, shared by all members
 	frames      int       // number of frames in buf
+	delay       bool      // all frames in buf may be delayed
 	lastEventAt time.Time // when the group last delivered an event
 }
 
@@ -56,11 +57,25 @@ func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *fram
 	}
 	if g.frames == 0 {
 		batch.groups = append(batch.groups, g)
-		g.buf = make([]byte, 0, headerBytesMax+len(f.Payload)) // earlier buffers may still be in send queues
+		g.startBuffer(f.Payload)
+	} else {
+		g.delay = g.delay && g.mayDelay(f.Payload)
 	}
 	g.buf = appendWSFrame(g.buf, opText, f.Payload)
 	g.frames++
 	w.pool.metrics.delivered.Add(float64(len(g.members)))
+}
+
+// startBuffer prepares buf for the first event of a batch. It never reuses written bytes, which may
+// still be in send queues.
+func (g *group) startBuffer(payload []byte) {
+	size := headerBytesMax + len(payload)
+	switch g.delay = g.mayDelay(payload); {
+	case !g.delay:
+		g.buf = make([]byte, 0, size)
+	case cap(g.buf) < size:
+		g.buf = make([]byte, 0, burstBufferBytes)
+	}
 }
 
 // deliver queues each group's buffered frames for its members, who share one buffer. The caller
@@ -73,7 +88,13 @@ func (b *frameBatch) deliver() {
 	for i, g := range b.groups {
 		buf := g.buf
 		g.buf, g.frames, g.lastEventAt = nil, 0, now
+		if g.delay {
+			g.buf = buf[len(buf):] // lets send queues merge the next batch with this one
+		}
 		for _, m := range g.members {
+			if g.delay && m.a.s.pushDelayed(buf) {
+				continue
+			}
 			if m.a.s.push(buf) {
 				b.wake = append(b.wake, m.a.s)
 			}

@@ -23,6 +23,7 @@ type sendQueue struct {
 	bytes      int           // bytes queued or being written
 	gated      bool          // holds back all frames until the hello is queued
 	writing    bool          // a write is in progress or scheduled
+	delayed    bool          // a timer will flush the queue; see pushDelayed
 	closing    bool          // a close frame is queued, and no more frames are accepted
 	finished   bool          // the close frame was written, or never will be
 	finishedCh chan struct{} // closed when finished is set; created on demand
