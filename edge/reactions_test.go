@@ -21,11 +21,11 @@ func TestSession_ReactionBurstArrivesInOrder(t *testing.T) {
 		sockets, sessions = append(sockets, s), append(sessions, o.Session)
 	}
 	g.join(sessions...)
-	const first, message, last topology.Rev = 11, 100, 400
+	const first, message, last = 11, 100, 400
 	for rev := first; rev <= last; rev++ {
 		f := groupFrame(rev)
 		if rev != message {
-			f.Payload = chat.Encode(chat.AmendmentEvent{Type: chat.TypeReactionAdded, ChannelID: "C1", Rev: rev, Name: "tada"})
+			f.Payload = chat.Encode(chat.AmendmentEvent{Type: chat.TypeReactionAdded, ChannelID: "C1", Rev: topology.Rev(rev), Name: "tada"})
 		}
 		g.onC1(f)
 	}
@@ -34,7 +34,7 @@ func TestSession_ReactionBurstArrivesInOrder(t *testing.T) {
 			var got chat.Envelope
 			if rev == message {
 				s.message(rev)
-			} else if s.next(chat.TypeReactionAdded, &got); got.Rev != rev {
+			} else if s.next(chat.TypeReactionAdded, &got); got.Rev != topology.Rev(rev) {
 				t.Fatalf("received rev %d, want %d", got.Rev, rev)
 			}
 		}
