@@ -6,7 +6,6 @@ import (
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
-	"parley/internal/wire/frame"
 )
 
 // Delayed reactions keep their order relative to messages, and arrive even if nothing follows them.
