@@ -60,6 +60,9 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := os.MkdirAll(filepath.Dir(cfg.Dir), 0o750); err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the directory for the cluster's log")
+	}
 	c := &Cluster{cfg: cfg}
 	log := cfg.Dir + ".log"
 	c.Process = process.New(process.Config{
