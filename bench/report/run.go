@@ -63,6 +63,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"large fan-out", 0, workload.Fanout{Sockets: many, InFlight: 16}.Run},
 		{"single fan-out", 0, workload.Fanout{Sockets: sockets, InFlight: 1}.Run},
 		{"typical", 0, typical.Run},
+		{"builds", 0, typical.CompareBuilds},
 		{"beside import", few, beside.Run},
 		{"reactions", few, reactions.Run},
 		{"connect", few, connect.Run},

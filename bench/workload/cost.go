@@ -19,8 +19,7 @@ const (
 )
 
 // measureCPUCost measures the server CPU time per post, including the background work that the post
-// causes. If an earlier build is configured, runs alternate between the builds under the same load,
-// and an extra row compares their throughput.
+// causes. If an earlier build is configured, runs alternate between the builds under the same load.
 func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running []*subject) ([]Row, error) {
 	subjects := running[:1:1]
 	if e.Before != "" {
@@ -52,14 +51,7 @@ func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running
 		r.compare(runs, func(m runResult) float64 { return micros(m.serverCPU) / float64(max(m.Posts, 1)) })
 		rows = append(rows, r)
 	}
-	if e.Before == "" {
-		return rows, nil
-	}
-	defer keepAlive(ctx, running[1:len(running)-1])() // the baseline hub, if any
-	_, runs, err := t.measure(ctx, e, subjects)
-	r := Row{Workload: "typical", Measure: "posts/s, p99 < 200 ms", Against: earlierBuild, Targets: atLeast(0.95)}
-	r.compare(runs, func(m runResult) float64 { return m.PostsPerS })
-	return append(rows, r), err
+	return rows, nil
 }
 
 // earlierBuild labels the results of the build in Env.Before.
