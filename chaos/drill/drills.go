@@ -29,6 +29,10 @@ type Drill struct {
 	// API is the latency limit for a control plane write; 0 = not checked.
 	API time.Duration
 	Do  func(ctx context.Context, w *cluster) error
+
+	// postsOnly turns off edits, reactions and direct messages, whose events could absorb a fault that
+	// hits only once.
+	postsOnly bool
 }
 
 // Components that faults are injected into. The control group uses the other region.
@@ -70,10 +74,10 @@ func coreDrills() []Drill { //nolint:funlen // table of drills
 			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, true) },
 		}, {
 			Name: "lost-publish", Title: "one event is lost and posting stops; the periodic beacon must reveal the gap", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
-			Do: losePublish,
+			Do: losePublish, postsOnly: true,
 		}, {
 			Name: "lost-notice", Title: "the notification of a new private channel is lost; the urev check must recover it", P99: 2 * time.Second, Max: 2 * time.Second,
-			Do: loseNotice,
+			Do: loseNotice, postsOnly: true,
 		}, {
 			Name: "removal", Title: "a user is removed from a private channel under load", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: removeUnderLoad,

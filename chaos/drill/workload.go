@@ -40,6 +40,7 @@ type workload struct {
 	users  []swarm.Person
 	rec    *history.Recorder
 	seal   history.Sealer
+	mix    float64 // see swarm.Config.Mix
 	file   string
 	posted int
 	mu     sync.Mutex
@@ -67,6 +68,9 @@ func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workl
 	c := &workload{seal: history.NewSealer(history.DefaultKey), file: filepath.Join(w.cfg.Dir, name+".jsonl")}
 	c.users = append(c.users, in.People(history.RoleSwarm, w.edgesForUser)...)
 	c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
+	if !d.postsOnly {
+		c.mix = activityMix
+	}
 	return c, c.initSwarm(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
 }
 
@@ -85,7 +89,7 @@ func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
 	if c.rec, err = history.Create(c.file); err != nil {
 		return err
 	}
-	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout, Mix: activityMix})
+	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout, Mix: c.mix})
 	return err
 }
 
