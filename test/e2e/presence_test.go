@@ -57,7 +57,7 @@ func TestPresence_AcrossAMove(t *testing.T) {
 	must(err)
 	await("dnd")
 
-	target := map[string]string{"eu-1": "eu-2", "eu-2": "eu-1", "us-1": "us-2", "us-2": "us-1"}[string(ws.Cell)]
+	target := map[string]string{"eu-1": "eu-2", "eu-2": "eu-1", "us-1": "us-2", "us-2": "us-1"}[ws.Cell]
 	d.must(t, nil, "workspace", "move", ws.Slug, "--to", target)
 	await("dnd")
 	_, err = subject.SetDND(step(t), chat.DNDRequest{})

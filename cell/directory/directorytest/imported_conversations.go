@@ -10,6 +10,7 @@ import (
 )
 
 func importedConversations(t *testing.T, w *fixture) {
+	t.Helper()
 	d, us, ids := w.Directory(), []topology.UserID{"U2", "U1"}, []topology.ChannelID{"C1", "C2"}
 	w.addUsers(t, w.place, us...)
 	for _, id := range ids {
