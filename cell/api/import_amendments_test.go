@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -74,6 +74,32 @@ func (c *cell) importAndCheck(e *slack.Export) []importer.Result {
 	return results
 }
 
+// importInterrupted cancels an import after limit channel requests. The cell still executes the next
+// one, but the importer misses the response. No request is cut short, because this cell has no outbox
+// sweep to complete it.
+func (c *cell) importInterrupted(e *slack.Export, limit int) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var serving sync.Mutex
+	tool := c.adminThrough(func(w http.ResponseWriter, r *http.Request, edge http.Handler) {
+		serving.Lock()
+		defer serving.Unlock()
+		if ctx.Err() != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		if strings.Contains(r.URL.Path, "/channels/") {
+			if limit--; limit < 0 {
+				cancel()
+			}
+		}
+		edge.ServeHTTP(w, r.WithContext(c.t.Context()))
+	})
+	_, _ = importer.New(tool, e, importer.Options{}).Run(ctx)
+	serving.Lock()
+	defer serving.Unlock()
+	cancel()
+}
+
 // expectImported compares a summary of each top-level message as ann sees it, oldest first.
 func (c *cell) expectImported(ch topology.ChannelID, want ...string) []chat.Message {
 	c.t.Helper()
@@ -111,16 +137,8 @@ func TestImport_AmendmentsSurviveInterruptionsAndLaterExports(t *testing.T) {
 	if !slices.ContainsFunc(dry.Notes(), func(n slack.Note) bool { return n.Kind == "custom-emoji" && n.Count == 1 && n.Left }) {
 		t.Errorf("notes: %+v", dry.Notes())
 	}
-	for limit := range int64(12) { // each run is interrupted one request later
-		ctx, cancel := context.WithCancel(t.Context())
-		var requests atomic.Int64
-		_, _ = importer.New(c.admin(func(r *http.Request) {
-			// This cell has no outbox sweep to complete an interrupted creation.
-			if strings.Contains(r.URL.Path, "/channels/") && requests.Add(1) > limit {
-				cancel()
-			}
-		}), e, importer.Options{}).Run(ctx)
-		cancel()
+	for limit := range 12 {
+		c.importInterrupted(e, limit)
 	}
 	results := c.importAndCheck(e)
 	team := results[0].ID

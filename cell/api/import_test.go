@@ -69,6 +69,15 @@ func exported(t *testing.T) *slack.Export {
 // admin returns a client with an admin token. The hook before runs ahead of each request.
 func (c *cell) admin(before func(r *http.Request)) *client.Client {
 	c.t.Helper()
+	return c.adminThrough(func(w http.ResponseWriter, r *http.Request, edge http.Handler) {
+		before(r)
+		edge.ServeHTTP(w, r)
+	})
+}
+
+// adminThrough is like admin, but intercept decides whether to forward each request.
+func (c *cell) adminThrough(intercept func(w http.ResponseWriter, r *http.Request, edge http.Handler)) *client.Client {
+	c.t.Helper()
 	to, err := url.Parse(c.url)
 	c.check(err)
 	quiet := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // discards errors of canceled requests
@@ -78,10 +87,7 @@ func (c *cell) admin(before func(r *http.Request)) *client.Client {
 			r.Out.Header.Set(k, v)
 		}
 	}}
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		before(r)
-		edge.ServeHTTP(w, r)
-	}))
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { intercept(w, r, edge) }))
 	c.t.Cleanup(srv.Close)
 	out, err := client.New(client.Config{URL: srv.URL})
 	c.check(err)
