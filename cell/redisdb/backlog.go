@@ -271,7 +271,7 @@ func (b *backlog) verify(ctx context.Context, os []*backlogEntry) (unsure, lost 
 			checks[o.bucket] = append(checks[o.bucket], generationCheck{o.gen, b.s.script(ctx, p, o.bucket, o.gen, gateOpen, opCheck, nil, nil)})
 		}
 	}
-	_, _ = p.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, p)
 	for _, o := range os {
 		var err error
 		if o.gen != nil {

@@ -134,7 +134,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 	for b := range gates {
 		gates[b] = get.Get(ctx, g.key(b))
 	}
-	_, _ = get.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, get)
 	check := g.s.d.client.Pipeline()
 	checks := make([]*redis.Cmd, readBuckets)
 	gens := make([]*generation, readBuckets)
@@ -150,7 +150,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 			missing = append(missing, b)
 		}
 	}
-	_, _ = check.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, check)
 	opened, suspects := false, map[int]*generation{}
 	for b, c := range checks {
 		switch {

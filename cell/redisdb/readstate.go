@@ -157,7 +157,7 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 			cmds[i] = s.script(ctx, p, bucket, g, gateOpen, opMarks, []string{s.key(bucket, "m:", name)}, nil)
 		}
 	}
-	_, _ = p.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, p)
 	out := make([]map[topology.ChannelID]readstate.Position, len(us))
 	for i, u := range us {
 		var err error
@@ -291,10 +291,14 @@ func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, fro
 			addQuery("e:", owner(u.Place, string(ch)), "", ch)
 		}
 	}
-	for bucket, r := range queries {
-		revs, err := s.fetchRevs(ctx, bucket, r)
-		if err != nil {
-			return nil, err
+	replies, err := s.callAll(ctx, opCount, queries)
+	if err != nil {
+		return nil, ensureKind(err, unavailable)
+	}
+	for bucket, reply := range replies {
+		revs, err := reply.StringSlice()
+		if err != nil || len(revs) != len(chans[bucket]) {
+			return nil, errUnreadable()
 		}
 		for i, ch := range chans[bucket] {
 			addRevs(seen[ch], revs[i], from[ch])
@@ -317,20 +321,4 @@ func addRevs(to map[topology.Rev]readstate.MentionAt, revs string, from readstat
 			to[rev&^readstate.ReplyBit] = readstate.StoredMention(seq, rev)
 		}
 	}
-}
-
-// fetchRevs queries a bucket for mentions and returns one string of packed seqs and revs per key.
-func (s *readStateStore) fetchRevs(ctx context.Context, bucket int, r *rows) ([]string, error) {
-	cmd, err := s.call(ctx, bucket, opCount, r.keys, r.args)
-	if err != nil {
-		return nil, ensureKind(err, unavailable)
-	}
-	revs, err := cmd.StringSlice()
-	if err != nil {
-		return nil, unavailable(err)
-	}
-	if len(revs) != len(r.keys) {
-		return nil, errUnreadable()
-	}
-	return revs, nil
 }

@@ -80,7 +80,7 @@ func (f *rebuilder) forEachBucket(ctx context.Context, buckets []int, do func(co
 			cmds[b] = do(ctx, p, b)
 		}
 	}
-	_, _ = p.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, p)
 	for b, c := range cmds {
 		if c.Err() != nil {
 			f.failed[b] = c.Err()

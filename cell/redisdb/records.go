@@ -40,7 +40,7 @@ func (s *readStateStore) callAll(ctx context.Context, op string, byBucket map[in
 		}
 		out[bucket] = bucketReply{s.script(ctx, p, bucket, g, gateOpen, op, r.keys, r.args), g}
 	}
-	_, _ = p.Exec(ctx) // errors are checked per command
+	execPipeline(ctx, p)
 	for bucket, r := range byBucket {
 		err := out[bucket].Err()
 		if err != nil && (isGenerationLost(err) || isSlotMigrating(err)) {
