@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/router"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -68,7 +69,8 @@ func (s *session) applyClose(c listChange) (listChange, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, closeReadStateTimeout)
 	defer cancel()
 	if err := s.g.sendReadStates(ctx, s.user, map[topology.ChannelID]struct{}{c.Channel: {}}, false); err != nil && s.ctx.Err() == nil {
-		s.g.log.Warn("failed to send the read state of a closed conversation", "channel", string(c.Channel), "err", err)
+		s.g.log.Warn("failed to send the read state of a closed conversation; will retry", "channel", string(c.Channel), "err", err)
+		s.g.handleNotice(s.user, router.Notice{Kind: router.NoticeReadState, Channel: c.Channel})
 	}
 	return c, nil
 }

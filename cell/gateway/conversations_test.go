@@ -1,11 +1,14 @@
 package gateway_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
+	"parley/cell/gateway"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -90,6 +93,31 @@ func TestConversation_Resume(t *testing.T) {
 	resume(2, 0, 4)
 }
 
+// timingOutUnread fails the first two reads of a single channel's state.
+type timingOutUnread struct {
+	gateway.Unread
+	calls atomic.Int32
+}
+
+func (u *timingOutUnread) State(ctx context.Context, p topology.Place, id topology.UserID, ch topology.ChannelID) (chat.ReadState, error) {
+	if u.calls.Add(1) <= 2 {
+		return chat.ReadState{}, context.DeadlineExceeded
+	}
+	return u.Unread.State(ctx, p, id, ch)
+}
+
+func TestConversation_ReadStateOfAClosedOneIsRetried(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	c.people(2)
+	dm := c.conversation("U1", "U2")
+	c.say(dm, "U1", "hello")
+	c.must(c.roster.CloseConversation(c.ctx(), dm, "U2"))
+	g := c.gateway("g1", func(_ *gateway.Config, d *gateway.Deps) { d.Unread = &timingOutUnread{Unread: d.Unread} })
+	bob := c.edge(g, 1).open("U2", map[topology.ChannelID]topology.Rev{chat.UserCursor: 0})
+	eventually(t, "the read state arrives", func() bool { return len(bob.got(chat.TypeReadState)) > 0 })
+}
+
 func TestConversation_OpenOnesAreBounded(t *testing.T) {
 	c := newCell(t)
 	us := c.people(chat.OpenDMsMax + 9)
@@ -104,7 +132,7 @@ func TestConversation_OpenOnesAreBounded(t *testing.T) {
 		c.say(dms[0], "U2", "still active")
 	}
 	eventually(t, "inactive conversations are closed", func() bool {
-		ms, err := c.rows.ChannelsOf(c.ctx(), place, "U1")
+		ms, err := c.cached.ChannelsOf(c.ctx(), place, "U1") // the gateway's view, which lags behind a commit
 		return err == nil && len(ms) == chat.OpenDMsMax
 	})
 	if m, _, err := c.rows.Member(c.ctx(), place, dms[0].Channel, "U1"); err != nil || m.ClosedRev > 0 {

@@ -185,6 +185,9 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 		if readErr := g.sendStateEvents(ctx, u, reads, all); readErr != nil {
 			u.mu.Lock()
 			u.allReadsDirty = true
+			for n := range reads { // the full state omits closed conversations
+				u.queueNotice(n)
+			}
 			u.mu.Unlock()
 			err = readErr
 		}
