@@ -226,13 +226,15 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 	defer cancel()
 	select {
 	case <-c.done:
+		out.Compared = new(c.snapshot())
 		o.mu.Lock()
 		if o.comparisons[ws] == c { // the next request starts a new comparison
 			delete(o.comparisons, ws)
 		}
 		o.mu.Unlock()
 	case <-ctx.Done():
+		out.Compared = new(c.snapshot())
+		out.Compared.Done = false // if it has just finished, the next request collects the result
 	}
-	out.Compared = new(c.snapshot())
 	return out, nil
 }
