@@ -3,6 +3,7 @@ package api_test
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -55,6 +56,7 @@ func TestRights_OfEachCall(t *testing.T) {
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Udan", Name: "dan"}})
 	c.check(err)
 	n := 0
+	shared, sharedMessage := c.secretChannel(n)
 	for path, methods := range c.doc.Paths {
 		for method := range methods {
 			method = strings.ToUpper(method)
@@ -72,9 +74,10 @@ func TestRights_OfEachCall(t *testing.T) {
 					continue
 				}
 				n++
-				ch := c.channel(fmt.Sprintf("secret-%d", n), true)
-				c.as("Uann", "POST", "/api/v1/channels/"+string(ch.ID)+"/members", chat.MembersRequest{UserIDs: []topology.UserID{"Ucid"}}).into(200, &chat.MembershipResponse{})
-				m := c.post(ch.ID, "hush")
+				ch, m := shared, sharedMessage
+				if method != http.MethodGet && strings.Contains(path, "{channel_id}") { // the call may change the channel
+					ch, m = c.secretChannel(n)
+				}
 				fill := strings.NewReplacer("{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{n}", strconv.Itoa(n))
 				body := row.body
 				if s, ok := body.(string); ok {
@@ -96,6 +99,14 @@ func TestRights_OfEachCall(t *testing.T) {
 	for name := range rows {
 		t.Errorf("operation %s does not exist", name)
 	}
+}
+
+// secretChannel creates the nth private channel of ann and cid, with one message.
+func (c *cell) secretChannel(n int) (chat.Channel, chat.Posted) {
+	c.t.Helper()
+	ch := c.channel(fmt.Sprintf("secret-%d", n), true)
+	c.as("Uann", "POST", "/api/v1/channels/"+string(ch.ID)+"/members", chat.MembersRequest{UserIDs: []topology.UserID{"Ucid"}}).into(200, &chat.MembershipResponse{})
+	return ch, c.post(ch.ID, "hush")
 }
 
 // queryOf returns the query string that an operation requires, if any.

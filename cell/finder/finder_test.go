@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"parley/cell/change"
@@ -202,18 +203,20 @@ func TestFind_TheIndexIsNotTrusted(t *testing.T) {
 // If the index and the channel servers are unavailable, Find promptly returns an empty page marked
 // as degraded.
 func TestFind_NothingAnswers(t *testing.T) {
-	c, _ := propose(1, func(int) string { return "needle" })
-	f := finder.New(finder.Deps{Index: hanging{}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
-	for i := range 5 {
-		began := time.Now()
-		page, err := f.Find(t.Context(), finder.Caller{Place: place, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
-		if err != nil || !page.Degraded || len(page.Found) != 0 {
-			t.Errorf("%+v, %v", page, err)
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := propose(1, func(int) string { return "needle" })
+		f := finder.New(finder.Deps{Index: hanging{}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+		for i := range 5 {
+			began := time.Now()
+			page, err := f.Find(t.Context(), finder.Caller{Place: place, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
+			if err != nil || !page.Degraded || len(page.Found) != 0 {
+				t.Errorf("%+v, %v", page, err)
+			}
+			if took := time.Since(began); took > time.Second || i > 2 && took > 300*time.Millisecond {
+				t.Errorf("search %d took %v", i, took)
+			}
 		}
-		if took := time.Since(began); took > time.Second || i > 2 && took > 300*time.Millisecond {
-			t.Errorf("search %d took %v", i, took)
-		}
-	}
+	})
 }
 
 type hanging struct{ search.Index }

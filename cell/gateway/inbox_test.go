@@ -55,6 +55,10 @@ func TestInbox_EventsReachAllDevices(t *testing.T) {
 	c.say(ref, us[0], "stays")
 	deleted, err := cluster.Amend(c.ctx(), channel.Amendment{Channel: ref, Kind: change.MessageDeleted, User: us[0], Message: c.say(ref, us[0], "goes").ID})
 	c.must(err)
+	eventually(t, "the count is cached, so that the scan's timeout cannot affect the event", func() bool {
+		st, err := c.unread.State(c.ctx(), place, us[1], "C1")
+		return err == nil && st.UnreadCount == 1
+	})
 	index(deleted.Rev)
 	expect(chat.Encode(chat.ReadStateEvent{Type: chat.TypeReadState, ReadState: chat.ReadState{ChannelID: "C1", UnreadCount: 1}}))
 

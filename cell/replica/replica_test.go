@@ -36,6 +36,7 @@ import (
 	"parley/cell/router"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -432,11 +433,16 @@ func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 		c.must(err)
 		log = append(log, ch)
 	}
-	for m := (history.Checkpoint{}); m.Applied < topology.Rev(len(log)); {
-		m, err = c.db.History().Mark(c.t.Context(), ref)
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	for {
+		m, err := c.db.History().Mark(ctx, ref)
 		c.must(err)
+		if m.Applied >= topology.Rev(len(log)) {
+			return log
+		}
+		c.must(sleep.For(ctx, 5*time.Millisecond))
 	}
-	return log
 }
 
 // Messages that have expired from the log are copied from history. Other expired changes are not,
