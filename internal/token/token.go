@@ -5,6 +5,8 @@ package token
 import (
 	"crypto/ed25519"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -131,7 +133,19 @@ func validateClaims(c Claims) error {
 // Verifier verifies tokens against the keys last passed to SetKeys. The zero value has no keys. It
 // is safe for concurrent use.
 type Verifier struct {
-	keys atomic.Pointer[map[string]Key]
+	keys   atomic.Pointer[map[string]Key]
+	recent [recentTokens]atomic.Pointer[verified] // indexed by digest; a collision evicts
+}
+
+// recentTokens is the size of the cache that spares a client's later requests the signature check.
+const recentTokens = 8192
+
+// verified is a cached result. It holds until the token expires or the keys are replaced.
+type verified struct {
+	digest [sha256.Size]byte
+	keys   *map[string]Key
+	at     time.Time
+	claims Claims
 }
 
 // SetKeys replaces the keys.
@@ -151,9 +165,23 @@ func (v *Verifier) Verify(s string, now time.Time) (Claims, error) {
 	if len(s) > BytesMax {
 		return Claims{}, problem.New(problem.Unauthentic, "the token is longer than %d bytes", BytesMax)
 	}
-	if m := v.keys.Load(); m == nil || len(*m) == 0 {
+	keys := v.keys.Load()
+	if keys == nil || len(*keys) == 0 {
 		return Claims{}, &problem.Error{Kind: problem.Unavailable, Msg: "signing keys have not been loaded yet; try again", RetryAfter: time.Second}
 	}
+	digest := sha256.Sum256([]byte(s))
+	slot := &v.recent[binary.BigEndian.Uint32(digest[:])%recentTokens]
+	if e := slot.Load(); e != nil && e.digest == digest && e.keys == keys && !now.Before(e.at) && now.Before(e.claims.Expires) {
+		return e.claims, nil
+	}
+	c, err := v.parse(s, now)
+	if err == nil {
+		slot.Store(&verified{digest, keys, now, c})
+	}
+	return c, err
+}
+
+func (v *Verifier) parse(s string, now time.Time) (Claims, error) {
 	var w wireClaims
 	t, err := jwt.ParseWithClaims(s, &w, v.key,
 		jwt.WithValidMethods([]string{jwt.SigningMethodEdDSA.Alg()}), jwt.WithIssuer(Issuer), jwt.WithExpirationRequired(),

@@ -111,3 +111,26 @@ func FuzzVerify(f *testing.F) {
 		}
 	})
 }
+
+func TestVerify_AcceptedTokenEndsWithItsExpiryOrKey(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	key := newKey(t, now)
+	s, err := token.Sign(key, token.Claims{User: "U1", Workspace: "W1", Role: token.RoleMember, Expires: now.Add(time.Hour), ID: "t1"}, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var v token.Verifier
+	expect := func(after time.Duration, valid bool) {
+		t.Helper()
+		if c, err := v.Verify(s, now.Add(after)); (err == nil) != valid || (c.User == "U1") != valid {
+			t.Errorf("after %s: got %+v, %v; want valid = %t", after, c, err, valid)
+		}
+	}
+	v.SetKeys([]token.Key{key})
+	expect(0, true)
+	expect(time.Minute, true)
+	expect(time.Hour, false)
+	expect(-time.Hour, false)
+	v.SetKeys([]token.Key{newKey(t, now)})
+	expect(time.Minute, false)
+}
