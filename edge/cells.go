@@ -174,6 +174,9 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 		cancel()
 		return cellResponse{}, errors.Join(link.ErrNotSent, err)
 	}
+	if len(req.body) == 0 {
+		q.Body = nil // http3 starts a goroutine and allocates a buffer even for http.NoBody
+	}
 	q.Header = req.header.Clone()
 	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
 	res, err := c.requests.RoundTrip(q)

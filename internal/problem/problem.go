@@ -106,9 +106,8 @@ func Wrap(cause error, k Kind, format string, args ...any) *Error {
 // KindOf returns the kind of the outermost Error in err's chain. If there is none, it returns
 // Unavailable for a context error and Internal otherwise.
 func KindOf(err error) Kind {
-	var e *Error
-	switch {
-	case errors.As(err, &e):
+	switch e, ok := errors.AsType[*Error](err); {
+	case ok:
 		return e.Kind
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return Unavailable

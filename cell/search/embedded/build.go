@@ -49,6 +49,9 @@ func (t *termTable) add(s string, doc uint32, pos int) {
 		t.names, t.counts = append(t.names, s), append(t.counts, 0)
 	}
 	t.counts[n]++
+	if size := len(t.occurrences); size == cap(t.occurrences) {
+		t.occurrences = slices.Grow(t.occurrences, 2*size) // append grows large slices by only 25 %
+	}
 	t.occurrences = append(t.occurrences, occurrence{n, doc, uint32(pos)}) //nolint:gosec // bounded by text.tokensMax
 }
 
