@@ -5,7 +5,7 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { confirmDelete } from './actions'
-  import { maxLength, toMessageText, type EditSession } from './edit.svelte'
+  import { maxLength, type EditSession } from './edit.svelte'
   import Editor from './Editor.svelte'
 
   let { message, session: current }: { message: Message; session: EditSession } = $props()
@@ -40,7 +40,7 @@
     busy = true
     problem = ''
     try {
-      await message.edit(toMessageText(session.text, session.workspace), session.version)
+      await message.edit(session.messageText, session.version)
       await close()
     } catch (err) {
       const { kind, message: reason } = err as Problem

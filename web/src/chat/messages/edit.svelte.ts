@@ -1,5 +1,6 @@
 import type { Message, Workspace } from '../model/types'
 import { linkChannels } from './complete'
+import { restoreMentions, showMentions, type Mentions } from './mentions'
 
 /** The server's limit on message length. */
 export const maxLength = 40_000
@@ -22,6 +23,7 @@ function toInput(text: string, workspace: Workspace): string {
 export class EditSession {
   text = $state('')
   readonly original: string
+  readonly #mentions: Mentions
   /** The version that saving replaces. */
   version: number
   /** True once the editor has taken focus. It must not do so again when its row scrolls back into view. */
@@ -35,8 +37,15 @@ export class EditSession {
     /** Distinguishes a thread's root in the pane from the same message in the channel. */
     readonly inThread: boolean,
   ) {
-    this.text = this.original = toInput(message.text, workspace)
+    const { text, mentions } = showMentions(toInput(message.text, workspace), (id) => workspace.user(id).name)
+    this.text = this.original = text
+    this.#mentions = mentions
     this.version = message.version
+  }
+
+  /** The text that saving sends. */
+  get messageText(): string {
+    return toMessageText(restoreMentions(this.text, this.#mentions), this.workspace)
   }
 
   /** Reports whether this row shows the editor. */
