@@ -68,10 +68,10 @@ func (a *activity) act(ctx context.Context) {
 		a.react(ctx, m.channel)
 	case n <= 4 && m.deletable():
 		a.own = slices.Delete(a.own, i, i+1)
-		a.amend(m, history.DoDelete, "", func(c *client.Client) (chat.Amended, error) { return c.DeleteMessage(ctx, m.channel, m.id) })
+		a.amend(ctx, m, history.DoDelete, "", func(c *client.Client) (chat.Amended, error) { return c.DeleteMessage(ctx, m.channel, m.id) })
 	default:
 		text := p.s.cfg.Seal.Seal("edited", history.Origin{Workspace: p.Workspace, Channel: m.channel, ClientMsgID: p.s.newClientMsgID(p.Name)})
-		a.amend(m, history.DoEdit, text, func(c *client.Client) (chat.Amended, error) {
+		a.amend(ctx, m, history.DoEdit, text, func(c *client.Client) (chat.Amended, error) {
 			return c.Edit(ctx, m.channel, m.id, chat.EditRequest{Text: text})
 		})
 	}
@@ -86,19 +86,30 @@ func (a *activity) react(ctx context.Context, ch topology.ChannelID) {
 	}
 	name := []string{"+1", "tada"}[a.rnd.IntN(2)]
 	for _, do := range []string{history.DoReact, history.DoUnreact}[:1+a.rnd.IntN(2)] {
-		a.amend(m, do, name, func(c *client.Client) (chat.Amended, error) {
+		a.amend(ctx, m, do, name, func(c *client.Client) (chat.Amended, error) {
 			return c.SetReaction(ctx, ch, m.id, name, do == history.DoReact)
 		})
 	}
 }
 
-func (a *activity) amend(m postedMessage, do, text string, send func(*client.Client) (chat.Amended, error)) {
+func (a *activity) amend(ctx context.Context, m postedMessage, do, text string, send func(*client.Client) (chat.Amended, error)) {
 	rec := a.invoke(history.Record{Do: do, Channel: m.channel, MessageID: m.id, Text: text})
-	done, err := send(a.user.https[0])
-	if done.Changed {
+	done, retried, err := withFailover(ctx, a.user.https, send)
+	// A retry has a new idempotency key. Without a rev, the checker lets the earlier attempt apply too.
+	if done.Changed && !retried {
 		rec.Rev = done.Rev
 	}
 	a.complete(rec, err)
+}
+
+// withFailover retries transient failures on each edge in turn until ctx ends, so that a request has
+// as long to succeed as a post. The client backs off within each call.
+func withFailover[T any](ctx context.Context, edges []*client.Client, send func(*client.Client) (T, error)) (out T, retried bool, err error) {
+	for try := 0; ; try++ {
+		if out, err = send(edges[try%len(edges)]); err == nil || ctx.Err() != nil || !isTransient(err) {
+			return out, try > 0, err
+		}
+	}
 }
 
 // sendDirect posts to one neighbor or to the group of both.
@@ -109,7 +120,7 @@ func (a *activity) sendDirect(ctx context.Context) {
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(append([]topology.UserID{p.User}, others...))))
 	rec := a.invoke(history.Record{Do: history.DoOpenDM, Members: members})
-	ch, err := p.https[0].OpenDM(ctx, others...)
+	ch, _, err := withFailover(ctx, p.https, func(c *client.Client) (chat.Channel, error) { return c.OpenDM(ctx, others...) })
 	rec.Channel = ch.ID
 	if a.complete(rec, err); err != nil {
 		return
@@ -120,7 +131,8 @@ func (a *activity) sendDirect(ctx context.Context) {
 		defer p.s.mu.Unlock()
 		for _, u := range p.s.users {
 			if slices.Contains(members, u.User) {
-				p.s.undelivered[recipient{u, m.channel}] = m.rev
+				to := recipient{u, m.channel}
+				p.s.undelivered[to] = max(p.s.undelivered[to], m.rev) // acks can arrive out of order
 			}
 		}
 	}

@@ -162,7 +162,7 @@ func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.Post
 			return posted, nil
 		}
 		unknown = unknown || !isRejected(err)
-		if k := problem.KindOf(err); ctx.Err() != nil || (k != problem.Unavailable && k != problem.Unknown && k != problem.Exhausted) {
+		if ctx.Err() != nil || !isTransient(err) {
 			break
 		}
 	}
@@ -170,6 +170,12 @@ func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.Post
 		err = problem.Wrap(err, problem.Unknown, "the post's outcome is unknown")
 	}
 	return posted, err
+}
+
+// isTransient reports whether a retry may succeed.
+func isTransient(err error) bool {
+	k := problem.KindOf(err)
+	return k == problem.Unavailable || k == problem.Unknown || k == problem.Exhausted
 }
 
 // isRejected reports whether err guarantees that the request was not applied.
