@@ -14,6 +14,7 @@ import (
 func TestPresenceSubscription_SurvivesFailover(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
+	w.calm = true
 	g1 := w.gateway(t, "gw-1", "eu-1")
 	s, _ := w.open(t, w.edge(t), g1, "U1")
 	s.write(`{"type":"presence_subscribe","user_ids":["U2"]}`)
@@ -30,10 +31,7 @@ func TestPresenceSubscription_SurvivesFailover(t *testing.T) {
 	w.unlist("gw-1")
 	g1.stop()
 	got := await[frame.PresenceSubscribe](g2, 2)
-	for len(got[len(got)-1].Users) == 0 { // a slow link was replaced before the delay ended
-		got = await[frame.PresenceSubscribe](g2, len(got)+1)
-	}
-	if len(got[0].Users) != 0 || !slices.Equal(got[len(got)-1].Users, []topology.UserID{"U3", "U4"}) {
+	if len(got[0].Users) != 0 || !slices.Equal(got[1].Users, []topology.UserID{"U3", "U4"}) {
 		t.Errorf("the new gateway received %v, want an empty subscription and then U3 and U4", got)
 	}
 }

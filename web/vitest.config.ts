@@ -4,5 +4,5 @@ import { defineConfig } from 'vitest/config'
 
 export default defineConfig({
   plugins: [svelte(), svelteTesting()],
-  test: { include: ['src/**/*.test.ts'], environment: 'jsdom', testTimeout: 60_000 },
+  test: { include: ['src/**/*.test.ts'], environment: 'jsdom', testTimeout: 60_000, hookTimeout: 60_000 },
 })

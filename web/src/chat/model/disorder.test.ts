@@ -15,6 +15,7 @@ beforeEach(() => {
 })
 
 afterEach(() => {
+  vi.restoreAllMocks()
   vi.useRealTimers()
 })
 
@@ -33,6 +34,9 @@ function dice(seed: number) {
  */
 it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   const roll = dice(seed)
+  // The seed must also determine the client's retry jitter, or a failure could not be reproduced.
+  const jitter = dice(seed)
+  vi.spyOn(Math, 'random').mockImplementation(() => jitter(1_000) / 1_000)
   const server = new Server(['http://edge-1', 'http://edge-2', 'http://edge-3'].slice(0, 1 + roll(3)))
   server.user('U1', 'ann')
   server.user('U2', 'bob')
