@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
 
 const parley = process.env.PARLEY ?? fileURLToPath(new URL('../../bin/parley', import.meta.url))
 const startTimeoutMs = 90_000
+const maxMoveAttempts = 5
 
 export interface DevInfo {
   edges: { region: string; url: string }[]
@@ -61,6 +62,17 @@ export class Cluster {
   async run(...args: string[]): Promise<string> {
     const { stdout } = await promisify(execFile)(parley, [...args, '--dev-file', join(this.dir, 'dev.json')])
     return stdout
+  }
+
+  /** Moves the workspace. It retries a move that aborts, which the pause limit can cause on a busy machine. */
+  async move(cell: string): Promise<string> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.run('workspace', 'move', 'acme', '--to', cell)
+      } catch (err) {
+        if (attempt === maxMoveAttempts || !/move aborted.*(within|deadline)/.test(String(err))) throw err
+      }
+    }
   }
 
   /** Creates a user's sign-in link for a region's edge, or for the origin `at`. */

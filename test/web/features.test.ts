@@ -18,7 +18,7 @@ let moves: Promise<unknown>
 
 async function move() {
   cell = cell?.startsWith('eu') ? 'us-1' : 'eu-1'
-  await cluster.run('workspace', 'move', 'acme', '--to', cell)
+  await cluster.move(cell)
 }
 
 beforeAll(async () => {
@@ -185,6 +185,7 @@ journey('direct messages', async () => {
   await conversation.hover()
   await button(ann.page, 'Close conversation with bob').click()
   await gone(conversation)
+  await gone(ann.page.getByRole('textbox', { name: 'Message bob' }))
   await bob.post('one more thing')
   await conversation.click()
   await ann.sees('one more thing')
@@ -224,6 +225,30 @@ journey('channel settings and membership', async () => {
   await gone(bob.composer)
   await ann.post('we have moved')
   await bob.sees('we have moved')
+
+  // A new user joins the default channel, and no other channel unless added to it.
+  await cluster.run('user', 'create', 'kim', '--workspace', 'acme', '--channel', 'general')
+  const kim = await User.createSignedIn(browser, await cluster.link('kim', 'us'))
+  await kim.channel('news').click()
+  await kim.sees('we have moved')
+  expect(await kim.channel('random').count()).toBe(0)
+
+  // Bob can post while he is on the poster list. Kim cannot.
+  await button(ann.pane, 'Settings').click()
+  await dialog(ann).getByRole('combobox', { name: 'People who can post' }).fill('bob')
+  await dialog(ann).getByRole('option', { name: 'bob' }).click()
+  await submit(ann)
+  await bob.post('the office opens at nine')
+  await kim.sees('the office opens at nine')
+  await kim.messages.getByText('Only admins and selected people can post').waitFor()
+  expect(await kim.composer.count()).toBe(0)
+  await kim.close()
+  expect(kim.errors).toEqual([])
+  await ann.sees('the office opens at nine')
+  await button(ann.pane, 'Settings').click()
+  await button(dialog(ann), 'Remove bob').click()
+  await submit(ann)
+  await gone(bob.composer)
 
   await choose(ann, 'Add a channel', 'New channel')
   await dialog(ann).getByLabel('Name').fill('merger')

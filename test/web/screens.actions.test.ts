@@ -155,6 +155,18 @@ test('Arrow Up edits the last own message, and a conflict keeps the text', async
   await row('Final text').getByText('(edited)').waitFor()
 })
 
+test('the editor shows a mention by name and keeps it', async () => {
+  await open()
+  const own = await page.evaluateHandle(() => demo.workspaces[0]!.open('C0001').items.findLast((m) => m.mine)!)
+  await own.evaluate((message) => message.edit('Ask <@U0001>'))
+  await press('ArrowUp')
+  const editor = page.getByRole('textbox', { name: 'Edit message' })
+  expect(await editor.inputValue()).toBe('Ask @bob')
+  await page.keyboard.type(' today\n')
+  await gone(editor)
+  expect(await own.evaluate((message) => message.text)).toBe('Ask <@U0001> today')
+})
+
 test('messages can be reacted to, pinned, saved and deleted by keyboard', async () => {
   await open()
   const thanks = row('Thanks @Ann')
@@ -206,6 +218,8 @@ test('a tap shows the message toolbar on a phone', async () => {
 
 test('a mention leads to its reply, and a reply can also go to the channel', async () => {
   await open()
+  // The list marks the channel read in its first frame, which would clear the mention that is added below.
+  await button('random', page.getByRole('navigation', { name: 'Channels' })).waitFor()
   await page.evaluate(async () => {
     for (const workspace of demo.workspaces) await workspace.markAllRead()
   })
