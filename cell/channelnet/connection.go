@@ -50,6 +50,9 @@ func (p *process) connect(ctx context.Context) (c *connection, streams [2]*strea
 // open opens a stream and exchanges Hello and Welcome.
 func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 	s := p.client.Serve(ctx)
+	// The HTTP/2 client does not notice cancellation while it waits for more of the request body, so
+	// an abandoned handshake would otherwise leave the stream open on the peer.
+	context.AfterFunc(ctx, func() { _ = s.CloseRequest() })
 	hello := &cellv1.Hello{Version: p.version(), Level: p.peers.level, Cell: []byte(p.peers.cfg.Cell), Process: []byte(p.peers.cfg.Process), Holdings: first}
 	if err := s.Send(&cellv1.ServeRequest{Hello: hello}); err != nil {
 		if _, cause := s.Receive(); cause != nil { // Receive returns the server's reason for closing the stream
