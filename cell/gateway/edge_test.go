@@ -70,7 +70,7 @@ func (c *cell) edge(g *running, run topology.Incarnation) *edge {
 	c.must(err)
 	e := &edge{tb: c.tb, sessions: map[topology.SessionID]*client{}, groups: map[frame.GroupID]*group{}}
 	conn, _, err := link.Dial(c.ctx(), link.DialConfig{
-		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: quiet(),
+		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: quiet(), Liveness: patientLink,
 		Hello: frame.Hello{Edge: "eu-edge-1", Region: "eu", Incarnation: run},
 	})
 	c.must(err)

@@ -57,6 +57,7 @@ type Config struct {
 	Listen      string // UDP host:port for links; port 0 selects a free port
 	ResetKey    *link.ResetKey
 	Net         network.Network
+	Liveness    link.Liveness // failure detection on links
 
 	SessionsMax int           // session limit; each uses about 4 KB plus 1 KB per channel [100,000]
 	TurnsMax    int           // sessions that may run setup concurrently; see acquireTimeSlice [unlimited]
@@ -231,7 +232,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.links, err = link.NewServer(link.ServerConfig{
-		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net,
+		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
 	return g, errors.Join(append(errs, err, metricsErr)...)
 }

@@ -21,6 +21,7 @@ import (
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/unread"
+	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
 )
@@ -29,6 +30,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is the timeout for waits in tests.
 const patience = 20 * time.Second
+
+// patientLink keeps a link open while the machine stalls, because a test's edge never reconnects.
+var patientLink = link.Liveness{DeadAfter: patience}
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
@@ -210,7 +214,7 @@ func (c *cell) gateway(id topology.GatewayID, alter ...func(*gateway.Config, *ga
 	c.must(err)
 	cfg := gateway.Config{
 		ID: id, Cell: "eu-1", Region: "eu", Incarnation: 1, Listen: "127.0.0.1:0", URevEvery: 50 * time.Millisecond,
-		OfflineGrace: 50 * time.Millisecond, BeaconGrace: 20 * time.Millisecond, DrainAfter: 2 * time.Second,
+		OfflineGrace: 50 * time.Millisecond, BeaconGrace: 20 * time.Millisecond, DrainAfter: 2 * time.Second, Liveness: patientLink,
 	}
 	deps := gateway.Deps{
 		TLS: b.Server(pki.RoleEdge), Directory: c.cached, Servers: c.servers, Bus: c.bus, Unread: c.unread, Presence: c.there, Log: quiet(),
