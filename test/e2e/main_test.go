@@ -1,4 +1,4 @@
-//go:build e2e
+//go:build e2e || engines
 
 // Package e2e_test runs black-box tests of the built binary through its command line, HTTP API,
 // WebSockets and signals.
@@ -76,10 +76,10 @@ func binary(t *testing.T) string {
 }
 
 // start runs `parley dev` on a data directory and waits until it is ready.
-func start(t *testing.T, dir string) *dev {
+func start(t *testing.T, dir string, flags ...string) *dev {
 	t.Helper()
 	d := &dev{dir: dir, done: make(chan error, 1)}
-	d.cmd = exec.Command(binary(t), "dev", "--data", dir, "--port-base", "0")
+	d.cmd = exec.Command(binary(t), append([]string{"dev", "--data", dir, "--port-base", "0"}, flags...)...)
 	logs, err := os.OpenFile(filepath.Join(t.TempDir(), "dev.log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-//go:build e2e
+//go:build e2e || engines
 
 package e2e_test
 
@@ -22,7 +22,7 @@ import (
 // eventually polls asynchronously updated state, such as the mention index, until get returns want.
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(stepMax)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {

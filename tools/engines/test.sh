@@ -49,6 +49,7 @@ install_pooler() (
 
 {
   install_pooler
+  if [[ $set == suite ]]; then make build; fi # test/e2e runs bin/parley
   "$engines" install "$set"
   "$engines" wipe "$set"
   "$engines" up "$set"
