@@ -128,7 +128,7 @@ func (d *engineDump) restoreElasticsearch(ctx context.Context, t *testing.T) {
 		req, err := http.NewRequestWithContext(ctx, method, engineAddress(t, "ELASTICSEARCH")+path, strings.NewReader(body))
 		noError(t, err)
 		req.Header.Set("Content-Type", "application/json")
-		res, err := http.DefaultClient.Do(req)
+		res, err := new(http.Client).Do(req)
 		noError(t, err)
 		defer func() { _ = res.Body.Close() }()
 		noError(t, json.NewDecoder(res.Body).Decode(&reply))
