@@ -218,9 +218,14 @@ func (c *Cache) User(ctx context.Context, p topology.Place, u topology.UserID) (
 	return c.users.get(userKey{p, u}, func() (User, error) { return c.Directory.User(ctx, p, u) })
 }
 
-// Channel returns a channel's row.
+// Channel returns a channel's row. It rereads a channel that is being imported, so that users can
+// open it as soon as any process has finished the import.
 func (c *Cache) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
-	return c.channels.get(channelKey{p, ch}, func() (Channel, error) { return c.Directory.Channel(ctx, p, ch) })
+	k, load := channelKey{p, ch}, func() (Channel, error) { return c.Directory.Channel(ctx, p, ch) }
+	if row, err := c.channels.get(k, load); err != nil || !row.Importing {
+		return row, err
+	}
+	return c.channels.refresh(k, 0, load)
 }
 
 // FinishImport makes an imported channel visible.

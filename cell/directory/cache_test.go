@@ -134,6 +134,22 @@ func TestCache_IsAtMostTTLOld(t *testing.T) {
 	}
 }
 
+func TestCache_SeesAnImportFinishedByAnotherProcess(t *testing.T) {
+	cache, other, _ := cached(t, directory.CacheConfig{})
+	if _, _, err := other.CreateChannel(t.Context(), place, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U1", Importing: true}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := directory.Readable(t.Context(), cache, place, "U1", false, "C2"); err == nil {
+		t.Error("the channel is readable during its import")
+	}
+	if err := other.FinishImport(t.Context(), place, "C2"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := directory.Readable(t.Context(), cache, place, "U1", false, "C2"); err != nil {
+		t.Errorf("after the import: %v", err)
+	}
+}
+
 func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 	cache, _, clock := cached(t, directory.CacheConfig{})
 	ctx := t.Context()
