@@ -58,6 +58,7 @@ func (e *Edge) handler() http.Handler {
 	mux.HandleFunc("GET "+apiPrefix+"sessions", e.listSessions)
 	mux.HandleFunc("POST "+apiPrefix+"sessions", e.createSession)
 	mux.HandleFunc("DELETE "+apiPrefix+"sessions/{id}", e.endSession)
+	e.routeUnsubscribe(mux)
 	mux.HandleFunc(apiPrefix, e.proxy)
 	mux.Handle("/", web.Handler(web.Chat(), web.Reaching(e.origins)))
 	return e.withMetricsAndRecovery(e.cors(mux))

@@ -15,10 +15,13 @@ import (
 	"parley/cell/api"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/cell/gateway"
 	"parley/cell/inbox"
 	"parley/cell/msglog"
+	"parley/cell/notify"
 	"parley/cell/pace"
+	"parley/cell/readstate"
 	"parley/cell/replica"
 	"parley/cell/roster"
 	"parley/cell/unread"
@@ -43,7 +46,7 @@ type Cell struct {
 	ProcessID          string              `yaml:"process_id" doc:"name of this process, unique within the cell; defaults to the cell name"`
 	Servers            []topology.ServerID `yaml:"servers" doc:"names of up to 64 channel servers to run in this process; required if any store is embedded"`
 	Gateways           []Gateway           `yaml:"gateways" doc:"up to 64 gateways to run in this process; required if any store is embedded"`
-	Workers            []string            `yaml:"workers" doc:"background workers to run in this process (mentions, search); [] in the file disables all"`
+	Workers            []string            `yaml:"workers" doc:"background workers to run in this process (mentions, search, notifications); [] in the file disables all"`
 	ServerAddr         string              `yaml:"server_addr" doc:"TCP host:port at which other processes of the cell reach this process's channel servers; not allowed if any store is embedded"`
 	ServerListen       string              `yaml:"server_listen" doc:"listen address (host:port) of the channel servers, if different from server_addr"`
 	Peers              []string            `yaml:"peers" doc:"up to 256 server_addr values of the cell's other processes, for startup while etcd is unavailable; not allowed if any store is embedded"`
@@ -52,6 +55,9 @@ type Cell struct {
 	SessionsMax int `yaml:"sessions_max" doc:"maximum concurrent sessions per gateway, 1 to 1000000; 0 selects the default"`
 
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
+
+	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
+	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
 
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
@@ -68,7 +74,10 @@ type Gateway struct {
 
 // DefaultCell returns the default configuration. The caller must set names and addresses.
 func DefaultCell() Cell {
-	return Cell{Process: Process{DrainMax: defaultDrainTimeout}, Workers: workers(), WorkspacePostsPerS: defaultPostRate, SessionsMax: 100_000, Stores: defaultEngines()}
+	return Cell{
+		Process: Process{DrainMax: defaultDrainTimeout}, Workers: workers(), WorkspacePostsPerS: defaultPostRate, SessionsMax: 100_000,
+		Stores: defaultEngines(), Files: defaultFiles(), Notifications: defaultNotifications(),
+	}
 }
 
 // defaultPostRate is about 30 times the peak post rate of a workspace with 100,000 users.
@@ -89,6 +98,8 @@ func (c Cell) Validate() error {
 	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
 	c.validateComponents(&f)
 	c.Stores.validate(&f)
+	c.validateFiles(&f)
+	c.Notifications.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
 	names := map[string]bool{}
@@ -125,6 +136,9 @@ type cell struct {
 	unread   *unread.Counter
 	inbox    *inbox.Service
 	roster   *roster.Roster
+	files    *files.Service
+	notify   *notify.Service
+	readers  *replica.Readers // nil if other processes also write read state
 	searches searchCounter
 	sizes    sizes
 	handler  http.Handler
@@ -190,7 +204,7 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, w.closeAll()) }()
-	for _, wire := range []func() error{w.wireRegistry, w.wireCluster, w.wireServers, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{w.wireRegistry, w.wireCluster, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}
@@ -277,25 +291,32 @@ func (w *cell) liveServers() []topology.ServerID {
 	return out
 }
 
+// trackedMarks returns the read state store for writes that a move must copy.
+func (w *cell) trackedMarks() readstate.Store {
+	if w.shared != nil || w.Stores.redis() { // other processes write too, so the store tracks the writes
+		return w.marks
+	}
+	if w.readers == nil {
+		w.readers = replica.NewReaders(w.marks)
+	}
+	return w.readers
+}
+
 // wireServices sets up the services that gateways depend on, if this process runs gateways.
 func (w *cell) wireServices() error {
 	if len(w.Gateways) == 0 {
 		return nil
 	}
-	var readers *replica.Readers
-	marks := w.marks
-	if w.shared == nil && !w.Stores.redis() { // no other process writes read positions
-		readers = replica.NewReaders(marks)
-		marks = readers
-	}
+	marks := w.trackedMarks()
 	w.unread = unread.New(w.cached, w.servers, marks, w.bus)
 	w.inbox = &inbox.Service{Directory: w.cached, Channels: w.servers, Store: marks, Unread: w.unread, Bus: w.bus, Now: time.Now}
 	w.roster = roster.New(w.rosterConfig(), w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
-	moves, source := w.wireMoves(marks, readers)
+	moves, source := w.wireMoves(marks, w.readers)
 	w.searches.Finder = w.newFinder()
 	w.handler = api.Handler(api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
+		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
 	})

@@ -16,7 +16,9 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/dnd"
+	"parley/cell/files"
 	"parley/cell/inbox"
+	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/internal/problem"
@@ -68,6 +70,9 @@ type Deps struct {
 	Channels  channel.Servers
 	Unread    Unread
 	Inbox     *inbox.Service
+	Files     *files.Service
+	Notify    *notify.Service
+	Retention Retention
 	Marks     readstate.Store
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
@@ -88,6 +93,9 @@ type API struct {
 	channels  channel.Servers
 	unread    Unread
 	inbox     *inbox.Service
+	files     *files.Service
+	notify    *notify.Service
+	retention Retention
 	marks     readstate.Store
 	search    Search
 	rebuild   Rebuild
@@ -109,6 +117,7 @@ func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
 		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
+		files: d.Files, notify: d.Notify, retention: d.Retention,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {
@@ -131,7 +140,10 @@ func Handler(d Deps) http.Handler {
 	a.registerAdminAccess(doc)
 	a.registerDeletion(doc)
 	a.registerSearch(doc)
+	a.registerRetention(doc)
 	root := http.NewServeMux()
+	a.registerFiles(doc, root)
+	a.registerNotifications(doc, root)
 	a.registerSignIns(doc, root)
 	documentEdge(doc)
 

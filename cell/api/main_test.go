@@ -133,13 +133,17 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	c.run(mentions.Run)
 	counter := unread.New(cached, servers, db.ReadState(), bus)
 	c.inbox = &inbox.Service{Directory: cached, Channels: servers, Store: db.ReadState(), Unread: counter, Bus: bus, Now: time.Now}
-	c.serve(api.Handler(api.Deps{
+	deps := api.Deps{
 		Cell: "eu-1", Directory: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
 		Channels: servers, Unread: counter, Inbox: c.inbox, Marks: db.ReadState(), Now: time.Now, Log: log,
 		Search:   finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
 		Presence: c.online,
 		Rebuild:  rebuild.New(cached, servers, c.index, time.Now),
-	}))
+	}
+	c.addFiles(&deps, db)
+	c.addNotifications(&deps, db)
+	c.addRetention(&deps, db)
+	c.serve(api.Handler(deps))
 	doc := c.ask(c.edge, "GET", "/api/v1/openapi.json", nil)
 	c.check(json.Unmarshal(doc.body, &c.doc))
 	c.put(directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen})

@@ -49,7 +49,7 @@ func TestRights_OfEachCall(t *testing.T) {
 		"POST /api/v1/sessions":                                     {nil, [5]int{edges, edges, edges, edges, edges}},
 		"POST /api/v1/tickets":                                      {nil, [5]int{edges, edges, edges, edges, edges}},
 	}
-	for _, area := range []rights{messageRights(), readStateRights(), channelRights(), userRights()} {
+	for _, area := range []rights{messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights()} {
 		maps.Copy(rows, area)
 	}
 	c := newCell(t)
@@ -86,7 +86,7 @@ func TestRights_OfEachCall(t *testing.T) {
 				if i == 4 {
 					c.as("Uroot", "POST", "/api/v1/admin/users/Ucid/standing", `{"standing":"deactivate"}`).into(200, &chat.User{})
 				}
-				got[i] = c.as(who, method, fill.Replace(path)+queryOf(name, ch.Name), body, cellapi.HeaderPlain, "1").status
+				got[i] = c.as(who, method, fill.Replace(path)+fill.Replace(queryOf(name, ch.Name)), body, cellapi.HeaderPlain, "1").status
 				if i == 4 {
 					c.as("Uroot", "POST", "/api/v1/admin/users/Ucid/standing", `{"standing":"restore"}`).into(200, &chat.User{})
 				}
@@ -114,6 +114,8 @@ func queryOf(name, channel string) string {
 	switch name {
 	case "GET /api/v1/admin/channels":
 		return "?name=" + channel
+	case "GET /api/v1/notifications/why":
+		return "?channel_id={channel_id}&message_id={message_id}"
 	case "GET /api/v1/search":
 		return "?q=hush"
 	default:

@@ -34,6 +34,7 @@ func (d *Directory) ChannelIDs(ctx context.Context, p topology.Place, after topo
 type table struct {
 	name, key string
 	unique    []string
+	ofChannel bool // the rows are purged with the channel that their channel column names
 }
 
 // workspaceTables returns the tables that hold a workspace generation's rows. A test checks the
@@ -41,10 +42,11 @@ type table struct {
 func workspaceTables() []table {
 	return []table{
 		{name: "row_changes", key: "name, row_key"},
-		{name: "members", key: "channel, member"},
-		{name: "looks", key: "channel, since, person"},
+		{name: "members", key: "channel, member", ofChannel: true},
+		{name: "looks", key: "channel, since, person", ofChannel: true},
+		{name: "settings", key: "name, channel", ofChannel: true},
 		{name: "user_changes", key: "member, urev"},
-		{name: "outbox", key: "id"},
+		{name: "outbox", key: "id", ofChannel: true},
 		{name: "channels", key: "id", unique: []string{"name", "number"}},
 		{name: "origins", key: "origin"},
 		{name: "addresses", key: "address, person"},
@@ -84,7 +86,7 @@ func dropRows(ctx context.Context, tx *txn, p Purge, limit int) (more bool, err 
 	for _, t := range workspaceTables() {
 		where, args := `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}
 		if p.Channel != "" {
-			if t.name != "members" && t.name != "outbox" && t.name != "looks" {
+			if !t.ofChannel {
 				continue
 			}
 			where += ` AND channel = $4`

@@ -19,6 +19,7 @@ const (
 	Audit     Kind = 'A'
 	Operator  Kind = 'O'
 	SignIn    Kind = 'S'
+	File      Kind = 'F'
 )
 
 // Len is the length of an id: the letter and 26 characters.

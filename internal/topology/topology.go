@@ -28,6 +28,8 @@ type (
 	UserID string
 	// MessageID is a ULID that encodes a message's channel and position; see package change.
 	MessageID string
+	// FileID identifies an uploaded file. It is unique across workspaces.
+	FileID string
 	// SessionID identifies a client connection. It is unique within an incarnation of an edge.
 	SessionID uint64
 	// Incarnation distinguishes the runs of a process. It increases with each restart.

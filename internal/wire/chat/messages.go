@@ -23,6 +23,7 @@ type Message struct {
 	ReplyCount  uint64              `json:"reply_count"`
 	LastReplyTS *Timestamp          `json:"last_reply_ts" format:"date-time"`
 	ClientMsgID string              `json:"client_msg_id"`
+	Files       []File              `json:"files,omitempty"`
 	Imported    bool                `json:"imported,omitempty" doc:"true if the message was imported rather than posted in Parley"`
 
 	Rev         topology.Rev    `json:"rev,omitempty" doc:"revision of the latest edit, deletion, reaction, pin change or reply deletion; ignore amendment events up to it"`
@@ -43,6 +44,7 @@ type PostRequest struct {
 	ThreadRoot  *topology.MessageID `json:"thread_root,omitempty" nullable:"true" doc:"the top-level message to reply to"`
 	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key that makes the post safe to retry for 24 h; equivalent to the Idempotency-Key header"`
 	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply to the channel"`
+	FileIDs     []topology.FileID   `json:"file_ids,omitempty" maxItems:"10" doc:"completed uploads of the caller to attach; the text may then be empty"`
 }
 
 // Posted is the response to a post.

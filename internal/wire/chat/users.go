@@ -11,12 +11,13 @@ type User struct {
 	Admin       bool                 `json:"admin" doc:"whether the user is an admin; for users/me, whether the token has the admin role"`
 	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
 
-	Title           string     `json:"title,omitempty"`
-	TimeZone        string     `json:"time_zone,omitempty" doc:"IANA time zone name, such as Europe/Berlin"`
-	StatusText      string     `json:"status_text,omitempty"`
-	StatusEmoji     string     `json:"status_emoji,omitempty" doc:"emoji name without colons"`
-	StatusExpiresTS *Timestamp `json:"status_expires_ts,omitempty" format:"date-time"`
-	ProfileVersion  int64      `json:"profile_version,omitempty" doc:"increases whenever the user changes their profile or presence settings"`
+	Title           string          `json:"title,omitempty"`
+	TimeZone        string          `json:"time_zone,omitempty" doc:"IANA time zone name, such as Europe/Berlin"`
+	StatusText      string          `json:"status_text,omitempty"`
+	StatusEmoji     string          `json:"status_emoji,omitempty" doc:"emoji name without colons"`
+	StatusExpiresTS *Timestamp      `json:"status_expires_ts,omitempty" format:"date-time"`
+	AvatarFileID    topology.FileID `json:"avatar_file_id,omitempty" doc:"profile picture; GET /api/v1/files/{file_id}/thumbnail returns it"`
+	ProfileVersion  int64           `json:"profile_version,omitempty" doc:"increases whenever the user changes their profile or presence settings"`
 }
 
 // ProfileRequest is the body of PATCH /api/v1/users/me. An omitted field keeps its value, and an

@@ -1,0 +1,8 @@
+package api
+
+import "github.com/danielgtaylor/huma/v2"
+
+// Retention manages retention periods.
+type Retention any
+
+func (a *API) registerRetention(huma.API) {}

@@ -1,0 +1,53 @@
+package chat
+
+import "parley/internal/topology"
+
+// Limits on files.
+const (
+	FilesPerMessageMax = 10
+	FileNameBytesMax   = 255
+)
+
+// File describes an uploaded file. It is the response to POST /api/v1/files, and never changes.
+type File struct {
+	ID        topology.FileID `json:"id"`
+	Name      string          `json:"name"`
+	Type      string          `json:"type" doc:"media type, detected from the content"`
+	Size      int64           `json:"size" doc:"size in bytes"`
+	Width     int             `json:"width,omitempty" doc:"width of an image in pixels, as displayed"`
+	Height    int             `json:"height,omitempty" doc:"height of an image in pixels, as displayed"`
+	Thumbnail bool            `json:"thumbnail,omitempty" doc:"true if GET /api/v1/files/{file_id}/thumbnail returns a preview"`
+}
+
+// FileInfo describes a file and the message that it is attached to.
+type FileInfo struct {
+	File
+	UserID     topology.UserID    `json:"user_id"`
+	TS         Timestamp          `json:"ts" format:"date-time"`
+	ChannelID  topology.ChannelID `json:"channel_id,omitempty" doc:"omitted until the file is posted"`
+	MessageID  topology.MessageID `json:"message_id,omitempty"`
+	ThreadRoot topology.MessageID `json:"thread_root,omitempty"`
+}
+
+// FilePage is a page of GET /api/v1/channels/{channel_id}/files, newest first.
+type FilePage struct {
+	Files []FileInfo `json:"files"`
+	Next  string     `json:"next,omitempty" doc:"pass as after to get the next page"`
+}
+
+// Storage is the response to GET /api/v1/storage.
+type Storage struct {
+	FileBytesMax int64 `json:"file_bytes_max" doc:"size limit of one file"`
+	QuotaBytes   int64 `json:"quota_bytes" doc:"limit on the total size of the workspace's files; 0 means unlimited"`
+	UsedBytes    int64 `json:"used_bytes"`
+}
+
+// StorageRequest is the body of PATCH /api/v1/admin/storage.
+type StorageRequest struct {
+	QuotaBytes int64 `json:"quota_bytes" minimum:"0" doc:"the workspace's quota; 0 selects the cell's"`
+}
+
+// AvatarRequest is the body of PUT /api/v1/users/me/avatar.
+type AvatarRequest struct {
+	FileID topology.FileID `json:"file_id" doc:"an image that the caller has uploaded and not posted"`
+}
