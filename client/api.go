@@ -203,7 +203,7 @@ func channelPath(ch topology.ChannelID, suffix string) string {
 }
 
 // SearchQuery is a search request. Text uses the search box syntax: words, "phrases", -word,
-// from:name, in:channel, before:2026-03-01, after:2026-03.
+// from:name, in:channel, before:2026-03-01, after:2026-03, has:file, has:image.
 type SearchQuery struct {
 	Text     string
 	Channel  topology.ChannelID // empty searches all channels

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -29,7 +30,8 @@ type Config struct {
 	Token string      // a user or admin JWT for one workspace
 	TLS   *tls.Config // nil uses the system's root CAs
 	// Timeout limits each attempt of a request. The default of 15 s covers the edge's 10 s timeout
-	// plus an intercontinental round trip.
+	// plus an intercontinental round trip. An upload or download may take any time, but an attempt
+	// fails if it makes no progress for twice this long.
 	Timeout time.Duration
 	// Dial opens network connections. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -42,6 +44,9 @@ type Client struct {
 	tls   *tls.Config
 	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	http  *http.Client
+	// transfers sends and receives file content. It has no overall timeout, and its own connections,
+	// so that a large file does not delay other requests.
+	transfers *http.Client
 }
 
 // connsMax limits the number of connections from one Client to its edge.
@@ -60,19 +65,27 @@ func New(cfg Config) (*Client, error) {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
 	u.Path = strings.TrimSuffix(u.Path, "/")
-	// Clone the TLS config: the transport enables HTTP/2 in it, which WebSocket dials must not
-	// offer.
 	return &Client{
 		base: u, token: cfg.Token, tls: cfg.TLS, dial: cfg.Dial,
-		http: &http.Client{Timeout: cfg.Timeout, Transport: &http.Transport{
-			DialContext: cfg.Dial, TLSClientConfig: cfg.TLS.Clone(), MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax,
-			IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true,
-		}},
+		http:      &http.Client{Timeout: cfg.Timeout, Transport: newTransport(cfg)},
+		transfers: &http.Client{Transport: newTransport(cfg)},
 	}, nil
 }
 
+func newTransport(cfg Config) *http.Transport {
+	// Clone the TLS config: the transport enables HTTP/2 in it, which WebSocket dials must not
+	// offer.
+	return &http.Transport{
+		DialContext: cfg.Dial, TLSClientConfig: cfg.TLS.Clone(), MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax,
+		IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true,
+	}
+}
+
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	c.transfers.CloseIdleConnections()
+}
 
 // Retry limits. Together, the attempts and backoffs last about as long as a shard failover.
 const (
@@ -85,6 +98,7 @@ const (
 type call struct {
 	method, path string
 	query        url.Values
+	header       http.Header
 	body         any
 	idempotent   bool   // safe to retry after an unknown outcome
 	key          string // Idempotency-Key header, if any
@@ -125,18 +139,9 @@ func retryable(err error, idempotent bool) bool {
 
 // doOnce makes one attempt. On error it also returns the server's Retry-After delay.
 func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time.Duration, error) {
-	u := *c.base
-	u.Path += r.path
-	u.RawQuery = r.query.Encode()
-	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(body))
+	req, err := c.newRequest(ctx, r, bytes.NewReader(body))
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Invalid, "cannot build request %s %s", r.method, r.path)
-	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
-	}
-	if r.key != "" {
-		req.Header.Set("Idempotency-Key", r.key)
+		return 0, err
 	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -161,6 +166,25 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 		return 0, problem.Wrap(err, problem.Unknown, "cannot read the response from %s", c.base.Host)
 	}
 	return 0, nil
+}
+
+// newRequest builds the authenticated HTTP request for r.
+func (c *Client) newRequest(ctx context.Context, r call, body io.Reader) (*http.Request, error) {
+	u := *c.base
+	u.Path += r.path
+	u.RawQuery = r.query.Encode()
+	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), body)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "cannot build request %s %s", r.method, r.path)
+	}
+	maps.Copy(req.Header, r.header)
+	if c.token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	if r.key != "" {
+		req.Header.Set("Idempotency-Key", r.key)
+	}
+	return req, nil
 }
 
 // responseBytesMax limits the response size. The largest response is a page of 200 JSON-escaped

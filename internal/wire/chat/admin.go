@@ -146,6 +146,8 @@ type ImportMessage struct {
 	PinnedBy  topology.UserID  `json:"pinned_by,omitempty"`
 	Reactions []ImportReaction `json:"reactions,omitempty" maxItems:"50"`
 	Broadcast bool             `json:"broadcast,omitempty" doc:"also show the reply in the channel; the copy takes the next seq and the microsecond after ts"`
+
+	FileIDs []topology.FileID `json:"file_ids,omitempty" maxItems:"10" doc:"completed uploads of the caller to attach; the text may then be empty"`
 }
 
 // ImportReaction lists the users who reacted to an imported message with one emoji.
