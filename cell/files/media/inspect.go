@@ -1,0 +1,88 @@
+package media
+
+import (
+	"bytes"
+	"image"
+	"image/gif"
+	"image/jpeg"
+	"image/png"
+	"io"
+
+	"github.com/bep/imagemeta"
+	"golang.org/x/image/webp"
+
+	"parley/internal/problem"
+)
+
+// PixelsMax is the size of the largest accepted image. It admits the 200-megapixel photos of phones.
+// A browser needs four bytes per pixel, so a much larger image would crash the tab that opens it.
+const PixelsMax = 250_000_000
+
+// Info describes a file's content.
+type Info struct {
+	Type string
+	// Width and Height are the dimensions as displayed, after EXIF orientation. They are zero unless
+	// the file is an inline image with a readable header.
+	Width, Height int
+}
+
+// Inspect describes the file that starts with head, without decoding pixels. Pass as much of the
+// file as is in memory, and at least 1 MiB of a longer one, because metadata can precede the
+// dimensions. The only error is problem.TooLarge, for an image with more than PixelsMax pixels.
+func Inspect(head []byte) (Info, error) {
+	h, err := readHeader(head)
+	return h.info(), err
+}
+
+// header is what precedes an image's pixels. Its dimensions are those before orientation.
+type header struct {
+	image.Config
+	mediaType   string
+	orientation orientation
+}
+
+func (h header) info() Info {
+	if h.orientation.transposes() {
+		return Info{Type: h.mediaType, Width: h.Height, Height: h.Width}
+	}
+	return Info{Type: h.mediaType, Width: h.Width, Height: h.Height}
+}
+
+// codec reads one image format.
+type codec struct {
+	decodeConfig func(io.Reader) (image.Config, error)
+	decode       func(io.Reader) (image.Image, error)
+	metadata     imagemeta.ImageFormat
+}
+
+func codecFor(mediaType string) (codec, bool) {
+	switch mediaType {
+	case JPEG:
+		return codec{jpeg.DecodeConfig, jpeg.Decode, imagemeta.JPEG}, true
+	case PNG:
+		return codec{png.DecodeConfig, png.Decode, imagemeta.PNG}, true
+	case GIF:
+		return codec{gif.DecodeConfig, gif.Decode, imagemeta.GIF}, true
+	case WebP:
+		return codec{webp.DecodeConfig, webp.Decode, imagemeta.WebP}, true
+	}
+	return codec{}, false
+}
+
+func readHeader(data []byte) (header, error) {
+	h := header{mediaType: Detect(data)}
+	c, ok := codecFor(h.mediaType)
+	if !ok {
+		return h, nil
+	}
+	config, err := c.decodeConfig(bytes.NewReader(data))
+	if err != nil || config.Width <= 0 || config.Height <= 0 {
+		return h, nil //nolint:nilerr // a corrupt image is stored like any other file
+	}
+	if int64(config.Width)*int64(config.Height) > PixelsMax {
+		return h, problem.New(problem.TooLarge, "the image has %d × %d pixels, and the limit is %d megapixels; scale it down or put it in a zip file",
+			config.Width, config.Height, PixelsMax/1_000_000)
+	}
+	h.Config, h.orientation = config, readOrientation(data, c.metadata)
+	return h, nil
+}
