@@ -1,0 +1,187 @@
+package mail
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	netmail "net/mail"
+	"net/textproto"
+	"strconv"
+	"time"
+
+	gomail "github.com/wneessen/go-mail"
+
+	"parley/cell/notify/push"
+)
+
+// Values of SMTPConfig.Security.
+const (
+	StartTLS = "starttls" // require an upgrade to TLS, usually on port 587
+	TLS      = "tls"      // use TLS from the start, usually on port 465
+	Plain    = "none"     // no encryption, for a relay on the same machine or network
+)
+
+// sendTimeout limits a whole SMTP session.
+const sendTimeout = 30 * time.Second
+
+// SMTPConfig describes the operator's mail server.
+type SMTPConfig struct {
+	Address  string // HOST:PORT
+	From     string // such as "Parley <parley@example.com>"
+	Security string // empty selects TLS on port 465 and StartTLS on other ports
+	Username string // empty disables authentication
+	Password string
+	OAuth    *OAuthConfig // authenticate with XOAUTH2 instead of the password
+	TLS      *tls.Config  // nil trusts the system's CAs
+}
+
+// SMTP sends each message over its own connection. It is safe for concurrent use.
+type SMTP struct {
+	cfg    SMTPConfig
+	from   *netmail.Address
+	host   string
+	port   int
+	tokens *push.AccessTokens // nil without OAuth
+}
+
+// NewSMTP validates cfg and returns a sender. It does not connect.
+func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
+	from, err := parseFrom(cfg.From)
+	if err != nil {
+		return nil, err
+	}
+	host, portText, _ := net.SplitHostPort(cfg.Address)
+	port, err := strconv.ParseUint(portText, 10, 16)
+	if err != nil || host == "" || port == 0 {
+		return nil, fmt.Errorf("the SMTP address %q must be HOST:PORT, such as smtp.example.com:587", cfg.Address)
+	}
+	if cfg.Security == "" && port == 465 {
+		cfg.Security = TLS
+	}
+	cfg.Security = cmp.Or(cfg.Security, StartTLS)
+	if err := cfg.checkSecurity(host); err != nil {
+		return nil, err
+	}
+	if cfg.TLS = cfg.TLS.Clone(); cfg.TLS == nil {
+		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	}
+	cfg.TLS.ServerName = cmp.Or(cfg.TLS.ServerName, host)
+	s := &SMTP{cfg: cfg, from: from, host: host, port: int(port)}
+	if cfg.OAuth != nil {
+		if s.tokens, err = cfg.OAuth.tokens(); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (c SMTPConfig) checkSecurity(host string) error {
+	hasSecret := c.Password != "" || c.OAuth != nil
+	switch {
+	case c.Security != StartTLS && c.Security != TLS && c.Security != Plain:
+		return fmt.Errorf("the SMTP security %q must be %s, %s or %s", c.Security, StartTLS, TLS, Plain)
+	case c.Password != "" && c.OAuth != nil:
+		return errors.New("SMTP authentication takes a password or OAuth, not both")
+	case hasSecret != (c.Username != ""):
+		return errors.New("SMTP authentication needs a user name together with a password or OAuth")
+	case hasSecret && c.Security == Plain && host != "localhost" && host != "127.0.0.1" && host != "::1":
+		return fmt.Errorf("SMTP credentials would be sent to %s unencrypted; set the security to %s or %s", host, StartTLS, TLS)
+	}
+	return nil
+}
+
+// Send makes one attempt to deliver m. The error's class is push.Permanent after a 5xx reply, and
+// push.Retry after a 4xx reply or a network failure.
+func (s *SMTP) Send(ctx context.Context, m Message) error {
+	msg, err := m.compose(s.from)
+	if err != nil {
+		return err
+	}
+	// Canceling ctx closes the connection, which the library leaves open after some errors.
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	secret := s.cfg.Password
+	if s.tokens != nil {
+		if secret, err = s.tokens.Get(ctx); err != nil {
+			return err
+		}
+	}
+	client, err := gomail.NewClient(s.host, s.options(ctx, secret)...)
+	if err != nil {
+		return fmt.Errorf("configure the SMTP client: %w", err)
+	}
+	err = client.DialAndSendWithContext(ctx, msg)
+	if err == nil || msg.IsDelivered() { // a failed QUIT must not cause a duplicate
+		return nil
+	}
+	code := replyCode(err)
+	if s.tokens != nil && code == authenticationFailed {
+		s.tokens.Discard(ctx, secret)
+	}
+	return failure(code, err)
+}
+
+func (s *SMTP) options(session context.Context, secret string) []gomail.Option {
+	policy := gomail.NoTLS // dial handles implicit TLS
+	if s.cfg.Security == StartTLS {
+		policy = gomail.TLSMandatory
+	}
+	options := []gomail.Option{
+		gomail.WithPort(s.port), gomail.WithTimeout(sendTimeout), gomail.WithoutNoop(), gomail.WithoutRset(),
+		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(s.cfg.TLS),
+		gomail.WithUsername(s.cfg.Username), gomail.WithPassword(secret),
+		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return s.dial(session) }),
+	}
+	switch {
+	case s.tokens != nil:
+		options = append(options, gomail.WithSMTPAuth(gomail.SMTPAuthXOAUTH2))
+	case s.cfg.Username != "":
+		options = append(options, gomail.WithOpportunisticSMTPAuth(
+			gomail.SMTPAuthPlain, gomail.SMTPAuthLogin, gomail.SMTPAuthSCRAMSHA256, gomail.SMTPAuthCramMD5))
+	}
+	return options
+}
+
+// dial opens a connection that closes when session ends.
+func (s *SMTP) dial(session context.Context) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(session, "tcp", s.cfg.Address)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(session, func() { _ = conn.Close() })
+	if s.cfg.Security != TLS {
+		return conn, nil
+	}
+	secure := tls.Client(conn, s.cfg.TLS)
+	return secure, secure.HandshakeContext(session)
+}
+
+const authenticationFailed = 535
+
+// replyCode returns the SMTP reply code in err, or 0 if the server sent none.
+func replyCode(err error) int {
+	if e, ok := errors.AsType[*gomail.SendError](err); ok {
+		return e.ErrorCode()
+	}
+	if e, ok := errors.AsType[*textproto.Error](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+func failure(code int, cause error) *push.Error {
+	e := push.Errorf(push.Retry, "the connection to the mail server failed")
+	switch {
+	case code == authenticationFailed:
+		e = push.Errorf(push.Permanent, "the mail server rejected Parley's credentials (SMTP %d)", code)
+	case code >= 500:
+		e = push.Errorf(push.Permanent, "the mail server rejected the email (SMTP %d)", code)
+	case code >= 400:
+		e = push.Errorf(push.Retry, "the mail server deferred the email (SMTP %d)", code)
+	}
+	e.Cause = cause
+	return e
+}
