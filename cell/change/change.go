@@ -26,8 +26,9 @@ const (
 	Pinned         Kind = 12 // Author pinned Target
 	Unpinned       Kind = 13 // Author unpinned Target
 	Updated        Kind = 14 // Author changed the channel's settings; Text holds them as JSON
+	Expired        Kind = 15 // retention removed Count posts, up to and including Target; see Expiry
 
-	lastKind = Updated
+	lastKind = Expired
 )
 
 // IsPost reports whether a change of this kind creates a message or a reply.
@@ -41,8 +42,8 @@ type Flags uint8
 
 // Change flags.
 const (
-	// Redacted marks a Message, Reply or Edited change whose Text and Mentions were erased because
-	// the message was deleted.
+	// Redacted marks a Message, Reply or Edited change whose Text, Mentions and Files were erased
+	// because the message was deleted or has expired.
 	Redacted Flags = 1 << iota
 	// Broadcast marks a Reply that was also sent to the channel, and the top-level Message at the
 	// next rev that shows it there. That message's Target is the reply.
@@ -92,6 +93,12 @@ type Change struct {
 	// this reaction. For the deletion of a reply, it counts the thread's deleted replies. For an
 	// imported post, it records the import's progress; see followUpBits in package channel.
 	Count uint64
+	// Files lists the attachments of a Message or Reply. An edit keeps them and does not repeat them.
+	// For MessageDeleted, it lists the removed files, with only their IDs set.
+	Files []File
+	// Expiry is set for Expired, and for an imported Reply to an expired root, where Threads holds
+	// the reply itself. It is shared between copies, so never modified.
+	Expiry *Expiry
 
 	// Confirmed is the channel's confirmed head when this change was written. A reader that
 	// bypasses the shard owner may expose changes up to the highest Confirmed it sees.
@@ -112,9 +119,9 @@ func (c Change) TextOf() topology.Rev {
 	}
 }
 
-// WithoutText returns the form that a post or an edit has after its message was deleted.
+// WithoutText returns the form that a post or an edit has after its message was deleted or expired.
 func (c Change) WithoutText() Change {
-	c.Text, c.Mentions = "", nil
+	c.Text, c.Mentions, c.Files = "", nil, nil
 	c.Flags |= Redacted
 	return c
 }

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 
@@ -62,7 +63,7 @@ func (c Change) Check() error {
 	if n := len(c.Mentions) + len(c.Subjects); n > namesMax {
 		return problem.New(problem.TooLarge, "the change refers to %d users; the limit is %d", n, namesMax)
 	}
-	size := len(c.Text)
+	size := len(c.Text) + FilesBytes(c.Files)
 	for _, names := range [][]topology.UserID{c.Mentions, c.Subjects} {
 		for _, n := range names {
 			if size += len(n) + 2; len(n) > idMax || size > sizeMax-4096 {
@@ -70,7 +71,7 @@ func (c Change) Check() error {
 			}
 		}
 	}
-	return nil
+	return cmp.Or(checkFiles(c.Files), c.Expiry.check())
 }
 
 // Decode decodes a change encoded by Append. It returns Internal for corrupt input and Unsupported

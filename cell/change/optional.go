@@ -15,6 +15,10 @@ const (
 	tagTarget = 2
 	tagEmoji  = 3
 	tagCount  = 4
+	tagFiles  = 5
+	tagExpiry = 6
+
+	lastTag = tagExpiry
 )
 
 // IsTagged reports whether c needs encoding version 2, which earlier releases cannot read.
@@ -22,7 +26,7 @@ func (c Change) IsTagged() bool { return c.version() == versionTagged }
 
 // version returns the lowest encoding version that can represent c.
 func (c Change) version() byte {
-	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 {
+	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil {
 		return versionTagged
 	}
 	return versionFixed
@@ -46,6 +50,12 @@ func (c Change) appendOptional(b []byte) []byte {
 	if c.Count != 0 {
 		b = binary.AppendUvarint(append(b, tagCount), c.Count)
 	}
+	if len(c.Files) > 0 {
+		b = appendFiles(append(b, tagFiles), c.Files)
+	}
+	if c.Expiry != nil {
+		b = c.Expiry.appendTo(append(b, tagExpiry))
+	}
 	return b
 }
 
@@ -54,11 +64,11 @@ func (c Change) appendOptional(b []byte) []byte {
 func (r *reader) optional(c *Change) error {
 	for last := uint64(0); len(r.b) > 0; {
 		tag := r.uvarint()
-		if tag > tagCount {
+		if tag > lastTag {
 			return problem.New(problem.Unsupported, "a change in the log has unknown field %d; upgrade this process", tag)
 		}
-		// Only a target can start with a zero byte. Any other zero value would have been omitted.
-		if tag <= last || len(r.b) == 0 || (r.b[0] == 0 && tag != tagTarget) {
+		// Only a target or an expiry can start with a zero byte. Any other zero value would have been omitted.
+		if tag <= last || len(r.b) == 0 || (r.b[0] == 0 && tag != tagTarget && tag != tagExpiry) {
 			r.fail()
 			break
 		}
@@ -75,6 +85,10 @@ func (r *reader) optional(c *Change) error {
 			c.Emoji = r.text(idMax)
 		case tagCount:
 			c.Count = r.uvarint()
+		case tagFiles:
+			c.Files = r.files()
+		case tagExpiry:
+			c.Expiry = r.expiry()
 		}
 	}
 	return nil

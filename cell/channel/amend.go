@@ -45,7 +45,7 @@ type amendOp struct {
 }
 
 func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
-	if err := cmp.Or(a.normalize(), checkKey(a.Key), s.checkUpgraded()); err != nil {
+	if err := cmp.Or(a.normalize(), checkKey(a.Key), s.checkLevel(LevelAmendments)); err != nil {
 		return Amended{}, err
 	}
 	sh, err := s.ownedShard(a.Channel)
@@ -86,7 +86,7 @@ func (a *Amendment) normalize() error {
 		return problem.New(problem.Denied, "cannot edit, react or pin with a service token; use a user's token")
 	case a.Kind == change.Edited:
 		a.Text = text
-		return checkVisibleText(text)
+		return checkCaption("text", text) // prepareTextChange rejects blank text for a message without files
 	case a.Kind == change.Reacted || a.Kind == change.Unreacted:
 		var ok bool
 		if a.Emoji, ok = emoji.Canonical(name); !ok {
@@ -146,7 +146,7 @@ func (op *amendOp) checkDuplicate(c *change.Change) (result, error) {
 }
 
 // load returns a message's state, which stays current until release. Outside of staging, only its
-// target and copyOf may be read.
+// target, copyOf and files may be read.
 func (op *amendOp) load(ctx context.Context, id topology.MessageID) (*messageState, error) {
 	s := op.channel.acquireState(id)
 	op.held = append(op.held, s)
@@ -166,6 +166,11 @@ func (op *amendOp) prepareTextChange(ctx context.Context, s *Server) (err error)
 		return problem.New(problem.Denied, "only the author can edit a message")
 	default:
 		return problem.New(problem.Denied, "only the author or an admin can delete a message")
+	}
+	if op.Kind == change.Edited {
+		if err := checkMessageText(op.Text, op.message.files); err != nil {
+			return err
+		}
 	}
 	twin, err := op.twinID(ctx)
 	if err == nil && twin != "" {

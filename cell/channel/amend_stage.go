@@ -122,7 +122,7 @@ func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
 			c.Mentions, c.Subjects = op.mentions, m.mentions
 		}
 	case change.MessageDeleted:
-		c.Subjects = m.mentions
+		c.Subjects, c.Files = m.mentions, m.files
 		if m.pinned {
 			c.Flags = change.WasPinned
 		}

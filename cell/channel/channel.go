@@ -25,7 +25,8 @@ type Post struct {
 	Key     string        // client_msg_id; empty only for requests from inside the cell
 	Trace   *tracing.Span // nil if the request is not traced
 
-	Broadcast bool // also show the reply in the channel
+	Broadcast bool          // also show the reply in the channel
+	Files     []change.File // attachments that the caller has authorized; Text may then be empty
 }
 
 // Amendment is a request to edit, delete, react to or pin a message or reply.
@@ -37,7 +38,7 @@ type Amendment struct {
 	// Admin allows deleting any message without being a member. The caller must have checked that
 	// the admin may read the channel.
 	Admin   bool
-	Text    string       // Edited
+	Text    string       // Edited; may be empty if the message has files
 	Version topology.Rev // Edited: the expected version (Conflict on mismatch); 0 skips the check
 	Emoji   string       // Reacted, Unreacted: a name or an alias
 	Key     string       // idempotency key; may be empty
@@ -68,6 +69,7 @@ type Imported struct {
 	TS     int64 // µs
 	Text   string
 	Root   topology.Seq
+	Files  []change.File // Text may be empty if there are any
 
 	EditedTS  int64 // µs; 0 if the message was not edited
 	PinnedBy  topology.UserID

@@ -29,7 +29,7 @@ type ClusterConfig struct {
 // only a hint: a server that receives a misrouted request returns NotOwner.
 type Cluster struct {
 	log      *slog.Logger
-	outdated atomic.Int64 // open connections to or from processes of an earlier release
+	outdated [LevelCurrent]atomic.Int64 // open connections to or from processes of earlier releases, by level
 
 	mu      sync.Mutex
 	servers map[topology.ServerID]Peer

@@ -104,7 +104,11 @@ func (s *Server) checkImport(im Import) error {
 		if m.TS > latest {
 			return problem.Field(field("ts"), "is more than 5 minutes in the future")
 		}
-		if err := cmp.Or(checkText(field("text"), m.Text), m.checkFollowUps(field, latest)); err != nil {
+		check := checkText
+		if len(m.Files) > 0 {
+			check = checkCaption
+		}
+		if err := cmp.Or(check(field("text"), m.Text), checkFiles(field("file_ids"), m.Files), m.checkFollowUps(field, latest)); err != nil {
 			return err
 		}
 	}
@@ -114,21 +118,21 @@ func (s *Server) checkImport(im Import) error {
 // measureImport returns the size of a batch in the log, or an error if the log cannot take it.
 func (s *Server) measureImport(im Import) (changes, bytes int, err error) {
 	for i := range im.Messages {
-		changes, bytes = changes+1, bytes+len(im.Messages[i].Text)
+		changes, bytes = changes+1, bytes+len(im.Messages[i].Text)+change.FilesBytes(im.Messages[i].Files)
 		for _, c := range im.Messages[i].followUps() {
-			changes, bytes = changes+1, bytes+len(c.Text)
+			changes, bytes = changes+1, bytes+len(c.Text)+change.FilesBytes(c.Files)
 		}
 		if changes > chat.ImportBatchMax {
 			return 0, 0, problem.Field("messages", "must contain at most %d messages, edits, reactions, pins and broadcasts in total", chat.ImportBatchMax)
 		}
 	}
 	switch {
-	case changes == len(im.Messages):
+	case im.level() == 0:
 		return changes, bytes, nil
 	case bytes > chat.ImportBodyBytesMax:
-		return 0, 0, problem.Field("messages", "must contain at most %d bytes of text; an edit or broadcast repeats the text", chat.ImportBodyBytesMax)
+		return 0, 0, problem.Field("messages", "must contain at most %d bytes of text and file names; an edit or broadcast repeats the text", chat.ImportBodyBytesMax)
 	}
-	return changes, bytes, s.checkUpgraded()
+	return changes, bytes, s.checkLevel(im.level())
 }
 
 // waitForHistory blocks while the history store's lag is over the limit.
@@ -257,7 +261,7 @@ func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology
 	if i == 0 && op.missing > 0 {
 		return op.stageMissing(d, followUps)
 	}
-	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text}
+	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text, Files: m.Files}
 	if m.Broadcast {
 		c.Flags = change.Broadcast
 	}

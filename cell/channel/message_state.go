@@ -27,6 +27,7 @@ type reactionKey struct {
 type messageState struct {
 	target *change.Target
 	copyOf *change.Target // the reply, if this is the top-level copy of a broadcast
+	files  []change.File  // only their IDs
 
 	text           string
 	mentions       []topology.UserID
@@ -44,7 +45,8 @@ type messageState struct {
 
 func newMessageState(m *history.Message) *messageState {
 	s := &messageState{
-		target: m.AsTarget(), copyOf: m.Target, text: m.Text, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
+		target: m.AsTarget(), copyOf: m.Target, files: change.OnlyIDs(m.Files),
+		text: m.Text, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
 		deleted: m.IsDeleted(), pinned: m.PinnedBy != "", deletedReplies: m.DeletedReplies,
 		counts: map[string]uint64{}, reactions: map[reactionKey]bool{},
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -75,7 +76,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 			return change.Change{}, err
 		}
 	}
-	q := newRequest(c, shutCount, 1, len(p.Text), op.stage)
+	q := newRequest(c, shutCount, 1, len(p.Text)+change.FilesBytes(p.Files), op.stage)
 	if p.Trace != nil {
 		q.trace = &commitTrace{span: p.Trace, began: time.Now()}
 	}
@@ -85,18 +86,21 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 
 // checkPost runs the validations that do not depend on the channel's state.
 func (s *Server) checkPost(p Post) error {
-	if err := cmp.Or(checkVisibleText(p.Text), checkKey(p.Key)); err != nil || !p.Broadcast {
+	if err := cmp.Or(checkMessageText(p.Text, p.Files), checkKey(p.Key), checkFiles("file_ids", p.Files)); err != nil {
 		return err
 	}
-	if p.Root == "" {
+	if p.Broadcast && p.Root == "" {
 		return problem.Field("broadcast", "applies only to a reply; set thread_root")
 	}
-	return s.checkUpgraded()
+	return s.checkLevel(p.level())
 }
 
-// checkVisibleText validates the text of a post or an edit. Importers filter out blank messages
-// themselves.
-func checkVisibleText(text string) error {
+// checkMessageText validates the text of a post or an edit, which must be visible unless the message
+// has files. Importers filter out blank messages themselves.
+func checkMessageText(text string, files []change.File) error {
+	if len(files) > 0 {
+		return checkCaption("text", text)
+	}
 	if err := checkText("text", text); err != nil {
 		return err
 	}
@@ -191,9 +195,10 @@ type threadRoot struct {
 }
 
 // checkDuplicate returns the original change c for a retried post, or Conflict if the bodies
-// differ. A deleted message has no text to compare, so it matches any text.
+// differ. A deleted message has no text or files to compare, so it matches any.
 func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
-	if !c.Kind.IsPost() || c.Root != op.Root || c.Flags&change.Redacted == 0 && c.Text != op.Text {
+	same := c.Text == op.Text && slices.Equal(change.FileIDs(c.Files), change.FileIDs(op.Files))
+	if !c.Kind.IsPost() || c.Root != op.Root || c.Flags&change.Redacted == 0 && !same {
 		return change.Change{}, errKeyReused()
 	}
 	return c, nil
@@ -222,7 +227,7 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if err := d.channel.sh.checkStillMember(op.Channel, op.info, op.Author, op.removals); err != nil {
 		return result{}, false, err
 	}
-	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Mentions: op.mentions}
+	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Mentions: op.mentions, Files: op.Files}
 	var n topology.Seq
 	if op.Root != "" {
 		var err error
@@ -254,7 +259,7 @@ func (d *draft) completeBroadcast(reply *change.Change, number uint64) bool {
 	}
 	d.add(change.Change{
 		Kind: change.Message, Flags: change.Broadcast, Author: reply.Author, ClientMsgID: "broadcast:" + string(reply.ID),
-		Text: reply.Text, Target: reply.AsTarget(),
+		Text: reply.Text, Files: reply.Files, Target: reply.AsTarget(),
 	}, 0, number, 0, 0)
 	return true
 }

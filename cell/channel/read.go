@@ -209,7 +209,7 @@ func (sh *shard) readLog(ctx context.Context, ch topology.ChannelRef, from, to t
 func limitBytes(es []entry) []entry {
 	bytes := 0
 	for i := range es {
-		if bytes += len(es[i].Text) + 32*len(es[i].Subjects); bytes > maxChangesBytes && i > 0 {
+		if bytes += len(es[i].Text) + change.FilesBytes(es[i].Files) + 32*len(es[i].Subjects); bytes > maxChangesBytes && i > 0 {
 			return es[:i]
 		}
 	}

@@ -2,7 +2,6 @@ package channel
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -18,10 +17,8 @@ var _ Servers = (*Cluster)(nil)
 // Post implements Servers. A post with an idempotency key is retried after an unknown outcome, and
 // the channel's owner deduplicates it.
 func (c *Cluster) Post(ctx context.Context, p Post) (change.Change, error) {
-	if p.Broadcast { // an outdated owner would ignore the flag
-		if err := c.CheckUpgraded(); err != nil {
-			return change.Change{}, err
-		}
+	if err := c.CheckLevel(p.level()); err != nil {
+		return change.Change{}, err
 	}
 	return callOwner(ctx, c, p.Channel, p.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Post(ctx, p) })
 }
@@ -42,9 +39,7 @@ func (c *Cluster) Member(ctx context.Context, m Member) (change.Change, error) {
 // Import implements Servers. It does not retry after an unknown outcome, because that would turn a
 // success into a Conflict. The caller must check how many messages were imported.
 func (c *Cluster) Import(ctx context.Context, im Import) (uint64, error) {
-	if err := c.CheckUpgraded(); err != nil && slices.ContainsFunc(im.Messages, func(m Imported) bool {
-		return m.EditedTS != 0 || m.PinnedBy != "" || m.Broadcast || len(m.Reactions) > 0 // an outdated owner would drop these
-	}) {
+	if err := c.CheckLevel(im.level()); err != nil {
 		return 0, err
 	}
 	return callOwner(ctx, c, im.Channel, false, func(ctx context.Context, s Peer) (uint64, error) { return s.Import(ctx, im) })
@@ -52,7 +47,7 @@ func (c *Cluster) Import(ctx context.Context, im Import) (uint64, error) {
 
 // Adopt commits changes that were copied from another cell, and returns the channel's head.
 func (c *Cluster) Adopt(ctx context.Context, in Copied) (Head, error) {
-	if err := c.CheckUpgraded(); err != nil && slices.ContainsFunc(in.Changes, change.Change.IsTagged) {
+	if err := c.CheckLevel(levelOf(in.Changes)); err != nil {
 		return Head{}, err
 	}
 	return callOwner(ctx, c, in.Channel, true, func(ctx context.Context, s Peer) (Head, error) { return s.Adopt(ctx, in) })

@@ -3,34 +3,98 @@ package channel
 import (
 	"time"
 
+	"parley/cell/change"
 	"parley/internal/problem"
 )
 
-// TrackOutdated records a connection to a process that cannot read version 2 changes. The caller
-// must call closed once, when the connection ends.
-func (c *Cluster) TrackOutdated() (closed func()) {
-	c.outdated.Add(1)
-	return func() { c.outdated.Add(-1) }
+// Level is a feature level: it identifies the changes that a release can read.
+type Level uint32
+
+// Feature levels. Each includes the previous ones; level 0 reads only version 1 changes.
+const (
+	LevelAmendments Level = 1 // edits, deletions, reactions, pins, broadcasts and channel settings
+	LevelFiles      Level = 2 // attachments and retention
+
+	LevelCurrent = LevelFiles
+)
+
+// levelOf returns the lowest feature level that can read all of cs.
+func levelOf(cs []change.Change) (level Level) {
+	for i := range cs {
+		switch c := &cs[i]; {
+		case len(c.Files) > 0 || c.Expiry != nil:
+			return LevelFiles
+		case c.IsTagged():
+			level = LevelAmendments
+		}
+	}
+	return level
 }
 
-// CheckUpgraded returns Unavailable while a process of an earlier release is connected. Call it
-// before writing a change for which IsTagged is true.
+// TrackLevel records a connection to a process with the given feature level. The caller must call
+// closed once, when the connection ends.
+func (c *Cluster) TrackLevel(level Level) (closed func()) {
+	if level >= LevelCurrent {
+		return func() {}
+	}
+	c.outdated[level].Add(1)
+	return func() { c.outdated[level].Add(-1) }
+}
+
+// TrackOutdated is TrackLevel for level 0.
+func (c *Cluster) TrackOutdated() (closed func()) { return c.TrackLevel(0) }
+
+// CheckLevel returns Unavailable while a process with a lower feature level is connected. Call it
+// before writing data that needs the level.
 //
 // The check protects availability. An outdated process that it misses fails to decode the change,
 // and so cannot serve the channel, but it never skips the change.
-func (c *Cluster) CheckUpgraded() error {
-	if c.outdated.Load() == 0 {
-		return nil
+func (c *Cluster) CheckLevel(level Level) error {
+	for lower := range min(level, LevelCurrent) {
+		if c.outdated[lower].Load() > 0 {
+			return errOutdated()
+		}
 	}
+	return nil
+}
+
+// CheckUpgraded is CheckLevel for LevelAmendments.
+func (c *Cluster) CheckUpgraded() error { return c.CheckLevel(LevelAmendments) }
+
+func errOutdated() error {
 	return &problem.Error{
 		Kind: problem.Unavailable, RetryAfter: time.Minute,
 		Msg: "this feature is unavailable while a process of the cell runs an earlier release; try again after the upgrade",
 	}
 }
 
-func (s *Server) checkUpgraded() error {
+func (s *Server) checkLevel(level Level) error {
 	if c := s.peers.Load(); c != nil {
-		return c.CheckUpgraded()
+		return c.CheckLevel(level)
 	}
 	return nil
+}
+
+// level returns the feature level that the post needs. An outdated owner would ignore its new fields.
+func (p *Post) level() Level {
+	switch {
+	case len(p.Files) > 0:
+		return LevelFiles
+	case p.Broadcast:
+		return LevelAmendments
+	}
+	return 0
+}
+
+// level is like Post.level.
+func (im *Import) level() (level Level) {
+	for i := range im.Messages {
+		switch m := &im.Messages[i]; {
+		case len(m.Files) > 0:
+			return LevelFiles
+		case m.EditedTS != 0 || m.PinnedBy != "" || m.Broadcast || len(m.Reactions) > 0:
+			level = LevelAmendments
+		}
+	}
+	return level
 }

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"parley/cell/channel"
 	cellv1 "parley/internal/gen/parley/cell/v1"
 	"parley/internal/problem"
 )
@@ -76,7 +77,7 @@ func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 		return nil, problem.New(problem.Conflict, "the process at %s has the same name as this one (%s): give each process in a cell a unique name", p.addr, w.GetProcess())
 	}
 	if w.GetLevel() < p.peers.level {
-		context.AfterFunc(ctx, p.peers.cluster.TrackOutdated()) // ctx ends with the connection
+		context.AfterFunc(ctx, p.peers.cluster.TrackLevel(channel.Level(w.GetLevel()))) // ctx ends with the connection
 	}
 	return s, nil
 }

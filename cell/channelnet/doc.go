@@ -26,6 +26,7 @@ import (
 	"crypto/tls"
 	"time"
 
+	"parley/cell/channel"
 	"parley/internal/pki"
 	"parley/internal/problem"
 )
@@ -35,9 +36,9 @@ import (
 // version take over the shards that the others release.
 const Version = 1
 
-// featureLevel identifies the change kinds that this release reads. Peers with a lower level may
-// connect, but the cell writes no version 2 changes while they do (channel.Cluster.CheckUpgraded).
-const featureLevel = 1
+// featureLevel identifies the changes that this release reads. Peers with a lower level may connect,
+// but the cell then writes no changes that they cannot read (channel.Cluster.CheckLevel).
+const featureLevel = uint32(channel.LevelCurrent)
 
 // Limits of a connection.
 const (

@@ -51,7 +51,7 @@ func encodeRefs(refs []topology.ChannelRef) []*cellv1.Channel {
 func postRequest(p channel.Post) *cellv1.Call {
 	return &cellv1.Call{Ask: &cellv1.Call_Post{Post: &cellv1.Post{
 		Channel: encodeRef(p.Channel), Author: []byte(p.Author), Root: []byte(p.Root), Text: []byte(p.Text), Key: []byte(p.Key),
-		Trace: []byte(p.Trace.Parent()), Broadcast: p.Broadcast,
+		Trace: []byte(p.Trace.Parent()), Broadcast: p.Broadcast, Files: encodeFiles(p.Files),
 	}}}
 }
 
@@ -59,7 +59,7 @@ func decodePost(p *cellv1.Post) (channel.Post, error) {
 	ref, err := decodeRef(p.GetChannel())
 	return channel.Post{
 		Channel: ref, Author: topology.UserID(p.GetAuthor()), Root: topology.MessageID(p.GetRoot()), Text: string(p.GetText()), Key: string(p.GetKey()),
-		Broadcast: p.GetBroadcast(),
+		Broadcast: p.GetBroadcast(), Files: decodeFiles(p.GetFiles()),
 	}, err
 }
 
@@ -90,7 +90,7 @@ func importRequest(im channel.Import) *cellv1.Call {
 	out := &cellv1.Import{Channel: encodeRef(im.Channel), From: im.From, AtRev: uint64(im.AtRev), Messages: make([]*cellv1.Imported, len(im.Messages))}
 	for i, m := range im.Messages {
 		out.Messages[i] = &cellv1.Imported{
-			Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root),
+			Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root), Files: encodeFiles(m.Files),
 			EditedTs: m.EditedTS, PinnedBy: []byte(m.PinnedBy), Broadcast: m.Broadcast, Reactions: encodeReactions(m.Reactions),
 		}
 	}
@@ -102,11 +102,30 @@ func decodeImport(im *cellv1.Import) (channel.Import, error) {
 	out := channel.Import{Channel: ref, From: im.GetFrom(), AtRev: topology.Rev(im.GetAtRev()), Messages: make([]channel.Imported, len(im.GetMessages()))}
 	for i, m := range im.GetMessages() {
 		out.Messages[i] = channel.Imported{
-			Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot()),
+			Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot()), Files: decodeFiles(m.GetFiles()),
 			EditedTS: m.GetEditedTs(), PinnedBy: topology.UserID(m.GetPinnedBy()), Broadcast: m.GetBroadcast(), Reactions: decodeReactions(m.GetReactions()),
 		}
 	}
 	return out, err
+}
+
+func encodeFiles(files []change.File) (out []*cellv1.File) {
+	for _, f := range files {
+		out = append(out, &cellv1.File{
+			Id: []byte(f.ID), Name: []byte(f.Name), Type: []byte(f.Type), Size: f.Size, Width: int64(f.Width), Height: int64(f.Height), Thumbnail: f.Thumbnail,
+		})
+	}
+	return out
+}
+
+func decodeFiles(ms []*cellv1.File) (out []change.File) {
+	for _, m := range ms {
+		out = append(out, change.File{
+			ID: topology.FileID(m.GetId()), Name: string(m.GetName()), Type: string(m.GetType()), Size: m.GetSize(),
+			Width: int(m.GetWidth()), Height: int(m.GetHeight()), Thumbnail: m.GetThumbnail(),
+		})
+	}
+	return out
 }
 
 func encodeReactions(rs []history.Reaction) (out []*cellv1.ImportedReaction) {

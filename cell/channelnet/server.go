@@ -134,7 +134,7 @@ func (s *service) Serve(ctx context.Context, st *connect.BidiStream[cellv1.Serve
 	}
 	if m.GetHello().GetLevel() < s.level {
 		s.log.Warn("peer process runs an earlier release; new features are disabled until it is upgraded", "process", string(m.GetHello().GetProcess()))
-		defer s.cluster.TrackOutdated()()
+		defer s.cluster.TrackLevel(channel.Level(m.GetHello().GetLevel()))()
 	}
 	if err := st.Send(&cellv1.ServeResponse{Welcome: &cellv1.Welcome{Version: s.version, Level: s.level, Process: []byte(s.cfg.Process)}}); err != nil {
 		return err

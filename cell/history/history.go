@@ -22,7 +22,7 @@ type Checkpoint struct {
 }
 
 // Message is the current state of a message. Change is the Message or Reply that created it, with
-// the Text and Mentions of the latest edit. Both are empty if the message was deleted.
+// the Text and Mentions of the latest edit. Both, and Files, are empty if the message was deleted.
 type Message struct {
 	change.Change
 	ReplyCount  uint64 // top-level only

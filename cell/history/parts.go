@@ -52,7 +52,7 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	r.parts, r.buf = r.parts[:0], r.buf[:0]
 	var index []IndexUpdate
 	switch c.Kind {
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated:
+	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated, change.Expired:
 	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
 		if c.Target == nil {
 			return Reading{}, problem.New(problem.Internal, "rev %d amends a message but has no target", c.Rev)

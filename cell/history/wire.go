@@ -19,7 +19,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
 		Rev: m.AmendedRev, Version: m.Version(), Deleted: m.IsDeleted(), PinnedBy: m.PinnedBy, DeletedReplyCount: m.DeletedReplies,
-		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0,
+		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0, Files: FilesToWire(m.Files),
 	}
 	if m.Root != "" {
 		root := m.Root
@@ -43,6 +43,14 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 			users = append(users, viewer)
 		}
 		out.Reactions = append(out.Reactions, chat.Reaction{Name: r.Emoji, Count: uint64(len(r.Users)), UserIDs: users})
+	}
+	return out
+}
+
+// FilesToWire converts attachments to the client API format.
+func FilesToWire(files []change.File) (out []chat.File) {
+	for _, f := range files {
+		out = append(out, chat.File(f))
 	}
 	return out
 }

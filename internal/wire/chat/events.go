@@ -144,6 +144,7 @@ type ClientFrame struct {
 	Active            *bool                               `json:"active,omitempty"` // ping only; false means that the user is idle
 
 	UserIDs []topology.UserID `json:"user_ids,omitempty"` // presence_subscribe only
+	FileIDs []topology.FileID `json:"file_ids,omitempty"` // always rejected, because a post with files needs HTTP
 }
 
 // Events returns a zero value of each server event, keyed by event type.
@@ -153,7 +154,7 @@ func Events() map[string]any {
 		TypePresence: PresenceEvent{}, TypeResumed: ResumedEvent{}, TypeReset: ResetEvent{}, TypeAck: AckEvent{}, TypeError: ErrorEvent{},
 		TypePresenceBatch: PresenceBatchEvent{}, TypePresenceSettings: PresenceSettingsEvent{}, TypeUserUpdated: UserUpdatedEvent{},
 		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{},
-		TypeInbox: InboxEvent{}, TypeThreadState: ThreadStateEvent{},
+		TypeInbox: InboxEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 	}

@@ -40,7 +40,7 @@ type Message struct {
 
 // PostRequest is the body of POST /api/v1/channels/{id}/messages.
 type PostRequest struct {
-	Text        string              `json:"text" minLength:"1" maxLength:"40000" doc:"UTF-8 text with at least one visible character"`
+	Text        string              `json:"text" required:"false" maxLength:"40000" doc:"UTF-8 text with at least one visible character, unless the message has files"`
 	ThreadRoot  *topology.MessageID `json:"thread_root,omitempty" nullable:"true" doc:"the top-level message to reply to"`
 	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key that makes the post safe to retry for 24 h; equivalent to the Idempotency-Key header"`
 	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply to the channel"`
@@ -76,7 +76,7 @@ type Reaction struct {
 
 // EditRequest is the body of PATCH …/messages/{message_id}.
 type EditRequest struct {
-	Text    string       `json:"text" minLength:"1" maxLength:"40000" doc:"UTF-8 text with at least one visible character"`
+	Text    string       `json:"text" maxLength:"40000" doc:"UTF-8 text with at least one visible character, unless the message has files"`
 	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
 }
 
@@ -95,7 +95,7 @@ type AmendmentEvent struct {
 	Seq   topology.Seq    `json:"seq" doc:"the message's sequence number in its channel or thread"`
 	By    topology.UserID `json:"by" doc:"the user who made the change"`
 	TS    Timestamp       `json:"ts" format:"date-time"`
-	Text  string          `json:"text,omitempty" doc:"the new text after an edit; omitted if the message has since been deleted"`
+	Text  string          `json:"text,omitempty" doc:"the new text after an edit; omitted if it is empty or the message has since been deleted"`
 	Name  string          `json:"name,omitempty" doc:"the reaction's emoji name"`
 	Count uint64          `json:"count,omitempty" doc:"number of users with this reaction after the change; omitted if zero"`
 

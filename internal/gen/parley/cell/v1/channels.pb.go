@@ -429,6 +429,7 @@ type Call struct {
 	//	*Call_Amend
 	//	*Call_Pins
 	//	*Call_DeletedSeqs
+	//	*Call_Expire
 	//	*Call_Changed
 	Ask           isCall_Ask `protobuf_oneof:"ask"`
 	unknownFields protoimpl.UnknownFields
@@ -637,6 +638,15 @@ func (x *Call) GetDeletedSeqs() *DeletedSeqs {
 	return nil
 }
 
+func (x *Call) GetExpire() *Expire {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_Expire); ok {
+			return x.Expire
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetChanged() *Changed {
 	if x != nil {
 		if x, ok := x.Ask.(*Call_Changed); ok {
@@ -718,6 +728,10 @@ type Call_DeletedSeqs struct {
 	DeletedSeqs *DeletedSeqs `protobuf:"bytes,19,opt,name=deleted_seqs,json=deletedSeqs,proto3,oneof"`
 }
 
+type Call_Expire struct {
+	Expire *Expire `protobuf:"bytes,20,opt,name=expire,proto3,oneof"`
+}
+
 type Call_Changed struct {
 	Changed *Changed `protobuf:"bytes,30,opt,name=changed,proto3,oneof"`
 }
@@ -753,6 +767,8 @@ func (*Call_Amend) isCall_Ask() {}
 func (*Call_Pins) isCall_Ask() {}
 
 func (*Call_DeletedSeqs) isCall_Ask() {}
+
+func (*Call_Expire) isCall_Ask() {}
 
 func (*Call_Changed) isCall_Ask() {}
 
@@ -949,8 +965,9 @@ type Post struct {
 	Text    []byte                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	Key     []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	// A W3C traceparent, if the post is traced.
-	Trace         []byte `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
-	Broadcast     bool   `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
+	Trace         []byte  `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
+	Broadcast     bool    `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
+	Files         []*File `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1034,6 +1051,287 @@ func (x *Post) GetBroadcast() bool {
 	return false
 }
 
+func (x *Post) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type File struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Type          []byte                 `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
+	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	Width         int64                  `protobuf:"varint,5,opt,name=width,proto3" json:"width,omitempty"`
+	Height        int64                  `protobuf:"varint,6,opt,name=height,proto3" json:"height,omitempty"`
+	Thumbnail     bool                   `protobuf:"varint,7,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *File) Reset() {
+	*x = File{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *File) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*File) ProtoMessage() {}
+
+func (x *File) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use File.ProtoReflect.Descriptor instead.
+func (*File) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *File) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *File) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *File) GetType() []byte {
+	if x != nil {
+		return x.Type
+	}
+	return nil
+}
+
+func (x *File) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *File) GetWidth() int64 {
+	if x != nil {
+		return x.Width
+	}
+	return 0
+}
+
+func (x *File) GetHeight() int64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *File) GetThumbnail() bool {
+	if x != nil {
+		return x.Thumbnail
+	}
+	return false
+}
+
+// Expire removes a channel's oldest messages, or only counts them.
+type Expire struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
+	Before        int64                  `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
+	DryRun        bool                   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expire) Reset() {
+	*x = Expire{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expire) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expire) ProtoMessage() {}
+
+func (x *Expire) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expire.ProtoReflect.Descriptor instead.
+func (*Expire) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Expire) GetChannel() *Channel {
+	if x != nil {
+		return x.Channel
+	}
+	return nil
+}
+
+func (x *Expire) GetBefore() int64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *Expire) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type Expired struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      int64                  `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	Bound         *Bound                 `protobuf:"bytes,3,opt,name=bound,proto3" json:"bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expired) Reset() {
+	*x = Expired{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expired) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expired) ProtoMessage() {}
+
+func (x *Expired) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expired.ProtoReflect.Descriptor instead.
+func (*Expired) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Expired) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *Expired) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *Expired) GetBound() *Bound {
+	if x != nil {
+		return x.Bound
+	}
+	return nil
+}
+
+// Bound is the position of a channel's newest expired message or reply.
+type Bound struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rev           uint64                 `protobuf:"varint,1,opt,name=rev,proto3" json:"rev,omitempty"`
+	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Ts            int64                  `protobuf:"varint,3,opt,name=ts,proto3" json:"ts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bound) Reset() {
+	*x = Bound{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bound) ProtoMessage() {}
+
+func (x *Bound) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bound.ProtoReflect.Descriptor instead.
+func (*Bound) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Bound) GetRev() uint64 {
+	if x != nil {
+		return x.Rev
+	}
+	return 0
+}
+
+func (x *Bound) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Bound) GetTs() int64 {
+	if x != nil {
+		return x.Ts
+	}
+	return 0
+}
+
 // Amend edits, deletes, reacts to or pins a message.
 type Amend struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1052,7 +1350,7 @@ type Amend struct {
 
 func (x *Amend) Reset() {
 	*x = Amend{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1362,7 @@ func (x *Amend) String() string {
 func (*Amend) ProtoMessage() {}
 
 func (x *Amend) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[12]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1375,7 @@ func (x *Amend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Amend.ProtoReflect.Descriptor instead.
 func (*Amend) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{12}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Amend) GetChannel() *Channel {
@@ -1154,7 +1452,7 @@ type DeletedSeqs struct {
 
 func (x *DeletedSeqs) Reset() {
 	*x = DeletedSeqs{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1464,7 @@ func (x *DeletedSeqs) String() string {
 func (*DeletedSeqs) ProtoMessage() {}
 
 func (x *DeletedSeqs) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[13]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1477,7 @@ func (x *DeletedSeqs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedSeqs.ProtoReflect.Descriptor instead.
 func (*DeletedSeqs) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{13}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeletedSeqs) GetChannel() *Channel {
@@ -1216,7 +1514,7 @@ type Changed struct {
 
 func (x *Changed) Reset() {
 	*x = Changed{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1526,7 @@ func (x *Changed) String() string {
 func (*Changed) ProtoMessage() {}
 
 func (x *Changed) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[14]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1539,7 @@ func (x *Changed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changed.ProtoReflect.Descriptor instead.
 func (*Changed) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{14}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Changed) GetWorkspace() []byte {
@@ -1285,7 +1583,7 @@ type ShardChanges struct {
 
 func (x *ShardChanges) Reset() {
 	*x = ShardChanges{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1595,7 @@ func (x *ShardChanges) String() string {
 func (*ShardChanges) ProtoMessage() {}
 
 func (x *ShardChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[15]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1608,7 @@ func (x *ShardChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardChanges.ProtoReflect.Descriptor instead.
 func (*ShardChanges) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{15}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ShardChanges) GetShard() uint32 {
@@ -1359,7 +1657,7 @@ type RevRange struct {
 
 func (x *RevRange) Reset() {
 	*x = RevRange{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1669,7 @@ func (x *RevRange) String() string {
 func (*RevRange) ProtoMessage() {}
 
 func (x *RevRange) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[16]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1682,7 @@ func (x *RevRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevRange.ProtoReflect.Descriptor instead.
 func (*RevRange) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{16}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RevRange) GetChannel() []byte {
@@ -1423,7 +1721,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1733,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[17]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1746,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{17}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Member) GetChannel() *Channel {
@@ -1512,7 +1810,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1822,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[18]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1835,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{18}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Import) GetChannel() *Channel {
@@ -1578,13 +1876,14 @@ type Imported struct {
 	PinnedBy      []byte                 `protobuf:"bytes,6,opt,name=pinned_by,json=pinnedBy,proto3" json:"pinned_by,omitempty"`
 	Broadcast     bool                   `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
 	Reactions     []*ImportedReaction    `protobuf:"bytes,8,rep,name=reactions,proto3" json:"reactions,omitempty"`
+	Files         []*File                `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Imported) Reset() {
 	*x = Imported{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1895,7 @@ func (x *Imported) String() string {
 func (*Imported) ProtoMessage() {}
 
 func (x *Imported) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1908,7 @@ func (x *Imported) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Imported.ProtoReflect.Descriptor instead.
 func (*Imported) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Imported) GetAuthor() []byte {
@@ -1668,6 +1967,13 @@ func (x *Imported) GetReactions() []*ImportedReaction {
 	return nil
 }
 
+func (x *Imported) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 type ImportedReaction struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Emoji         []byte                 `protobuf:"bytes,1,opt,name=emoji,proto3" json:"emoji,omitempty"`
@@ -1678,7 +1984,7 @@ type ImportedReaction struct {
 
 func (x *ImportedReaction) Reset() {
 	*x = ImportedReaction{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1996,7 @@ func (x *ImportedReaction) String() string {
 func (*ImportedReaction) ProtoMessage() {}
 
 func (x *ImportedReaction) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +2009,7 @@ func (x *ImportedReaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedReaction.ProtoReflect.Descriptor instead.
 func (*ImportedReaction) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ImportedReaction) GetEmoji() []byte {
@@ -1729,7 +2035,7 @@ type Heads struct {
 
 func (x *Heads) Reset() {
 	*x = Heads{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +2047,7 @@ func (x *Heads) String() string {
 func (*Heads) ProtoMessage() {}
 
 func (x *Heads) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +2060,7 @@ func (x *Heads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heads.ProtoReflect.Descriptor instead.
 func (*Heads) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Heads) GetChannels() []*Channel {
@@ -1775,7 +2081,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +2093,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +2106,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Changes) GetChannel() *Channel {
@@ -1831,13 +2137,14 @@ type Page struct {
 	Forward       bool                   `protobuf:"varint,3,opt,name=forward,proto3" json:"forward,omitempty"`
 	After         uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
 	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	WithExpired   bool                   `protobuf:"varint,6,opt,name=with_expired,json=withExpired,proto3" json:"with_expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +2156,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +2169,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Page) GetChannel() *Channel {
@@ -1900,6 +2207,13 @@ func (x *Page) GetLimit() uint32 {
 	return 0
 }
 
+func (x *Page) GetWithExpired() bool {
+	if x != nil {
+		return x.WithExpired
+	}
+	return false
+}
+
 type Thread struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
@@ -1912,7 +2226,7 @@ type Thread struct {
 
 func (x *Thread) Reset() {
 	*x = Thread{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2238,7 @@ func (x *Thread) String() string {
 func (*Thread) ProtoMessage() {}
 
 func (x *Thread) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2251,7 @@ func (x *Thread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Thread.ProtoReflect.Descriptor instead.
 func (*Thread) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Thread) GetChannel() *Channel {
@@ -1978,7 +2292,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2304,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2317,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Get) GetChannel() *Channel {
@@ -2033,7 +2347,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2359,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2372,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{26}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Adopt) GetChannel() *Channel {
@@ -2104,6 +2418,8 @@ type Answer struct {
 	Amended bool   `protobuf:"varint,10,opt,name=amended,proto3" json:"amended,omitempty"`
 	// Response to deleted_seqs.
 	Seqs []uint64 `protobuf:"varint,11,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	// Response to expire.
+	Expired *Expired `protobuf:"bytes,12,opt,name=expired,proto3" json:"expired,omitempty"`
 	// Response to changed.
 	Shards        []*ShardChanges `protobuf:"bytes,30,rep,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2112,7 +2428,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2440,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2453,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{27}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Answer) GetNumber() uint64 {
@@ -2217,6 +2533,13 @@ func (x *Answer) GetSeqs() []uint64 {
 	return nil
 }
 
+func (x *Answer) GetExpired() *Expired {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
 func (x *Answer) GetShards() []*ShardChanges {
 	if x != nil {
 		return x.Shards
@@ -2231,13 +2554,14 @@ type Head struct {
 	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	Ts            int64                  `protobuf:"varint,4,opt,name=ts,proto3" json:"ts,omitempty"`
 	Deleted       uint64                 `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Expired       *Bound                 `protobuf:"bytes,6,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Head) Reset() {
 	*x = Head{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2573,7 @@ func (x *Head) String() string {
 func (*Head) ProtoMessage() {}
 
 func (x *Head) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2586,7 @@ func (x *Head) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Head.ProtoReflect.Descriptor instead.
 func (*Head) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{28}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Head) GetOwned() bool {
@@ -2300,6 +2624,13 @@ func (x *Head) GetDeleted() uint64 {
 	return 0
 }
 
+func (x *Head) GetExpired() *Bound {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Change        []byte                 `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
@@ -2310,7 +2641,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2653,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2666,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{29}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Event) GetChange() []byte {
@@ -2353,18 +2684,19 @@ func (x *Event) GetPayload() []byte {
 }
 
 type Message struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Change        []byte                 `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
-	ReplyCount    uint64                 `protobuf:"varint,2,opt,name=reply_count,json=replyCount,proto3" json:"reply_count,omitempty"`
-	LastReplyTs   int64                  `protobuf:"varint,3,opt,name=last_reply_ts,json=lastReplyTs,proto3" json:"last_reply_ts,omitempty"`
-	Parts         []*Part                `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Change         []byte                 `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	ReplyCount     uint64                 `protobuf:"varint,2,opt,name=reply_count,json=replyCount,proto3" json:"reply_count,omitempty"`
+	LastReplyTs    int64                  `protobuf:"varint,3,opt,name=last_reply_ts,json=lastReplyTs,proto3" json:"last_reply_ts,omitempty"`
+	Parts          []*Part                `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	ExpiredReplies uint64                 `protobuf:"varint,5,opt,name=expired_replies,json=expiredReplies,proto3" json:"expired_replies,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2708,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2721,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{30}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Message) GetChange() []byte {
@@ -2420,6 +2752,13 @@ func (x *Message) GetParts() []*Part {
 	return nil
 }
 
+func (x *Message) GetExpiredReplies() uint64 {
+	if x != nil {
+		return x.ExpiredReplies
+	}
+	return 0
+}
+
 // Part is a stored edit, deletion, reaction or pin of a message.
 type Part struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2431,7 +2770,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2782,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2795,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{31}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Part) GetName() []byte {
@@ -2487,7 +2826,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2838,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2851,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{32}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Problem) GetKind() []byte {
@@ -2579,7 +2918,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04Held\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\fR\x06server\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x16\n" +
-	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\x86\a\n" +
+	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\xb8\a\n" +
 	"\x04Call\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\fR\x06server\x12\x17\n" +
@@ -2600,7 +2939,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04shut\x18\x10 \x01(\v2\x15.parley.cell.v1.HeadsH\x00R\x04shut\x12-\n" +
 	"\x05amend\x18\x11 \x01(\v2\x15.parley.cell.v1.AmendH\x00R\x05amend\x12-\n" +
 	"\x04pins\x18\x12 \x01(\v2\x17.parley.cell.v1.ChannelH\x00R\x04pins\x12@\n" +
-	"\fdeleted_seqs\x18\x13 \x01(\v2\x1b.parley.cell.v1.DeletedSeqsH\x00R\vdeletedSeqs\x123\n" +
+	"\fdeleted_seqs\x18\x13 \x01(\v2\x1b.parley.cell.v1.DeletedSeqsH\x00R\vdeletedSeqs\x120\n" +
+	"\x06expire\x18\x14 \x01(\v2\x16.parley.cell.v1.ExpireH\x00R\x06expire\x123\n" +
 	"\achanged\x18\x1e \x01(\v2\x17.parley.cell.v1.ChangedH\x00R\achangedB\x05\n" +
 	"\x03ask\"\x06\n" +
 	"\x04Ping\"\x06\n" +
@@ -2613,7 +2953,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
-	"\achannel\x18\x03 \x01(\fR\achannel\"\xbf\x01\n" +
+	"\achannel\x18\x03 \x01(\fR\achannel\"\xeb\x01\n" +
 	"\x04Post\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\fR\x06author\x12\x12\n" +
@@ -2621,7 +2961,28 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\fR\x04text\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x14\n" +
 	"\x05trace\x18\x06 \x01(\fR\x05trace\x12\x1c\n" +
-	"\tbroadcast\x18\a \x01(\bR\tbroadcast\"\xe8\x01\n" +
+	"\tbroadcast\x18\a \x01(\bR\tbroadcast\x12*\n" +
+	"\x05files\x18\b \x03(\v2\x14.parley.cell.v1.FileR\x05files\"\x9e\x01\n" +
+	"\x04File\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\x12\x12\n" +
+	"\x04type\x18\x03 \x01(\fR\x04type\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x14\n" +
+	"\x05width\x18\x05 \x01(\x03R\x05width\x12\x16\n" +
+	"\x06height\x18\x06 \x01(\x03R\x06height\x12\x1c\n" +
+	"\tthumbnail\x18\a \x01(\bR\tthumbnail\"l\n" +
+	"\x06Expire\x121\n" +
+	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
+	"\x06before\x18\x02 \x01(\x03R\x06before\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"f\n" +
+	"\aExpired\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x03R\bmessages\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12+\n" +
+	"\x05bound\x18\x03 \x01(\v2\x15.parley.cell.v1.BoundR\x05bound\";\n" +
+	"\x05Bound\x12\x10\n" +
+	"\x03rev\x18\x01 \x01(\x04R\x03rev\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x0e\n" +
+	"\x02ts\x18\x03 \x01(\x03R\x02ts\"\xe8\x01\n" +
 	"\x05Amend\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -2665,7 +3026,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x124\n" +
 	"\bmessages\x18\x03 \x03(\v2\x18.parley.cell.v1.ImportedR\bmessages\x12\x15\n" +
-	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"\xf2\x01\n" +
+	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"\x9e\x02\n" +
 	"\bImported\x12\x16\n" +
 	"\x06author\x18\x01 \x01(\fR\x06author\x12\x0e\n" +
 	"\x02ts\x18\x02 \x01(\x03R\x02ts\x12\x12\n" +
@@ -2674,7 +3035,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\tedited_ts\x18\x05 \x01(\x03R\beditedTs\x12\x1b\n" +
 	"\tpinned_by\x18\x06 \x01(\fR\bpinnedBy\x12\x1c\n" +
 	"\tbroadcast\x18\a \x01(\bR\tbroadcast\x12>\n" +
-	"\treactions\x18\b \x03(\v2 .parley.cell.v1.ImportedReactionR\treactions\">\n" +
+	"\treactions\x18\b \x03(\v2 .parley.cell.v1.ImportedReactionR\treactions\x12*\n" +
+	"\x05files\x18\t \x03(\v2\x14.parley.cell.v1.FileR\x05files\">\n" +
 	"\x10ImportedReaction\x12\x14\n" +
 	"\x05emoji\x18\x01 \x01(\fR\x05emoji\x12\x14\n" +
 	"\x05users\x18\x02 \x03(\fR\x05users\"<\n" +
@@ -2683,13 +3045,14 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\aChanges\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\x97\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xba\x01\n" +
 	"\x04Page\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x12\x18\n" +
 	"\aforward\x18\x03 \x01(\bR\aforward\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"{\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\x12!\n" +
+	"\fwith_expired\x18\x06 \x01(\bR\vwithExpired\"{\n" +
 	"\x06Thread\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\fR\x04root\x12\x14\n" +
@@ -2701,7 +3064,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05Adopt\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\fR\achanges\x12\x16\n" +
-	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xa3\x03\n" +
+	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xd6\x03\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\aproblem\x18\x02 \x01(\v2\x17.parley.cell.v1.ProblemR\aproblem\x12\x1a\n" +
@@ -2714,23 +3077,26 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x03rev\x18\t \x01(\x04R\x03rev\x12\x18\n" +
 	"\aamended\x18\n" +
 	" \x01(\bR\aamended\x12\x12\n" +
-	"\x04seqs\x18\v \x03(\x04R\x04seqs\x124\n" +
-	"\x06shards\x18\x1e \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"j\n" +
+	"\x04seqs\x18\v \x03(\x04R\x04seqs\x121\n" +
+	"\aexpired\x18\f \x01(\v2\x17.parley.cell.v1.ExpiredR\aexpired\x124\n" +
+	"\x06shards\x18\x1e \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"\x9b\x01\n" +
 	"\x04Head\x12\x14\n" +
 	"\x05owned\x18\x01 \x01(\bR\x05owned\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x0e\n" +
 	"\x02ts\x18\x04 \x01(\x03R\x02ts\x12\x18\n" +
-	"\adeleted\x18\x05 \x01(\x04R\adeleted\"9\n" +
+	"\adeleted\x18\x05 \x01(\x04R\adeleted\x12/\n" +
+	"\aexpired\x18\x06 \x01(\v2\x15.parley.cell.v1.BoundR\aexpired\"9\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"\x92\x01\n" +
+	"\apayload\x18\x02 \x01(\fR\apayload\"\xbb\x01\n" +
 	"\aMessage\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\fR\x06change\x12\x1f\n" +
 	"\vreply_count\x18\x02 \x01(\x04R\n" +
 	"replyCount\x12\"\n" +
 	"\rlast_reply_ts\x18\x03 \x01(\x03R\vlastReplyTs\x12*\n" +
-	"\x05parts\x18\x04 \x03(\v2\x14.parley.cell.v1.PartR\x05parts\"2\n" +
+	"\x05parts\x18\x04 \x03(\v2\x14.parley.cell.v1.PartR\x05parts\x12'\n" +
+	"\x0fexpired_replies\x18\x05 \x01(\x04R\x0eexpiredReplies\"2\n" +
 	"\x04Part\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\fR\x06change\"\x83\x01\n" +
@@ -2755,7 +3121,7 @@ func file_parley_cell_v1_channels_proto_rawDescGZIP() []byte {
 	return file_parley_cell_v1_channels_proto_rawDescData
 }
 
-var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_parley_cell_v1_channels_proto_goTypes = []any{
 	(*ServeRequest)(nil),     // 0: parley.cell.v1.ServeRequest
 	(*ServeResponse)(nil),    // 1: parley.cell.v1.ServeResponse
@@ -2769,81 +3135,92 @@ var file_parley_cell_v1_channels_proto_goTypes = []any{
 	(*Free)(nil),             // 9: parley.cell.v1.Free
 	(*Channel)(nil),          // 10: parley.cell.v1.Channel
 	(*Post)(nil),             // 11: parley.cell.v1.Post
-	(*Amend)(nil),            // 12: parley.cell.v1.Amend
-	(*DeletedSeqs)(nil),      // 13: parley.cell.v1.DeletedSeqs
-	(*Changed)(nil),          // 14: parley.cell.v1.Changed
-	(*ShardChanges)(nil),     // 15: parley.cell.v1.ShardChanges
-	(*RevRange)(nil),         // 16: parley.cell.v1.RevRange
-	(*Member)(nil),           // 17: parley.cell.v1.Member
-	(*Import)(nil),           // 18: parley.cell.v1.Import
-	(*Imported)(nil),         // 19: parley.cell.v1.Imported
-	(*ImportedReaction)(nil), // 20: parley.cell.v1.ImportedReaction
-	(*Heads)(nil),            // 21: parley.cell.v1.Heads
-	(*Changes)(nil),          // 22: parley.cell.v1.Changes
-	(*Page)(nil),             // 23: parley.cell.v1.Page
-	(*Thread)(nil),           // 24: parley.cell.v1.Thread
-	(*Get)(nil),              // 25: parley.cell.v1.Get
-	(*Adopt)(nil),            // 26: parley.cell.v1.Adopt
-	(*Answer)(nil),           // 27: parley.cell.v1.Answer
-	(*Head)(nil),             // 28: parley.cell.v1.Head
-	(*Event)(nil),            // 29: parley.cell.v1.Event
-	(*Message)(nil),          // 30: parley.cell.v1.Message
-	(*Part)(nil),             // 31: parley.cell.v1.Part
-	(*Problem)(nil),          // 32: parley.cell.v1.Problem
+	(*File)(nil),             // 12: parley.cell.v1.File
+	(*Expire)(nil),           // 13: parley.cell.v1.Expire
+	(*Expired)(nil),          // 14: parley.cell.v1.Expired
+	(*Bound)(nil),            // 15: parley.cell.v1.Bound
+	(*Amend)(nil),            // 16: parley.cell.v1.Amend
+	(*DeletedSeqs)(nil),      // 17: parley.cell.v1.DeletedSeqs
+	(*Changed)(nil),          // 18: parley.cell.v1.Changed
+	(*ShardChanges)(nil),     // 19: parley.cell.v1.ShardChanges
+	(*RevRange)(nil),         // 20: parley.cell.v1.RevRange
+	(*Member)(nil),           // 21: parley.cell.v1.Member
+	(*Import)(nil),           // 22: parley.cell.v1.Import
+	(*Imported)(nil),         // 23: parley.cell.v1.Imported
+	(*ImportedReaction)(nil), // 24: parley.cell.v1.ImportedReaction
+	(*Heads)(nil),            // 25: parley.cell.v1.Heads
+	(*Changes)(nil),          // 26: parley.cell.v1.Changes
+	(*Page)(nil),             // 27: parley.cell.v1.Page
+	(*Thread)(nil),           // 28: parley.cell.v1.Thread
+	(*Get)(nil),              // 29: parley.cell.v1.Get
+	(*Adopt)(nil),            // 30: parley.cell.v1.Adopt
+	(*Answer)(nil),           // 31: parley.cell.v1.Answer
+	(*Head)(nil),             // 32: parley.cell.v1.Head
+	(*Event)(nil),            // 33: parley.cell.v1.Event
+	(*Message)(nil),          // 34: parley.cell.v1.Message
+	(*Part)(nil),             // 35: parley.cell.v1.Part
+	(*Problem)(nil),          // 36: parley.cell.v1.Problem
 }
 var file_parley_cell_v1_channels_proto_depIdxs = []int32{
 	2,  // 0: parley.cell.v1.ServeRequest.hello:type_name -> parley.cell.v1.Hello
 	6,  // 1: parley.cell.v1.ServeRequest.calls:type_name -> parley.cell.v1.Call
 	3,  // 2: parley.cell.v1.ServeResponse.welcome:type_name -> parley.cell.v1.Welcome
-	32, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
-	27, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
+	36, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
+	31, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
 	4,  // 5: parley.cell.v1.ServeResponse.holdings:type_name -> parley.cell.v1.Holdings
 	5,  // 6: parley.cell.v1.Holdings.servers:type_name -> parley.cell.v1.Held
 	7,  // 7: parley.cell.v1.Call.ping:type_name -> parley.cell.v1.Ping
 	8,  // 8: parley.cell.v1.Call.wake:type_name -> parley.cell.v1.Wake
 	9,  // 9: parley.cell.v1.Call.free:type_name -> parley.cell.v1.Free
 	11, // 10: parley.cell.v1.Call.post:type_name -> parley.cell.v1.Post
-	17, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
-	18, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
-	21, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
-	22, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
-	23, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
-	24, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
-	25, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
-	26, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
-	21, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
-	12, // 20: parley.cell.v1.Call.amend:type_name -> parley.cell.v1.Amend
+	21, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
+	22, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
+	25, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
+	26, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
+	27, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
+	28, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
+	29, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
+	30, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
+	25, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
+	16, // 20: parley.cell.v1.Call.amend:type_name -> parley.cell.v1.Amend
 	10, // 21: parley.cell.v1.Call.pins:type_name -> parley.cell.v1.Channel
-	13, // 22: parley.cell.v1.Call.deleted_seqs:type_name -> parley.cell.v1.DeletedSeqs
-	14, // 23: parley.cell.v1.Call.changed:type_name -> parley.cell.v1.Changed
-	10, // 24: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
-	10, // 25: parley.cell.v1.Amend.channel:type_name -> parley.cell.v1.Channel
-	10, // 26: parley.cell.v1.DeletedSeqs.channel:type_name -> parley.cell.v1.Channel
-	15, // 27: parley.cell.v1.Changed.shards:type_name -> parley.cell.v1.ShardChanges
-	16, // 28: parley.cell.v1.ShardChanges.ranges:type_name -> parley.cell.v1.RevRange
-	10, // 29: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
-	10, // 30: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
-	19, // 31: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
-	20, // 32: parley.cell.v1.Imported.reactions:type_name -> parley.cell.v1.ImportedReaction
-	10, // 33: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
-	10, // 34: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
-	10, // 35: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
-	10, // 36: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
-	10, // 37: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
-	10, // 38: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
-	32, // 39: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
-	28, // 40: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
-	29, // 41: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
-	30, // 42: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
-	15, // 43: parley.cell.v1.Answer.shards:type_name -> parley.cell.v1.ShardChanges
-	31, // 44: parley.cell.v1.Message.parts:type_name -> parley.cell.v1.Part
-	0,  // 45: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
-	1,  // 46: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
-	46, // [46:47] is the sub-list for method output_type
-	45, // [45:46] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	17, // 22: parley.cell.v1.Call.deleted_seqs:type_name -> parley.cell.v1.DeletedSeqs
+	13, // 23: parley.cell.v1.Call.expire:type_name -> parley.cell.v1.Expire
+	18, // 24: parley.cell.v1.Call.changed:type_name -> parley.cell.v1.Changed
+	10, // 25: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
+	12, // 26: parley.cell.v1.Post.files:type_name -> parley.cell.v1.File
+	10, // 27: parley.cell.v1.Expire.channel:type_name -> parley.cell.v1.Channel
+	15, // 28: parley.cell.v1.Expired.bound:type_name -> parley.cell.v1.Bound
+	10, // 29: parley.cell.v1.Amend.channel:type_name -> parley.cell.v1.Channel
+	10, // 30: parley.cell.v1.DeletedSeqs.channel:type_name -> parley.cell.v1.Channel
+	19, // 31: parley.cell.v1.Changed.shards:type_name -> parley.cell.v1.ShardChanges
+	20, // 32: parley.cell.v1.ShardChanges.ranges:type_name -> parley.cell.v1.RevRange
+	10, // 33: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
+	10, // 34: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
+	23, // 35: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
+	24, // 36: parley.cell.v1.Imported.reactions:type_name -> parley.cell.v1.ImportedReaction
+	12, // 37: parley.cell.v1.Imported.files:type_name -> parley.cell.v1.File
+	10, // 38: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
+	10, // 39: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
+	10, // 40: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
+	10, // 41: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
+	10, // 42: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
+	10, // 43: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
+	36, // 44: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
+	32, // 45: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
+	33, // 46: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
+	34, // 47: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
+	14, // 48: parley.cell.v1.Answer.expired:type_name -> parley.cell.v1.Expired
+	19, // 49: parley.cell.v1.Answer.shards:type_name -> parley.cell.v1.ShardChanges
+	15, // 50: parley.cell.v1.Head.expired:type_name -> parley.cell.v1.Bound
+	35, // 51: parley.cell.v1.Message.parts:type_name -> parley.cell.v1.Part
+	0,  // 52: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
+	1,  // 53: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
+	53, // [53:54] is the sub-list for method output_type
+	52, // [52:53] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_parley_cell_v1_channels_proto_init() }
@@ -2868,6 +3245,7 @@ func file_parley_cell_v1_channels_proto_init() {
 		(*Call_Amend)(nil),
 		(*Call_Pins)(nil),
 		(*Call_DeletedSeqs)(nil),
+		(*Call_Expire)(nil),
 		(*Call_Changed)(nil),
 	}
 	type x struct{}
@@ -2876,7 +3254,7 @@ func file_parley_cell_v1_channels_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_cell_v1_channels_proto_rawDesc), len(file_parley_cell_v1_channels_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
