@@ -178,6 +178,13 @@ command_logs() {
     if [[ -e $log ]]; then tail -n "$option_lines" "$log"; fi
   done
 }
+# command_path ENGINE serves tests that start a server of their own, on ports that they choose.
+command_path() {
+  local home=/
+  engine=$1
+  has_hook program || usage_error "path requires mailpit or seaweedfs, got '$1'"
+  (hook program) 2>/dev/null || { install_engines "$1" >&2; hook program; }
+}
 command_env() { read_layout; print_env; }
 command_nodetool() {
   read_layout

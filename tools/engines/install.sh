@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs engines with apt-get and Maven, skipping those already installed.
+# Installs engines with apt-get, Maven and micromamba, skipping those already installed.
 
 # need_packages COMMAND:PACKAGE…: installs the packages of the commands that are missing.
 need_packages() {
@@ -70,6 +70,7 @@ plugin=org.apache.maven.plugins:maven-dependency-plugin:$maven_dependency_plugin
 fetch_jars() {
   local target=$1 pom group artifact version status=0
   shift
+  need_packages mvn:maven
   pom=$(mktemp -d)
   {
     say '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
@@ -87,11 +88,22 @@ fetch_jars() {
 # checksum, because the repository does not publish one for every archive.
 fetch_archive() {
   local archive
+  need_packages mvn:maven
   mvn_quiet "$plugin:copy" -Dartifact="$2" -DoutputDirectory="$1/archive" || return 1
   archive=("$1"/archive/*)
   sha256sum --quiet -c <<<"$3  ${archive[0]}" || return 1
   rm -rf "$1/archive"
   mvn_quiet "$plugin:unpack" -Dartifact="$2" -DoutputDirectory="$1"
+}
+
+# fetch_program DIRECTORY PACKAGE=VERSION PROGRAM copies one program out of a conda-forge package. The
+# program must need no libraries other than the system's.
+fetch_program() {
+  local client
+  client=$(command -v micromamba || command -v mamba || command -v conda) ||
+    die "cannot download $2 from conda-forge: install micromamba, mamba or conda, or copy $3 into ${1%.part}"
+  "$client" create -y -q -p "$1/prefix" --override-channels -c conda-forge --no-deps "$2" >/dev/null &&
+    cp "$1/prefix/bin/$3" "$1/$3" && rm -rf "$1/prefix"
 }
 
 # ensure_cached NAME COMMAND ARGUMENT… runs `COMMAND DIRECTORY ARGUMENT…` unless NAME is already cached.
@@ -100,10 +112,9 @@ ensure_cached() {
   local name=$1 part=$cache/$1.part t
   [[ ! -d $cache/$name ]] || return 0
   t=$(now_ms)
-  need_packages mvn:maven
   rm -rf "$part"
   mkdir -p "$part"
-  "$2" "$part" "${@:3}" || die "failed to download $name; see the Maven output above"
+  "$2" "$part" "${@:3}" || die "failed to download $name; see the output above"
   chmod -R a+rX "$part"
   mv "$part" "$cache/$name"
   say "downloaded $name in $(since "$t")"
@@ -124,8 +135,10 @@ install_engines() {
   flock -w 900 9 || die "timed out waiting for another installation to release $cache/.lock"
   need_packages pgrep:procps curl:curl
   ensure_user
-  ensure_java
-  for engine in "$@"; do hook install; done
+  for engine in "$@"; do
+    if [[ $engine =~ ^(cassandra|kafka|elasticsearch)$ ]]; then ensure_java; fi
+    hook install
+  done
   exec 9>&-
   say "installed in $cache: $*"
 }

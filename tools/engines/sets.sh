@@ -1,14 +1,15 @@
 # shellcheck shell=bash
 # Defines the engines, nodes and addresses of each set. Cassandra and Kafka node k uses the set's kth
-# address, and all other engines use the first. Every set uses the same ports.
+# address, and all other engines use the first. Every set uses the same ports, except
+# for SeaweedFS.
 
 all_sets=(suite suite3 cell-1 cell-2)
 
 set_engines() {
   case $1 in
-    suite) say cassandra kafka redis redis-cluster postgres elasticsearch ;;
+    suite) say cassandra kafka redis redis-cluster postgres elasticsearch seaweedfs mailpit ;;
     suite3) say cassandra kafka ;;
-    cell-*) say cassandra kafka redis postgres elasticsearch ;;
+    cell-*) say cassandra kafka redis postgres elasticsearch seaweedfs ;;
   esac
 }
 
@@ -117,13 +118,17 @@ print_env() {
     value=$(endpoints "$e")
     if has_hook url; then value=$(use_node "$e-1"; hook url); fi
     say "export PARLEY_TEST_${name//-/_}=$value"
+    if has_hook variables; then (use_node "$e-1"; hook variables) | sed 's/^/export PARLEY_TEST_/'; fi
   done
   say "export PARLEY_TEST_ENGINES=$self"
   say "export PARLEY_TEST_SET=$set"
 }
 print_addresses() {
   local e
-  for e in $(set_engines "$set"); do say "${e//-/_}=$(endpoints "$e")"; done
+  for e in $(set_engines "$set"); do
+    say "${e//-/_}=$(endpoints "$e")"
+    (use_node "$e-1"; if has_hook addresses; then hook addresses; fi)
+  done
   if [[ -e $dir/postgres-password ]]; then
     say "postgres_user=parley" "postgres_database=parley" "postgres_password_file=$dir/postgres-password" | tr ' ' '\n'
   fi

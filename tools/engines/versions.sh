@@ -10,6 +10,10 @@ elasticsearch_version=8.19.8
 elasticsearch_sha256=8d943e94cef02cbceb6e39cd00175bb04e5f882fa32783a473880b8691a54376 # archive checksum; update it with the version
 maven_dependency_plugin=3.8.1
 
+# conda-forge packages.
+seaweedfs_version=4.18
+mailpit_version=1.30.1
+
 # Distribution packages. The OS release determines their minor versions.
 java_major=17             # Cassandra 5.0 runs on 11 and 17, Kafka 4 needs 17
 java_package=openjdk-17-jre-headless
