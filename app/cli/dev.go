@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"parley/app/devcluster"
 	"parley/internal/topology"
@@ -31,6 +32,7 @@ func devCommand() *cobra.Command {
 	f.BoolVar(&c.TLS, "tls", c.TLS, "serve clients over TLS, using the development CA in DATA/ca/ca.pem")
 	f.BoolVar(&c.Admin, "admin", c.Admin, "serve health checks, metrics and profiles on a separate port per role (listed in dev.json)")
 	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "simulated round-trip time between regions, e.g. 90ms for a transatlantic link")
+	addNotificationFlags(f, &c.Notifications)
 	ephemeral := f.Bool("ephemeral", false, "use a temporary data directory and remove it on exit")
 	level := f.String("log", "warn", "log level: debug, info, warn or error")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -55,6 +57,17 @@ func devCommand() *cobra.Command {
 		return devcluster.Run(cmd.Context(), c, log, func(info devcluster.Info) { info.Print(cmd.OutOrStdout(), programName(cmd), c.Data) })
 	}
 	return cmd
+}
+
+func addNotificationFlags(f *pflag.FlagSet, n *devcluster.Notifications) {
+	f.StringVar(&n.SMTP, "smtp", "", "send mail to the SMTP server at `HOST:PORT` instead of writing it to DATA/mail")
+	f.StringVar(&n.SMTPSecurity, "smtp-security", "", "starttls, tls or none (default: starttls on port 587, tls on port 465, otherwise none)")
+	f.StringVar(&n.SMTPUser, "smtp-user", "", "user name for the SMTP server")
+	f.StringVar(&n.SMTPPasswordFile, "smtp-password-file", "", "file containing the password for the SMTP server")
+	f.StringVar(&n.MailFrom, "mail-from", n.MailFrom, "sender of outgoing mail")
+	f.DurationVar(&n.PushDelay, "push-delay", n.PushDelay, "time in which a user can read a message before it is pushed")
+	f.DurationVar(&n.EmailDelay, "email-delay", n.EmailDelay, "time from the first unread message to its email digest")
+	f.BoolVar(&n.AllowPrivatePush, "allow-private-push", false, "accept Web Push endpoints at private addresses and without TLS, such as a test's mock service")
 }
 
 func regionNames(rs []topology.RegionID) []string {

@@ -222,6 +222,7 @@ func (w *cluster) cellParts() []runner {
 				cfg := roles.DefaultCell()
 				cfg.Process, cfg.WorkspacePostsPerS = w.process(string(c.id), dir, r.id), 0
 				cfg.ID, cfg.Region, cfg.Etcd, cfg.Servers = c.id, r.id, []string{r.etcdClient}, c.servers
+				w.configureNotifications(&cfg.Notifications)
 				for _, g := range c.gateways {
 					cfg.Gateways = append(cfg.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.link, APIAddr: g.api})
 				}

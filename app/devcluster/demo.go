@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -80,7 +81,15 @@ func (d *demo) setup(ctx context.Context) (Info, error) {
 	if abs, err := filepath.Abs(info.CA); err == nil {
 		info.CA = abs
 	}
-	info.PlainHTTP = true
+	info.PlainHTTP, info.SMTP = true, d.Notifications.SMTP
+	if info.MailFolder = d.mailFolder(); info.MailFolder != "" {
+		if abs, err := filepath.Abs(info.MailFolder); err == nil {
+			info.MailFolder = abs
+		}
+		if err := os.MkdirAll(info.MailFolder, 0o700); err != nil {
+			return info, err
+		}
+	}
 	if err := d.registerTopology(ctx); err != nil {
 		return info, err
 	}
@@ -253,7 +262,7 @@ func (d *demo) token(ctx context.Context, workspace string, user topology.UserID
 func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	var want []chat.NewUser
 	for i, name := range ws.users {
-		want = append(want, chat.NewUser{Name: name, DisplayName: name, Admin: i == 0})
+		want = append(want, chat.NewUser{Name: name, DisplayName: name, Email: name + "@example.com", Admin: i == 0})
 	}
 	var made []chat.User
 	err := retry(ctx, func(ctx context.Context) (err error) {

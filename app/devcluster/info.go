@@ -19,9 +19,11 @@ type Info struct {
 	Control       []string        `json:"control"`
 	CA            string          `json:"ca"` // path of the CA certificate for HTTPS
 	OperatorToken string          `json:"operator_token"`
-	PlainHTTP     bool            `json:"plain_http"`      // control nodes also accept plain HTTP from localhost
-	Console       string          `json:"-"`               // single-use sign-in link for the operator console
-	Admin         []AdminInfo     `json:"admin,omitempty"` // with --admin
+	PlainHTTP     bool            `json:"plain_http"`            // control nodes also accept plain HTTP from localhost
+	Console       string          `json:"-"`                     // single-use sign-in link for the operator console
+	Admin         []AdminInfo     `json:"admin,omitempty"`       // with --admin
+	MailFolder    string          `json:"mail_folder,omitempty"` // where the cells write mail, without --smtp
+	SMTP          string          `json:"smtp,omitempty"`        // with --smtp
 	Workspaces    []WorkspaceInfo `json:"workspaces"`
 }
 
@@ -119,6 +121,11 @@ func (i Info) Print(w io.Writer, program, dataDir string) {
 		fmt.Fprintln(t)
 	}
 	_ = t.Flush() // the banner is best effort
+	if i.MailFolder != "" {
+		fmt.Fprintf(w, "Outgoing mail is written to %s (send it with --smtp HOST:PORT).\n", i.MailFolder)
+	} else if i.SMTP != "" {
+		fmt.Fprintf(w, "Outgoing mail is sent to the SMTP server %s.\n", i.SMTP)
+	}
 	fmt.Fprintln(w, "Single-use browser sign-in links (create more with parley user link):")
 	for _, ws := range i.Workspaces {
 		for _, u := range ws.Users {

@@ -33,7 +33,8 @@ type Config struct {
 	TLS           bool // serve clients over TLS
 	Admin         bool // serve health checks, metrics and profiles on a separate port per role
 	// RoundTrip is the simulated round-trip time between regions, 0 to 2 s.
-	RoundTrip time.Duration
+	RoundTrip     time.Duration
+	Notifications Notifications
 }
 
 // Default returns a configuration of two regions, each with two cells and one edge.
@@ -41,6 +42,7 @@ func Default() Config {
 	return Config{
 		Regions: []topology.RegionID{"eu", "us"}, Cells: 2, Edges: 1, Gateways: 2, Servers: 2,
 		Data: "data", PortBase: 8400,
+		Notifications: Notifications{PushDelay: time.Second, EmailDelay: 5 * time.Second, MailFrom: DefaultMailFrom},
 	}
 }
 
@@ -73,7 +75,7 @@ func (c Config) Validate() error {
 	check(c.PortBase == 0 || (c.PortBase >= 1024 && c.PortBase <= 65000), "port-base", "must be 0 or 1024 to 65000")
 	check(c.RoundTrip >= 0 && c.RoundTrip <= maxRoundTrip, "round-trip", "must be between 0 and %s", maxRoundTrip)
 	check(c.Data != "", "data", "is required")
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.Notifications.validate()...)...)
 }
 
 // controlNodes is the smallest control plane size that tolerates one node failure.
