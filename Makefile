@@ -50,7 +50,13 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 	$(MAKE) e2e-short DRILLS="$(SMOKE_DRILLS)"
 
 .PHONY: test-all
-test-all: unit sim walk e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
+test-all: test-tools unit sim walk e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+
+.PHONY: test-tools
+test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
+	tools/engines/engines path mailpit
+	tools/engines/engines path http-ece
 
 # SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
 # tests several times slower and checks none of our code.

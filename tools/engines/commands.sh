@@ -178,11 +178,11 @@ command_logs() {
     if [[ -e $log ]]; then tail -n "$option_lines" "$log"; fi
   done
 }
-# command_path ENGINE serves tests that start a server of their own, on ports that they choose.
+# command_path PROGRAM serves tests that run the program themselves, such as a server on a free port.
 command_path() {
   local home=/
   engine=$1
-  has_hook program || usage_error "path requires mailpit or seaweedfs, got '$1'"
+  has_hook program || usage_error "path requires mailpit, seaweedfs or http-ece, got '$1'"
   (hook program) 2>/dev/null || { install_engines "$1" >&2; hook program; }
 }
 command_env() { read_layout; print_env; }

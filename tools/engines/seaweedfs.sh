@@ -35,7 +35,7 @@ seaweedfs_configure() {
 JSON
 }
 
-# By default the master creates seven volumes at a time, which blocks writes for 15 s after a start.
+# By default the master creates seven volumes at a time, and one is enough.
 seaweedfs_launch() {
   launch WEED_MASTER_VOLUME_GROWTH_COPY_1=1 "$(seaweedfs_program)" -logtostderr server -dir "$home/data" -ip "$ip" -ip.bind "$ip" \
     -master.port "$(seaweedfs_port 7)" -master.port.grpc "$(seaweedfs_port 1)" -master.peers none \
@@ -45,9 +45,12 @@ seaweedfs_launch() {
     -s3 -s3.port "$(seaweedfs_port 0)" -s3.port.grpc "$(seaweedfs_port 6)" -s3.port.iceberg 0 -s3.localSocket "$home/s3.sock" -s3.config "$home/s3.json"
 }
 
-# The node is ready once it accepts a write. That write goes to the filer and also creates the bucket.
+# The master accepts its first write immediately, but delays further ones until it has run for 15 s.
+# The node is therefore ready after two. They go to the filer and also create the bucket.
 seaweedfs_ready() {
-  local probe curl=(curl -sf -m 5 --noproxy '*')
+  local probe curl=(curl -sf -m 3 --noproxy '*')
   probe=http://$ip:$(seaweedfs_port 4)/buckets/$s3_bucket/.ready
-  "${curl[@]}" "$(seaweedfs_url)/healthz" && "${curl[@]}" -X PUT -H 'Content-Type: text/plain' -d ready "$probe" && "${curl[@]}" -X DELETE "$probe"
+  "${curl[@]}" "$(seaweedfs_url)/healthz" &&
+    "${curl[@]}" --fail-early -X PUT -H 'Content-Type: text/plain' -d ready "$probe" "$probe" &&
+    "${curl[@]}" -X DELETE "$probe"
 }

@@ -14,6 +14,9 @@ maven_dependency_plugin=3.8.1
 seaweedfs_version=4.18
 mailpit_version=1.30.1
 
+# PyPI packages.
+http_ece_version=1.2.1
+
 # Distribution packages. The OS release determines their minor versions.
 java_major=17             # Cassandra 5.0 runs on 11 and 17, Kafka 4 needs 17
 java_package=openjdk-17-jre-headless
