@@ -27,6 +27,7 @@ type RetentionResult struct {
 	Retention
 	Channels  int    `json:"channels,omitempty" doc:"number of channels that would lose messages"`
 	Messages  int64  `json:"messages,omitempty" doc:"number of messages and replies"`
+	AtLeast   bool   `json:"at_least,omitempty" doc:"true if a channel had too many messages to count, so that messages is a lower bound"`
 	Files     int64  `json:"files,omitempty"`
 	FileBytes int64  `json:"file_bytes,omitempty"`
 	Next      string `json:"next,omitempty" doc:"set if channels remain; repeat the dry run with it as after, and add up the counts"`
