@@ -82,6 +82,9 @@ func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPa
 	t := table{head: []string{"TIME", "CHANNEL", "USER", "TEXT", "MESSAGE"}}
 	for _, m := range page.Messages {
 		text := snippet(names, m)
+		for _, f := range m.Files {
+			text = strings.TrimSpace(text + " [" + strings.Join(strings.Fields(typeset.Printable(f.Name)), " ") + "]")
+		}
 		if m.ThreadRoot != nil {
 			text = "↳ " + text
 		}

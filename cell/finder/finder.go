@@ -6,6 +6,7 @@ package finder
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -228,6 +229,7 @@ func (f *Finder) verifyHit(ctx context.Context, p *plan, h search.Hit) (Found, b
 	}
 	doc := search.Build(ref, &m, row.Private)
 	where, ok := p.match(&doc)
+	where = slices.DeleteFunc(where, func(s search.Span) bool { return s.End > len(m.Text) }) // matches in file names
 	return Found{Channel: h.Channel, Message: m, Where: where, at: h.Point}, ok, nil
 }
 

@@ -22,16 +22,17 @@ import (
 
 // plan is a search with resolved names and its pagination state.
 type plan struct {
-	caller Caller
-	query  search.Query
-	until  topology.MessageID // return only older messages; empty means no bound
-	tags   []string           // required tags
-	link   bool               // the text must contain a link
-	empty  bool               // the filters select no channel
-	limit  int
-	sum    uint32 // hash of the request, which ties a cursor to one search
-	asOf   int64  // with Relevant, newer messages are excluded from all pages
-	skip   int    // with Relevant, the number of hits consumed by earlier pages
+	caller  Caller
+	query   search.Query
+	until   topology.MessageID // return only older messages; empty means no bound
+	tags    []string           // required tags
+	link    bool               // the text must contain a link
+	amended bool               // a required tag is a reaction or a pin
+	empty   bool               // the filters select no channel
+	limit   int
+	sum     uint32 // hash of the request, which ties a cursor to one search
+	asOf    int64  // with Relevant, newer messages are excluded from all pages
+	skip    int    // with Relevant, the number of hits consumed by earlier pages
 }
 
 func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, error) {
@@ -41,6 +42,7 @@ func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, err
 		return nil, err
 	}
 	p := &plan{caller: a, limit: r.Limit, sum: requestHash(a, r), tags: parsed.Tags, link: parsed.Link}
+	p.amended = slices.ContainsFunc(p.tags, func(tag string) bool { return !search.IsFileTag(tag) })
 	p.query = search.Query{Place: a.Place, All: parsed.All, None: parsed.None, Order: r.Order, Replies: parsed.Thread}
 	if !parsed.After.IsZero() {
 		p.query.From = parsed.After.UnixMicro()

@@ -123,6 +123,7 @@ type recentCollector struct {
 }
 
 func (w *recentCollector) add(ch channelHead, cs []change.Change) {
+	copyFilesToEdits(cs)
 	var hits []search.Hit
 	seen := map[topology.MessageID]bool{}
 	for i := len(cs) - 1; i >= 0; i-- { // only a message's latest change counts
@@ -143,9 +144,22 @@ func (w *recentCollector) add(ch channelHead, cs []change.Change) {
 	}
 }
 
+// copyFilesToEdits gives each edit the files of its message, if the post is among cs.
+func copyFilesToEdits(cs []change.Change) {
+	files := map[topology.MessageID][]change.File{}
+	for i := range cs {
+		switch c := &cs[i]; {
+		case c.Kind.IsPost() && len(c.Files) > 0:
+			files[c.ID] = c.Files
+		case c.Kind == change.Edited && c.Target != nil:
+			c.Files = files[c.Target.ID]
+		}
+	}
+}
+
 // considers reports whether a change of this kind can decide if a message matches the query.
 func (w *recentCollector) considers(k change.Kind) bool {
-	if len(w.p.tags) > 0 {
+	if w.p.amended {
 		return k == change.Reacted || k == change.Pinned || k == change.MessageDeleted
 	}
 	return k.IsPost() || k == change.Edited || k == change.MessageDeleted
@@ -156,7 +170,7 @@ func (w *recentCollector) isCandidate(d *search.Doc) bool {
 	switch {
 	case q.After != nil && !search.Newest.Less(*q.After, search.Point{TS: d.TS, ID: d.ID}):
 		return false
-	case len(w.p.tags) > 0: // a reaction or pin has no text, so verify checks the rest
+	case w.p.amended: // a reaction or pin has no text, so verify checks the rest
 		return w.p.allows(d)
 	case !q.MayMatch(d.Text):
 		return false

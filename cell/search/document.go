@@ -2,6 +2,7 @@ package search
 
 import (
 	"slices"
+	"strings"
 
 	"parley/cell/change"
 	"parley/cell/history"
@@ -14,6 +15,8 @@ import (
 const (
 	TagReaction = "has:reaction"
 	TagPin      = "has:pin"
+	TagFile     = "has:file"
+	TagImage    = "has:image"
 )
 
 // ReactionTag returns the tag of messages that have a reaction with the given canonical name.
@@ -30,13 +33,13 @@ func Build(ch topology.ChannelRef, m *history.Message, private bool) Doc {
 		Gone: m.IsDeleted() || m.Root == "" && m.Flags&change.Broadcast != 0,
 	}
 	if !d.Gone {
-		d.Text, d.Tags = m.Text, tagsOf(m)
+		d.Text, d.Tags = withFileNames(m.Text, m.Files), tagsOf(m)
 	}
 	return d
 }
 
 // DocOf returns the document of the message that c posts or amends, using only the change. It has no
-// tags and, for a reaction or pin, no text.
+// reactions or pins. For an amendment it has no files, and for a reaction or pin no text.
 func DocOf(ch topology.ChannelRef, c *change.Change, private bool) Doc {
 	m := history.Message{Change: *c}
 	if t := c.Target; t != nil && c.Kind.Amends() {
@@ -51,6 +54,11 @@ func DocOf(ch topology.ChannelRef, c *change.Change, private bool) Doc {
 func tagsOf(m *history.Message) (tags []string) {
 	if m.PinnedBy != "" {
 		tags = append(tags, TagPin)
+	}
+	for i := range m.Files {
+		if tags = append(tags, TagFile); strings.HasPrefix(m.Files[i].Type, "image/") {
+			tags = append(tags, TagImage)
+		}
 	}
 	for _, r := range m.Reactions {
 		tags = append(tags, TagReaction, ReactionTag(r.Emoji), ReactionTag(emoji.Base(r.Emoji)))

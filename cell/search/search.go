@@ -25,7 +25,7 @@ type Doc struct {
 	Root    topology.MessageID // thread root; empty unless this is a reply
 	Author  topology.UserID
 	Private bool   // whether the channel was private when indexed
-	Text    string // empty if Gone is set
+	Text    string // the message's text, then the names of its files; empty if Gone is set
 	Gone    bool   // tombstone: the message was deleted, and older versions cannot restore it
 	// Tags are indexed as extra terms, so a Phrase matches them through Any. See TagReaction.
 	Tags []string

@@ -9,6 +9,7 @@
 //	on:2026-03-01            during it; all three also accept today and yesterday
 //	in:@ann                  in the direct conversation with a user
 //	has:link has::tada:      with a link, or with that reaction; also has:reaction and has:pin
+//	has:file has:image       with any file, or with an image
 //	is:thread is:dm          a thread reply, a direct message
 package query
 
@@ -208,6 +209,10 @@ func (q *Query) addAttribute(t term) error {
 		q.Tags = append(q.Tags, search.TagReaction)
 	case "has:pin":
 		q.Tags = append(q.Tags, search.TagPin)
+	case "has:file", "has:files", "has:attachment":
+		q.Tags = append(q.Tags, search.TagFile)
+	case "has:image", "has:images":
+		q.Tags = append(q.Tags, search.TagImage)
 	case "is:thread":
 		q.Thread = true
 	case "is:dm":
@@ -216,7 +221,7 @@ func (q *Query) addAttribute(t term) error {
 		// A shortcode needs its colons, so that Slack's has:star is not mistaken for an emoji.
 		name, ok := emoji.Canonical(t.value)
 		if !ok || t.op != "has" || t.value[0] != ':' && text.Plain(t.value) {
-			return problem.Field("q", "the filter %s is not supported; use has:link, has:pin, has:reaction, "+
+			return problem.Field("q", "the filter %s is not supported; use has:link, has:file, has:image, has:pin, has:reaction, "+
 				"a standard emoji such as has::tada:, is:thread or is:dm", shorten(t.raw))
 		}
 		q.Tags = append(q.Tags, search.ReactionTag(name))
