@@ -128,8 +128,10 @@ func (m *screen) updatePage(page chat.MessagePage) {
 
 func (p *pane) amend(e chat.AmendmentEvent) {
 	for _, it := range p.items {
-		if found := it.notice.result; found != nil && applyAmendment(&found.msg, e) {
-			it.notice.body, it.rows = displayText(found.msg), nil
+		if found := it.notice.result; found != nil {
+			if head := strings.TrimSuffix(it.notice.text, formatFileNames(found.msg)); applyAmendment(&found.msg, e) {
+				it.notice.text, it.notice.body, it.rows = head+formatFileNames(found.msg), displayText(found.msg), nil
+			}
 		}
 		if applyAmendment(&it.msg, e) {
 			it.rows = nil
@@ -147,7 +149,7 @@ func applyAmendment(msg *chat.Message, e chat.AmendmentEvent) bool {
 		ts := e.TS
 		msg.Text, msg.Version, msg.EditedTS = e.Text, e.Rev, &ts
 	case chat.TypeMessageDeleted:
-		msg.Text, msg.Deleted, msg.EditedTS, msg.Reactions = "", true, nil, nil
+		clearContent(msg)
 	default:
 		reactions := slices.Clone(msg.Reactions) // copies of the message share the slice
 		if i := slices.IndexFunc(reactions, func(r chat.Reaction) bool { return r.Name == e.Name }); i >= 0 {
@@ -158,6 +160,11 @@ func applyAmendment(msg *chat.Message, e chat.AmendmentEvent) bool {
 		msg.Reactions = slices.DeleteFunc(reactions, func(r chat.Reaction) bool { return r.Count == 0 })
 	}
 	return true
+}
+
+// clearContent turns msg into a deleted message.
+func clearContent(msg *chat.Message) {
+	msg.Text, msg.Deleted, msg.EditedTS, msg.Reactions, msg.Files = "", true, nil, nil, nil
 }
 
 func displayText(m chat.Message) string {

@@ -1,6 +1,7 @@
 package chatui
 
 import (
+	"maps"
 	"slices"
 
 	"parley/internal/topology"
@@ -33,6 +34,12 @@ func (k *viewCache) put(at target, messages []chat.Message) {
 }
 
 func (k *viewCache) get(at target) []chat.Message { return k.messages[at] }
+
+// dropChannel removes the views of a channel and its threads.
+func (k *viewCache) dropChannel(ch topology.ChannelID) {
+	k.order = slices.DeleteFunc(k.order, func(t target) bool { return t.channel == ch })
+	maps.DeleteFunc(k.messages, func(t target, _ []chat.Message) bool { return t.channel == ch })
+}
 
 func (k *viewCache) amend(e chat.AmendmentEvent) {
 	for _, root := range []topology.MessageID{e.ThreadRoot, e.MessageID} { // a root is also in its thread's view

@@ -15,6 +15,9 @@ type Config struct {
 	Channel string           // name or ID; "" selects general, or else the user's first channel
 	Log     *slog.Logger
 	Links   bool // the terminal supports OSC 8 hyperlinks
+
+	DownloadDir string // where /download saves files; "" is the current directory
+	NoCommands  bool   // Plain posts every line, even if it starts with a slash
 }
 
 // line is one entry of plain-mode output.

@@ -27,11 +27,14 @@ const (
 	helpText = `/channels lists your channels with unread counts, and channels you can join
 /join NAME joins a channel
 /search WORDS finds messages ("phrases", -word, from:name, in:channel, before:2026-03-01)
+/upload PATH… posts files; /upload PATH… -- MESSAGE adds a message
+/files lists the channel's files; /download [NAME or ID] [DIRECTORY] saves one, or the latest
 /help shows this help; type // to start a message with /`
 	helpKeys = `/join, /channel, Ctrl-N and Ctrl-P switch channels
 /leave leaves the current channel; /leave NAME leaves another
 /dm NAME… opens a direct conversation; /leave closes it
 /edit, /delete, /react EMOJI and /unreact EMOJI change the selected or latest message
+/download saves the files of the selected message; /cancel stops uploads and downloads
 /thread opens the thread of the selected or latest message
 Alt-Enter inserts a new line; Tab completes @names, #channels and commands
 ↑ ↓ select a message; Enter opens its thread or jumps to a search result
@@ -69,6 +72,7 @@ func commands() map[string]bool {
 		"/channel": true, "/channels": false, "/help": false, "/join": true,
 		"/leave": true, "/quit": false, "/search": true, "/thread": false,
 		"/dm": true, "/edit": true, "/delete": false, "/react": true, "/unreact": true,
+		"/upload": true, "/download": true, "/files": false, "/cancel": false,
 	}
 }
 
@@ -76,6 +80,8 @@ func commands() map[string]bool {
 func validateCommand(name, arg string) error {
 	takesArg, ok := commands()[name]
 	switch {
+	case !ok && isDroppedFile(name+" "+arg):
+		return problem.New(problem.Invalid, "Start with // to send as a message, or put /upload before the path to send the file")
 	case !ok:
 		return problem.New(problem.Invalid, "Start with // to send as a message: unknown command %s (see /help)", typeset.Printable(name))
 	case !takesArg && arg != "":
@@ -85,7 +91,7 @@ func validateCommand(name, arg string) error {
 }
 
 // runCommand runs a command that does not change the view and returns its output.
-func (s *session) runCommand(ctx context.Context, name, arg string) ([]notice, error) {
+func (s *session) runCommand(ctx context.Context, ch topology.ChannelID, name, arg string) ([]notice, error) {
 	if err := validateCommand(name, arg); err != nil {
 		return nil, err
 	}
@@ -94,6 +100,8 @@ func (s *session) runCommand(ctx context.Context, name, arg string) ([]notice, e
 		return notices(strings.Split(helpText, "\n")...), nil
 	case "/search":
 		return s.search(ctx, arg)
+	case "/files":
+		return s.listFiles(ctx, ch)
 	case "/channels":
 		return s.channelsCommand(ctx)
 	case "/join": // plain mode only; the full-screen UI also switches channels
@@ -143,7 +151,7 @@ func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 			channels[ch.ID] = ch
 		}
 		head := fmt.Sprintf("%s %s %s: ", m.TS.Time().Local().Format("2006-01-02 15:04"), s.label(ch), s.name(m.UserID))
-		all = append(all, notice{text: head, body: m.Text, result: &searchResult{m.Message, ch}})
+		all = append(all, notice{text: head + formatFileNames(m.Message), body: m.Text, result: &searchResult{m.Message, ch}})
 	}
 	end := fmt.Sprintf("%d found for %s", len(page.Messages), typeset.Printable(words))
 	if page.HasMore {

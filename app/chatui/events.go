@@ -33,6 +33,11 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		if json.Unmarshal(e.Raw, &v) == nil {
 			m.handleAmendment(v)
 		}
+	case chat.TypeMessagesExpired:
+		var v chat.MessagesExpiredEvent
+		if json.Unmarshal(e.Raw, &v) == nil {
+			return m.handleExpired(v)
+		}
 	case chat.TypeReadState:
 		var v chat.ReadStateEvent
 		if json.Unmarshal(e.Raw, &v) == nil {

@@ -85,6 +85,9 @@ func (m *screen) handleEditKey(k tea.KeyPressMsg) tea.Cmd {
 // paste inserts pasted text if all of it fits.
 func (m *screen) paste(text string) tea.Cmd {
 	m.quitPending, m.tab = false, completion{}
+	if m.input.empty() && isDroppedFile(text) { // never automatic: the user may only want to mention the path
+		m.status = "To send the file, put /upload before its path (Home moves to the start)"
+	}
 	if !m.input.insert(text) {
 		m.showTooLong()
 	}
@@ -116,11 +119,16 @@ func (m *screen) notifyTyping() tea.Cmd {
 	return func() tea.Msg { m.s.sendTyping(ch); return nil }
 }
 
-// quit exits. If there are unsent messages, the first call only shows a warning.
+// quit exits. If there are unsent messages or running transfers, the first call only shows a warning.
 func (m *screen) quit() tea.Cmd {
 	if n := len(m.out.pending()); n > 0 && !m.quitPending {
 		m.quitPending = true
 		m.showError(problem.New(problem.Unavailable, "Press Ctrl-C again to quit: %d not sent yet", n))
+		return nil
+	}
+	if len(m.transfers) > 0 && !m.quitPending {
+		m.quitPending = true
+		m.showError(problem.New(problem.Unavailable, "Press Ctrl-C again to quit: this cancels the running transfers"))
 		return nil
 	}
 	return tea.Quit
@@ -209,9 +217,14 @@ func (m *screen) runCommand(name, arg string) tea.Cmd {
 		return m.leaveChannel(arg)
 	case "/thread":
 		return m.threadCommand()
+	case "/upload", "/download":
+		return m.startTransfer(name, arg)
+	case "/cancel":
+		m.cancelTransfers()
+		return nil
 	}
 	m.scrollToEnd() // command output appears at the bottom
-	p := m.pane()
+	p, ch := m.pane(), m.current.channel.ID
 	if name == "/help" {
 		for _, l := range slices.Concat(strings.Split(helpText, "\n"), strings.Split(helpKeys, "\n")) {
 			p.addText(l, false)
@@ -219,7 +232,7 @@ func (m *screen) runCommand(name, arg string) tea.Cmd {
 		return nil
 	}
 	return func() tea.Msg {
-		lines, err := m.s.runCommand(m.ctx, name, arg)
+		lines, err := m.s.runCommand(m.ctx, ch, name, arg)
 		return commandResultMsg{p, name + " " + arg, lines, err}
 	}
 }

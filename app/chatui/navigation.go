@@ -322,7 +322,7 @@ func (m *screen) openThread(root chat.Message) {
 }
 
 func (m *screen) threadTitle(root chat.Message) string {
-	return oneLine(typeset.Row(m.s.names.Set(displayText(root), true)).String())
+	return oneLine(formatFileNames(root) + typeset.Row(m.s.names.Set(displayText(root), true)).String())
 }
 
 // openThreadOf opens the thread that msg starts or belongs to.

@@ -61,6 +61,7 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	case <-ctx.Done():
 	}
 	cancel()
+	p.awaitTransfers()
 	if failed := g.Wait(); err == nil {
 		err = failed
 	}
@@ -73,12 +74,16 @@ type plain struct {
 	channel chat.Channel
 	shown   map[topology.MessageID]bool // deduplicates the initial history against live events
 
+	noCommands  bool
+	transferErr error     // the last failed upload or download; accessed only by postLines
+	lastExpiry  time.Time // when the last notice about expired messages was printed
+
 	mu  sync.Mutex
 	out io.Writer
 }
 
 func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer) (*plain, []line, error) {
-	p := &plain{shown: map[topology.MessageID]bool{}, out: out}
+	p := &plain{shown: map[topology.MessageID]bool{}, out: out, noCommands: cfg.NoCommands}
 	var err error
 	if p.session, p.channel, err = open(ctx, g, cfg); err != nil {
 		return nil, nil, err
@@ -130,6 +135,8 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 		}
 		p.resolveUsers(ctx, c.UserIDs...)
 		return line{Text: p.describeEvent(c)}, true
+	case chat.TypeMessagesExpired:
+		return p.describeExpiry()
 	case chat.TypeReset:
 		return line{Text: "some messages were missed while you were disconnected; see the channel history"}, true
 	}
@@ -140,6 +147,12 @@ func (p *plain) formatMessage(ctx context.Context, m chat.Message) line {
 	p.shown[m.MessageID] = true
 	p.resolveUsers(ctx, p.names.Strangers(m)...)
 	text := p.names.Plain(displayText(m))
+	for _, f := range m.Files {
+		if text != "" {
+			text += "\n"
+		}
+		text += formatFile(f) + " " + printableName(string(f.ID))
+	}
 	if m.ThreadRoot != nil {
 		text = "↳ " + text
 	}
@@ -169,19 +182,26 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 	if err != nil {
 		return problem.Wrap(err, problem.Invalid, "cannot read input: %v", err)
 	}
-	return nil
+	return p.transferErr // a script must not report success
 }
 
 // handleLine posts an input line, or runs it if it is a command.
 func (p *plain) handleLine(ctx context.Context, typed string) error {
 	name, arg, post := parseInput(typed)
+	if p.noCommands {
+		name, post = "", typed
+	}
+	if name == "/upload" || name == "/download" {
+		p.transfer(ctx, name, arg)
+		return nil
+	}
 	if name == "" {
 		postCtx, cancel := context.WithTimeout(ctx, postTimeout)
 		defer cancel()
 		_, err := p.stream.Post(postCtx, p.channel.ID, chat.PostRequest{Text: post})
 		return err
 	}
-	output, err := p.runCommand(ctx, name, arg)
+	output, err := p.runCommand(ctx, p.channel.ID, name, arg)
 	if problem.Is(err, problem.Invalid) || problem.Is(err, problem.NotFound) {
 		output, err = notices(problem.Show(err)), nil
 	}

@@ -60,12 +60,15 @@ func (d *renderer) item(it *item, width int) []string {
 		return d.rows(d.paint(typeset.Spell("      · ", style)), lines, width)
 	case it.preview:
 		body := typeset.Row(dimmed(d.body(it.msg))).Letters
-		row := slices.Concat(typeset.Spell("    ↳ "+d.names.Person(it.msg.UserID)+": ", styleDim), body)
+		row := slices.Concat(typeset.Spell("    ↳ "+d.names.Person(it.msg.UserID)+": "+formatFileNames(it.msg), styleDim), body)
 		return []string{" " + d.fit(d.paint(row[:min(len(row), width)]), max(width-1, 1))}
 	}
 	rows := d.rows(d.dim.Render(formatClock(it.msg.TS))+" ", d.withAuthor(it.msg), width)
 	if more := len(rows) - maxMessageRows; more > 0 && !it.expanded {
 		rows = append(rows[:maxMessageRows:maxMessageRows], d.infoRow(fmt.Sprintf("      … %d more lines: open the thread to see all", more), width))
+	}
+	for _, f := range it.msg.Files {
+		rows = append(rows, d.rows("      ", []typeset.Line{{Letters: typeset.Spell(formatFile(f), typeset.Call)}}, width)...)
 	}
 	if details := formatDetails(it.msg); details != "" {
 		rows = append(rows, d.infoRow("      "+details, width))

@@ -37,6 +37,7 @@ func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error 
 	})
 	_, err = p.Run()
 	cancel()
+	m.s.awaitTransfers()
 	if failed := g.Wait(); failed != nil {
 		return failed
 	}
@@ -73,6 +74,11 @@ type screen struct {
 	status      string // last error message
 	quitPending bool   // the user has been warned about quitting with unsent messages
 
+	transfers []*transfer
+
+	expired        map[topology.ChannelID]chat.Timestamp // older messages have expired
+	refreshPending bool                                  // an expiryRefreshMsg is on its way
+
 	marking bool
 	marked  topology.MessageID // message in the last mark-read request
 }
@@ -104,7 +110,7 @@ func newScreen(ctx context.Context, g *errgroup.Group, cfg Config) (*screen, err
 	}
 	m := &screen{
 		ctx: ctx, s: s, style: newStyles(), input: &editor{max: chat.TextRunesMax},
-		drafts: map[target]string{}, typing: typingUsers{},
+		drafts: map[target]string{}, typing: typingUsers{}, expired: map[topology.ChannelID]chat.Timestamp{},
 	}
 	m.draw = &renderer{styles: m.style, names: s.names, me: s.me.ID, links: cfg.Links}
 	if m.list, _, err = s.listChannels(ctx); err != nil {
@@ -157,6 +163,12 @@ func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		m.handleModeReport(msg)
 	case typingExpiredMsg:
 		m.typing.expire()
+	case transferTickMsg:
+		cmd = m.tickTransfer(msg.transfer)
+	case transferDoneMsg:
+		m.handleTransferDone(msg)
+	case expiryRefreshMsg:
+		m.refreshPending, cmd = false, m.fetchUnread()
 	default:
 		cmd = m.handleResult(msg)
 	}
@@ -175,9 +187,11 @@ func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	case pageMsg:
 		m.updatePage(msg.page)
 		cmd = m.handlePage(msg)
+		m.dropExpired()
 	case repliesMsg:
 		m.updatePage(msg.page)
 		cmd = m.handleReplies(msg)
+		m.dropExpired()
 	case rootMsg:
 		switch {
 		case msg.err != nil:

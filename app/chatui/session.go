@@ -45,6 +45,9 @@ type session struct {
 	me       chat.User
 	names    *typeset.Names
 
+	downloadDir string
+	transfers   sync.RWMutex // each running transfer holds a read lock
+
 	mu       sync.Mutex
 	lookedUp map[topology.UserID]bool // unknown IDs already requested, which may not exist
 }
@@ -53,6 +56,7 @@ type session struct {
 // stream in g. The stream connects before any history is read, so that no message is missed.
 func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Channel, error) {
 	s := &session{edges: cfg.Clients, conn: &connObserver{updates: make(chan bool, 1)}, lookedUp: map[topology.UserID]bool{}}
+	s.downloadDir = expandPath(cfg.DownloadDir)
 	var ch chat.Channel
 	var err error
 	if s.stream, err = client.NewStream(cfg.Clients, nil, cfg.Log); err != nil {

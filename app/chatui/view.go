@@ -190,6 +190,9 @@ func (m *screen) activity() string {
 		}
 		parts = append(parts, m.style.dim.Render(what))
 	}
+	for _, t := range m.transfers {
+		parts = append(parts, t.String())
+	}
 	if others := m.tab.preview(); others != "" {
 		parts = append(parts, m.style.dim.Render("Tab again: "+others))
 	}
@@ -215,6 +218,8 @@ func (m *screen) footer() string {
 	switch {
 	case m.editing != nil:
 		all = []string{"Enter save the edit", "Esc cancel"}
+	case at != nil && len(at.msg.Files) > 0 && m.current.thread == nil:
+		all = []string{"/download save files", "Enter open the thread", "Esc back", "↑↓ select"}
 	case at != nil && at.notice.result != nil:
 		all = []string{"Enter jump to message", "Esc back", "↑↓ select"}
 	case m.current.thread != nil:
@@ -225,6 +230,9 @@ func (m *screen) footer() string {
 		all = []string{"PgDn scroll", "Esc jump to latest", "Enter send", "↑↓ select"}
 	default:
 		all = []string{"Enter send", "Ctrl-N Ctrl-P channel", "↑↓ select", "PgUp scroll", "Alt-Enter new line"}
+	}
+	if len(m.transfers) > 0 {
+		all = slices.Insert(all, 1, "/cancel stop transfers")
 	}
 	row := ""
 	for _, part := range slices.Insert(all, 1, "/help", "Ctrl-C quit") {

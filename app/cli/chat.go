@@ -18,6 +18,7 @@ func chatCommand() *cobra.Command {
 		Use: "chat", Short: "Chat in the terminal", Args: exactArgs(),
 		Long: "Open a channel in an interactive terminal UI. If standard input or output is not a terminal, post\n" +
 			"each input line as a message and print incoming messages as plain text.\n\n" +
+			"Type /help for the commands, which include /upload PATH and /download.\n\n" +
 			userAuthHelp,
 	}
 	f := cmd.Flags()
@@ -25,6 +26,8 @@ func chatCommand() *cobra.Command {
 	region := f.String("region", "", "region of the preferred edge (default: the first edge)")
 	channel := f.String("channel", "", "channel name or ID, or @USER for a direct conversation (default: your first channel)")
 	plain := f.Bool("plain", false, "use plain line-based input and output, even on a terminal")
+	literal := f.Bool("no-commands", false, "in plain mode, post lines that start with / instead of running them; use it for untrusted input")
+	downloads := f.String("download-dir", "", "directory in which /download saves files (default: the current directory)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -39,6 +42,7 @@ func chatCommand() *cobra.Command {
 			return err
 		}
 		cfg := chatui.Config{Clients: edges, Channel: *channel, Log: slog.New(slog.DiscardHandler), Links: supportsHyperlinks(os.Getenv)}
+		cfg.DownloadDir, cfg.NoCommands = *downloads, *literal
 		if *plain || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) {
 			return chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
 		}
