@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,7 @@ import (
 	"parley/app/cli/flagalias"
 	"parley/app/importer"
 	"parley/client"
+	"parley/internal/bytesize"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/wire/chat"
@@ -29,7 +32,8 @@ func importCommand() *cobra.Command {
 // importJob holds the flags and state shared by `import slack` and `import check`.
 type importJob struct {
 	workspace, mappingFile, report string
-	dry                            bool
+	tokenFile                      string
+	dry, download                  bool
 	options                        importer.Options
 
 	export *slack.Export
@@ -47,7 +51,11 @@ func (t *importJob) addFlags(cmd *cobra.Command) {
 }
 
 const importLong = `Import the users, channels and direct messages of a Slack workspace export (a ZIP file), with their
-threads, reactions and pins.
+threads, reactions, pins and files.
+
+Slack's own exports contain only links to files. Add --download-files to get them from Slack, with
+the access token in those links. To use another token (scope files:read), set PARLEY_SLACK_TOKEN or
+--slack-token-file; either implies --download-files. A later run cannot add files to imported messages.
 
 Run the command again to resume an interrupted import or to add the new messages of a later export.
 If users have posted in an imported channel since, the new messages go into a separate channel, such
@@ -68,9 +76,21 @@ func importSlackCommand() *cobra.Command {
 	t.addFlags(cmd)
 	cmd.Flags().StringVar(&t.mappingFile, "users", "", "CSV file that maps Slack users to Parley users; --dry-run generates it if it does not exist")
 	flagalias.Add(cmd.Flags(), "users", "people")
+	cmd.Flags().BoolVar(&t.download, "download-files", false, "download the files that are not in the archive from Slack")
+	cmd.Flags().StringVar(&t.tokenFile, "slack-token-file", "", "file with a Slack token for downloads (default: $"+slackTokenEnv+")")
+	cmd.Flags().BoolVar(&t.options.SkipFailedFiles, "skip-failed-files", false, "import a file as a link if its transfer keeps failing, instead of stopping")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if t.workspace == "" && (!t.dry || t.mappingFile != "") {
 			return usage("--workspace is required")
+		}
+		token, err := readSlackToken(t.tokenFile)
+		if err != nil {
+			return err
+		}
+		if t.download || token != "" {
+			transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}
+			defer transport.CloseIdleConnections()
+			t.options.Downloader = slack.NewDownloader(token, transport)
 		}
 		return t.run(cmd, args[0], func(im *importer.Importer) error {
 			if t.dry {
@@ -84,6 +104,29 @@ func importSlackCommand() *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+const slackTokenEnv = "PARLEY_SLACK_TOKEN" //nolint:gosec // the name of a variable
+
+// readSlackToken returns the token in file or, without a file, in the environment. There is no flag
+// for the token itself, because other users can see a command line.
+func readSlackToken(file string) (string, error) {
+	token, source := os.Getenv(slackTokenEnv), slackTokenEnv
+	if file != "" {
+		if strings.HasPrefix(file, "xox") && !strings.ContainsAny(file, "./") {
+			return "", usage("--slack-token-file takes the name of a file; put the token into a file or into %s", slackTokenEnv)
+		}
+		b, err := os.ReadFile(file)
+		if err != nil {
+			return "", usage("--slack-token-file: %v", err)
+		}
+		token, source = string(b), file
+	}
+	token = strings.TrimPrefix(strings.Trim(token, "\uFEFF \t\r\n\"'"), "Bearer ")
+	if token == "" && file != "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", usage("%s must contain only a Slack token, such as xoxp-…, in plain ASCII or UTF-8", source)
+	}
+	return token, nil
 }
 
 func importCheckCommand() *cobra.Command {
@@ -186,6 +229,10 @@ func showContents(w io.Writer, e *slack.Export) (direct int) {
 		fmt.Fprintf(w, "export includes %d direct conversations, %d archived channels, %d reactions, %d pins, %d edited messages, %d thread broadcasts\n",
 			direct, archived, t.Reactions, t.Pins, t.Edited, t.Broadcasts)
 	}
+	if in, out := e.ArchivedFiles, e.AbsentFiles; in.Files+out.Files > 0 {
+		fmt.Fprintf(w, "export includes %d files in the archive (%s) and links to %d others (%s)\n",
+			in.Files, bytesize.Format(in.Bytes), out.Files, bytesize.Format(out.Bytes))
+	}
 	return direct
 }
 
@@ -201,7 +248,15 @@ func newAdminClient(cmd *cobra.Command, workspace string) (*client.Client, error
 
 // withProgress calls do while showing a progress bar.
 func (t *importJob) withProgress(cmd *cobra.Command, im *importer.Importer, label string, do func(context.Context) ([]importer.Result, error)) ([]importer.Result, error) {
-	bar := watchProgress(cmd.ErrOrStderr(), label, im.Progress().Total, im.Progress().Done)
+	p := im.Progress()
+	var started atomic.Pointer[progress]
+	bar := watchProgress(cmd.ErrOrStderr(), label, p.Total, func() int64 {
+		if files, bytes := p.Files(); started.Load() != nil && files+bytes > 0 {
+			started.Load().status.Store(new(fmt.Sprintf("files %d of %d (%s)", files, p.TotalFiles, bytesize.Format(bytes))))
+		}
+		return p.Done()
+	})
+	started.Store(bar)
 	defer bar.stop()
 	return do(cmd.Context())
 }
@@ -254,6 +309,8 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 		sum.Added += r.Added
 		sum.Threads += r.Threads
 		sum.Replies += r.Replies
+		sum.Files += r.Files
+		sum.Bytes += r.Bytes
 	}
 	table.add("total", "", strconv.Itoa(sum.Messages), strconv.Itoa(sum.Added), strconv.Itoa(sum.Threads), strconv.Itoa(sum.Replies), "")
 	errs := cmd.ErrOrStderr()
@@ -268,6 +325,9 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 	}
 	fmt.Fprintf(errs, "users: %d matched by a previous import, %d matched by email address or --users, %d new\n",
 		outcomes[chat.UserFound], outcomes[chat.UserJoined], outcomes[chat.UserAdded])
+	if sum.Files > 0 {
+		fmt.Fprintf(errs, "%d files (%s) %s\n", sum.Files, bytesize.Format(sum.Bytes), verb)
+	}
 	took := time.Since(t.began).Round(100 * time.Millisecond)
 	switch before := sum.Messages - sum.Added; {
 	case verb == "compared":

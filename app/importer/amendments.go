@@ -38,9 +38,10 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 	if stored.hidden {
 		return
 	}
-	if !stored.textReplaced(m) && stored.words != hashWords(m.Text) {
+	if _, same := stored.matchText(m); !same && !stored.textReplaced(m) {
 		c.edits++
 	}
+	c.unattached += max(0, int(im.countWanted(m))-int(stored.files))
 	reactions := 0
 	for _, r := range im.convertReactions(m) {
 		reactions += len(r.UserIDs)
@@ -53,5 +54,6 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 // warnDifferences reports the counts of countDifferences.
 func (im *Importer) warnDifferences(c *channel) {
 	im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
+	im.warn(warnFileLate, c.unattached, c.Channel, c.primary().Name)
 	im.warn(warnAmended, c.incomplete, c.Channel, c.primary().Name)
 }

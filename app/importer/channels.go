@@ -251,7 +251,7 @@ func (im *Importer) results(all []*channel) []Result {
 			out = append(out, Result{
 				Channel: name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
 				Members: im.memberCount(c), Already: !p.Importing && added == 0, Added: added, From: c.Name,
-				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments,
+				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments, FileTotals: p.counts.files,
 			})
 		}
 	}

@@ -106,10 +106,11 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 	if own, ok := absent[root]; ok {
 		root = own
 	}
+	text, same := got.matchText(want)
 	switch {
 	case got.author != hashString(string(im.users[want.User])):
 		return mismatchf("channel %s: author of message at %s differs from the export (%s)", p.Name, want.TS, want.User)
-	case strict && !got.textReplaced(want) && got.text != hashString(im.rewriteMentions(want.Text)):
+	case strict && !got.textReplaced(want) && (!same || got.text != hashString(im.rewriteMentions(text))):
 		return mismatchf("channel %s: text of message at %s differs from the export", p.Name, want.TS)
 	case (got.root == 0) != (root == 0), root != 0 && topology.Seq(got.root) != p.seq(root):
 		return mismatchf("channel %s: thread of message at %s differs from the export", p.Name, want.TS)

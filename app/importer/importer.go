@@ -71,7 +71,15 @@ type API interface {
 // Progress counts the messages processed by an import or check. It is safe to read concurrently.
 type Progress struct {
 	Total int64
-	done  atomic.Int64
+	// TotalFiles is the number of files that are in the archive or are to be downloaded.
+	TotalFiles int64
+
+	done, files, bytes atomic.Int64
+}
+
+// Files returns the number of files processed so far, and the bytes uploaded.
+func (p *Progress) Files() (files, bytes int64) {
+	return min(p.files.Load(), p.TotalFiles), p.bytes.Load()
 }
 
 // Done returns the number of messages imported or verified so far.
@@ -91,7 +99,8 @@ type Result struct {
 	Direct   bool               `json:"direct,omitempty"`
 	Archived bool               `json:"archived,omitempty"` // archived in the export
 
-	slack.Totals // of the exported messages
+	slack.Totals     // of the exported messages
+	slack.FileTotals // attached by this run
 }
 
 // Options configures an import.
@@ -101,6 +110,10 @@ type Options struct {
 	// source.
 	Team    string
 	Mapping Mapping // manual user mapping; may be nil
+	// Downloader gets the files that are not in the archive. If it is nil, they are imported as links.
+	Downloader *slack.Downloader
+	// SkipFailedFiles imports a file as a link after a failure that would otherwise stop the import.
+	SkipFailedFiles bool
 }
 
 // Importer imports one export.
@@ -116,6 +129,11 @@ type Importer struct {
 	channels map[string]topology.ChannelID // by Slack ID
 	names    nameAllocator
 
+	files     Files // nil if the workspace cannot store files
+	storage   chat.Storage
+	transfers chan struct{} // semaphore for fileConcurrency
+	probes    int           // downloads that a dry run has started
+
 	mu    sync.Mutex
 	notes []slack.Note
 }
@@ -127,6 +145,10 @@ const channelConcurrency = 4
 // New returns an Importer for e.
 func New(api API, e *slack.Export, o Options) *Importer {
 	im := &Importer{Options: o, api: api, export: e, progress: &Progress{}, channels: map[string]topology.ChannelID{}}
+	im.transfers = make(chan struct{}, fileConcurrency)
+	if im.progress.TotalFiles = int64(e.ArchivedFiles.Files); o.Downloader != nil {
+		im.progress.TotalFiles += int64(e.AbsentFiles.Files)
+	}
 	for i := range e.Channels {
 		im.progress.Total += int64(e.Channels[i].Count)
 	}
@@ -174,7 +196,7 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	}
 	if slices.ContainsFunc(all, (*channel).isLegacy) && !slices.ContainsFunc(all, func(c *channel) bool { return !c.isLegacy() && !c.Direct }) {
 		all = slices.DeleteFunc(all, func(c *channel) bool { return c.Direct })
-		return im.preview(all) // a legacy import matched users by name only, so they would all be duplicated
+		return im.preview(ctx, all) // a legacy import matched users by name only, so they would all be duplicated
 	}
 	if err := im.putUsers(ctx, false); err != nil {
 		return nil, err
@@ -203,12 +225,15 @@ func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
 	if err := im.putUsers(ctx, true); err != nil {
 		return nil, err
 	}
-	return im.preview(all)
+	return im.preview(ctx, all)
 }
 
 // plan reads the workspace's current state and chooses names for new channels.
 func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
 	if err := Fits(im.export, im.Prefix); err != nil {
+		return nil, err
+	}
+	if err := im.loadStorage(ctx); err != nil {
 		return nil, err
 	}
 	made, err := im.listImported(ctx)

@@ -21,6 +21,15 @@ const NoteNamesake = "person-namesake"
 var (
 	warnEdited            = warning{"edited-since", true, "messages edited in Slack after an earlier import; the original text is kept"}
 	warnAmended           = warning{"amended-since", true, "previously imported messages that lack a reaction, pin or broadcast of the export; they are not changed"}
+	warnFileLate          = warning{"file-earlier", true, "files of previously imported messages, which stay links; drop the import and run it again to attach them"}
+	warnFileHost          = warning{"file-host", true, "files that are neither in the archive nor hosted by Slack, imported as links"}
+	warnFileSize          = warning{"file-size", true, "files over the workspace's size limit, imported as links"}
+	warnFileRefused       = warning{"file-refused", true, "files that Slack did not send, imported as links"}
+	warnFileDamaged       = warning{"file-damaged", true, "files that cannot be unpacked from the archive, imported as links"}
+	warnFileRejected      = warning{"file-rejected", true, "files that the workspace rejected, imported as links"}
+	warnFileFailed        = warning{"file-failed", true, "files whose transfer failed, imported as links"}
+	warnFileUnsupported   = warning{"file-unsupported", true, "files imported as links because the workspace's cell does not store files; upgrade it first"}
+	warnFileQuota         = warning{"file-quota", true, "import that would stop at the workspace's storage quota; raise the quota first"}
 	warnPinLimit          = warning{"pin-limit", true, "pins in channels that already have 100; the messages are imported unpinned"}
 	warnUnverified        = warning{"direct-unverified", true, "direct messages that were not compared, because admins cannot read them"}
 	warnDirectAgain       = warning{"direct-beside", false, "direct conversations that were imported before; new messages go to a separate, read-only conversation"}
@@ -63,6 +72,9 @@ func (im *Importer) Notes() []slack.Note {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	out := append(slices.Clone(im.export.Notes), im.notes...)
+	if im.Downloader != nil { // each failed download has its own warning
+		out = slices.DeleteFunc(out, func(n slack.Note) bool { return n.Kind == slack.NoteFileAbsent })
+	}
 	slices.SortStableFunc(out, func(a, b slack.Note) int {
 		return cmp.Or(cmp.Compare(weight(&b), weight(&a)), cmp.Compare(b.Count, a.Count))
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"hash/fnv"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -45,6 +46,7 @@ type part struct {
 type counts struct {
 	messages, replies int
 	amendments        slack.Totals
+	files             slack.FileTotals // attached by this run
 
 	threads map[chat.Timestamp]struct{} // keyed by root timestamp
 }
@@ -66,12 +68,13 @@ func (c *counts) add(m *slack.Message) {
 type fingerprint struct {
 	ts   chat.Timestamp
 	root uint32 // seq of the message replied to; 0 = top-level
-	// Hashes of the author, the full text, and the text without mention targets. The last is the
-	// same in the workspace and in every export.
+	// Hashes of the author, the full text, and the text without mention targets plus the names of the
+	// attached files. The last is the same in the workspace and in every export.
 	author, text, words uint32
 
 	edited            chat.Timestamp
 	reactions         uint32
+	files             uint8 // number of attached files
 	pinned, broadcast bool
 	hidden            bool // the content is unknown, because the message was deleted or not read
 }
@@ -82,6 +85,10 @@ func fingerprintOf(m *chat.Message, root int) fingerprint {
 		ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text),
 		pinned: m.PinnedBy != "", broadcast: m.Broadcast, hidden: m.Deleted,
 	}
+	for i := range m.Files {
+		f.files++
+		f.words += hashFileName(m.Files[i].Name)
+	}
 	if m.EditedTS != nil {
 		f.edited = *m.EditedTS
 	}
@@ -90,6 +97,30 @@ func fingerprintOf(m *chat.Message, root int) fingerprint {
 	}
 	return f
 }
+
+// matchText reports whether f has the content of m, and returns the text that m then has. That
+// depends on which of its files the earlier import could attach.
+func (f fingerprint) matchText(m *slack.Message) (string, bool) {
+	for attached := range slack.FileSet(1) << len(m.Files) {
+		if bits.OnesCount(uint(attached)) != int(f.files) {
+			continue
+		}
+		text := m.TextWith(attached)
+		words := hashWords(text)
+		for i := range m.Files {
+			if attached.Has(i) {
+				words += hashFileName(m.Files[i].Name)
+			}
+		}
+		if words == f.words {
+			return text, true
+		}
+	}
+	return "", false
+}
+
+// hashFileName ignores the differences that the server's normalization of names can cause.
+func hashFileName(name string) uint32 { return hashString(slack.Letters(name)) }
 
 // textReplaced reports whether the message was deleted, or edited later than the export shows. Only
 // its timestamp can then identify it.
@@ -124,12 +155,19 @@ const maxShift = chat.Timestamp(1000)
 func (p *part) find(m *slack.Message) (fingerprint, bool) {
 	i, exact := slices.BinarySearchFunc(p.existing, m.TS, func(s fingerprint, ts chat.Timestamp) int { return cmp.Compare(s.ts, ts) })
 	w := hashWords(m.Text)
-	if exact && p.existing[i].words == w {
+	same := func(f fingerprint) bool {
+		if f.files == 0 {
+			return f.words == w
+		}
+		_, ok := f.matchText(m)
+		return ok
+	}
+	if exact && same(p.existing[i]) {
 		return p.existing[i], true
 	}
 	alone := true
 	for from := i; from > 0 && m.TS-p.existing[from-1].ts <= maxShift; from-- {
-		if alone = false; p.existing[from-1].words == w {
+		if alone = false; same(p.existing[from-1]) {
 			return p.recordShift(m.TS, p.existing[from-1]), true
 		}
 	}
@@ -137,7 +175,7 @@ func (p *part) find(m *slack.Message) (fingerprint, bool) {
 		if s.ts-m.TS > maxShift {
 			break
 		}
-		if s.words == w {
+		if same(s) {
 			return p.recordShift(m.TS, s), true
 		}
 		alone = alone && s.ts == m.TS

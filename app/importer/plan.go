@@ -36,6 +36,7 @@ type channel struct {
 	edits  int                        // imported messages whose text differs from the export
 
 	incomplete int // imported messages that lack an amendment of the export
+	unattached int // files of the export that their imported messages lack
 }
 
 // formatVersion is the version of the export conversion. Unfinished imports of another version
@@ -163,16 +164,18 @@ func (c *channel) target(ts chat.Timestamp) *part {
 func (c *channel) isLegacy() bool { return len(c.parts) == 1 && c.parts[0].Origin == "" }
 
 // preview returns the results that createStaging and importMessages would produce.
-func (im *Importer) preview(all []*channel) ([]Result, error) {
+func (im *Importer) preview(ctx context.Context, all []*channel) ([]Result, error) {
 	for _, c := range all {
-		if err := im.previewChannel(c); err != nil {
+		if err := im.previewChannel(ctx, c); err != nil {
 			return nil, err
 		}
 	}
-	return im.results(all), nil
+	results := im.results(all)
+	im.warnQuota(results)
+	return results, nil
 }
 
-func (im *Importer) previewChannel(c *channel) error {
+func (im *Importer) previewChannel(ctx context.Context, c *channel) error {
 	if c.needsStaging {
 		for _, a := range c.stale {
 			im.warn(warnRestarted, 1, c.Channel, a.Name)
@@ -195,6 +198,7 @@ func (im *Importer) previewChannel(c *channel) error {
 		} else {
 			p = c.target(m.TS)
 			c.added[p.ID]++
+			im.previewFiles(ctx, &m, &p.counts.files)
 		}
 		p.counts.add(&m)
 	}

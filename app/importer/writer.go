@@ -63,9 +63,10 @@ type writer struct {
 	to        *part
 	out       []pendingMessage // the next batch
 	size      int
-	reactions int            // in the next batch
-	offset    int            // messages assigned to the hidden part, including those sent by an earlier run
-	last      chat.Timestamp // latest timestamp in the target part
+	reactions int              // in the next batch
+	files     slack.FileTotals // in the next batch
+	offset    int              // messages assigned to the hidden part, including those sent by an earlier run
+	last      chat.Timestamp   // latest timestamp in the target part
 }
 
 // pendingMessage is a message in the next batch.
@@ -74,6 +75,9 @@ type pendingMessage struct {
 
 	root   chat.Timestamp // timestamp of the thread root in the target channel; 0 = top-level
 	copied bool           // a copied thread root, which does not count as an exported message
+
+	source  *slack.Message // set if the message has files
+	uploads []chat.File    // by index in source.Files; zero if the file is not attached
 }
 
 // A batch holds about maxBatchMessages messages and reactions, and at most maxBatchBytes of text.
@@ -111,6 +115,7 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 	if p, s, in := w.c.findExisting(m); in {
 		p.counts.add(m)
 		w.addProgress(1)
+		w.im.progress.files.Add(w.im.countWanted(m))
 		w.im.countDifferences(w.c, s, m)
 		return nil
 	}
@@ -131,6 +136,9 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 		}
 	}
 	w.to.counts.add(m)
+	if len(m.Files) > 0 {
+		l.source = new(*m)
+	}
 	if l.ImportMessage = w.im.convert(m, max(m.TS, w.last+1)); l.TS != m.TS {
 		w.to.retimed[m.TS] = l.TS
 	}
@@ -159,7 +167,8 @@ func (w *writer) addProgress(n int) {
 
 // add puts a message into the batch.
 func (w *writer) add(ctx context.Context, l pendingMessage) error {
-	if len(w.out)+w.reactions >= maxBatchMessages || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
+	full := len(w.out)+w.reactions >= maxBatchMessages || w.files.Files >= maxBatchFiles || w.files.Bytes >= maxBatchFileBytes
+	if full || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
@@ -168,6 +177,11 @@ func (w *writer) add(ctx context.Context, l pendingMessage) error {
 	w.size += len(l.Text)
 	for _, r := range l.Reactions {
 		w.reactions += len(r.UserIDs)
+	}
+	for i := 0; l.source != nil && i < len(l.source.Files); i++ {
+		if f := &l.source.Files[i]; w.im.wanted(f) {
+			w.files.Add(f.Size)
+		}
 	}
 	if w.last = l.TS; l.Broadcast {
 		w.last++ // the timestamp of the copy
@@ -235,11 +249,48 @@ func (w *writer) findRoot(ctx context.Context, original chat.Timestamp) (chat.Im
 	return chat.ImportMessage{}, nil
 }
 
-// flush sends the batch.
+// flush uploads the files of the batch and sends it.
 func (w *writer) flush(ctx context.Context) error {
 	if len(w.out) == 0 {
 		return nil
 	}
+	unsent := w.skipImported()
+	err := w.im.attachFiles(ctx, unsent)
+	if err == nil {
+		err = w.send(ctx)
+	}
+	if err != nil {
+		w.im.discardUploads(ctx, unsent)
+		return err
+	}
+	for i := range unsent {
+		for _, f := range unsent[i].uploads {
+			if f.ID != "" {
+				w.to.counts.files.Add(f.Size)
+			}
+		}
+	}
+	w.addProgress(countExported(w.out))
+	w.out, w.size, w.reactions, w.files = w.out[:0], 0, 0, slack.FileTotals{}
+	return nil
+}
+
+// skipImported returns the messages of the batch that an interrupted import has not sent already.
+func (w *writer) skipImported() []pendingMessage {
+	if !w.to.Importing {
+		return w.out
+	}
+	n := min(max(int(w.to.Imported)-w.offset, 0), len(w.out)) //nolint:gosec // at most what was sent
+	for i := range n {
+		if m := w.out[i].source; m != nil {
+			w.im.progress.files.Add(w.im.countWanted(m))
+		}
+	}
+	return w.out[n:]
+}
+
+// send gives the batch's replies the seq of their root, and imports the batch.
+func (w *writer) send(ctx context.Context) error {
 	batch := make([]chat.ImportMessage, len(w.out))
 	for i := range w.out {
 		l := &w.out[i]
@@ -254,16 +305,10 @@ func (w *writer) flush(ctx context.Context) error {
 		}
 		batch[i] = l.ImportMessage
 	}
-	send := w.sendVisible
 	if w.to.Importing {
-		send = w.sendHidden
+		return w.sendHidden(ctx, batch)
 	}
-	if err := send(ctx, batch); err != nil {
-		return err
-	}
-	w.addProgress(countExported(w.out))
-	w.out, w.size, w.reactions = w.out[:0], 0, 0
-	return nil
+	return w.sendVisible(ctx, batch)
 }
 
 // countExported returns the number of messages in ls, excluding copied thread roots.

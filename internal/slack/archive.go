@@ -21,6 +21,7 @@ type file struct {
 type archive struct {
 	lists   map[string][]file // top-level JSON files, by name
 	folders map[string][]file // JSON files in each folder, sorted by name
+	uploads map[string]file   // uploaded files, by Slack ID
 	other   []file            // non-JSON files and files outside the export root
 }
 
@@ -33,12 +34,16 @@ func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
 	if len(z.File) > maxFiles {
 		return archive{}, problem.New(problem.TooLarge, "%s contains %d files, but the limit is %d: export fewer days at a time", name, len(z.File), maxFiles)
 	}
-	files := make([]file, 0, len(z.File))
+	files, uploads := make([]file, 0, len(z.File)), map[string]file{}
 	unpacked, growthMax := uint64(0), max(ratioExemptBytes, maxCompressionRatio*uint64(max(size, 0)))
 	for _, zf := range z.File {
 		f, ok := newFile(zf)
 		if !ok {
 			continue
+		}
+		if id := uploadID(f.path); id != "" {
+			uploads[id] = f
+			continue // the importer limits its size
 		}
 		files = append(files, f)
 		if !f.isJSON() {
@@ -55,7 +60,9 @@ func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
 				name, printable(f.path), unpacked, growthMax, size)
 		}
 	}
-	return indexFiles(files), nil
+	a := indexFiles(files)
+	a.uploads = uploads
+	return a, nil
 }
 
 // newFile normalizes the name of a ZIP entry, whose format varies between ZIP tools. It returns
@@ -70,7 +77,8 @@ func newFile(zf *zip.File) (file, bool) {
 	}
 	f := file{File: zf, path: strings.TrimPrefix(path.Clean("/"+name), "/")}
 	f.folder, f.base = path.Split(f.path)
-	if strings.HasPrefix(f.base, ".") || slices.Contains([]string{"thumbs.db", "desktop.ini"}, strings.ToLower(f.base)) {
+	hidden := strings.HasPrefix(f.base, "._") || strings.HasPrefix(f.base, ".") && uploadID(f.path) == "" // users also upload files such as .env
+	if hidden || slices.Contains([]string{".ds_store", "thumbs.db", "desktop.ini"}, strings.ToLower(f.base)) {
 		return file{}, false
 	}
 	return f, !slices.Contains(strings.Split(f.folder, "/"), macMetadataDir)

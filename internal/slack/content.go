@@ -87,7 +87,10 @@ func flattenReferences(s string) string {
 }
 
 // content returns the full text of a message, including its attachments and files.
-func (m *messageJSON) content() string {
+func (m *messageJSON) content() string { return m.contentWithout(nil) }
+
+// contentWithout is like content, but omits the links to the files with the given indexes.
+func (m *messageJSON) contentWithout(files []int) string {
 	redundant := m.blocksRedundant()
 	if redundant && len(m.Attachments)+len(m.Files) == 0 && m.File == nil && m.Comment.Comment == "" {
 		return m.Text
@@ -107,9 +110,9 @@ func (m *messageJSON) content() string {
 	for _, a := range m.Attachments {
 		w.add(a.content(m.Text))
 	}
-	for _, f := range m.allFiles() {
+	for i, f := range m.allFiles() {
 		w.add(f.InitialComment.Comment)
-		if s := f.content(); !f.linkedIn(m.Text) || m.Comment.Comment != "" {
+		if s := f.content(); !slices.Contains(files, i) && (!f.linkedIn(m.Text) || m.Comment.Comment != "") {
 			w.add(s)
 		}
 	}

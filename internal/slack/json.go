@@ -101,6 +101,9 @@ type fileJSON struct {
 	Mode           string      `json:"mode"`
 	Permalink      string      `json:"permalink"`
 	URLPrivate     string      `json:"url_private"`
+	URLDownload    string      `json:"url_private_download"`
+	Size           int64       `json:"size"`
+	IsExternal     bool        `json:"is_external"`
 	InitialComment commentJSON `json:"initial_comment"`
 }
 

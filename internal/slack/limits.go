@@ -15,6 +15,7 @@ const (
 	maxReactions        = 1_000    // per message, so that it fits in one import batch
 	bufferSize          = 64 << 10
 	exampleRunes        = 80
+	maxExtensionBytes   = 16
 	maxIDBytes          = 64
 	macMetadataDir      = "__MACOSX"
 	maxClockSkew        = 5 * time.Minute // how far in the future a message timestamp may be

@@ -30,7 +30,8 @@ type stagedMessage struct {
 	text   string
 	at     position
 
-	amendments Amendments
+	amendments  Amendments
+	attachments Attachments
 }
 
 // sortKey is the in-memory index entry for a staged message.
@@ -122,7 +123,10 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 	case m.Subtype == "me_message" && !strings.ContainsAny(s.text, "_\n"):
 		s.text = "_" + s.text + "_"
 	}
-	r.countUnsupported(m, at)
+	if m.Starred {
+		r.warnings.add("star", 1, at, m.Text)
+	}
+	s.attachments = r.convertFiles(m, at)
 	s.author = r.users.author(m, ts, at)
 	s.amendments = r.convertAmendments(m, s.author, ts, at)
 	if s.thread != 0 && s.thread < ts {
@@ -131,20 +135,6 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 		}
 	}
 	return s
-}
-
-// countUnsupported records warnings for the message's features that Parley does not support yet.
-func (r *reader) countUnsupported(m *messageJSON, at position) {
-	for _, f := range m.allFiles() {
-		if f.unavailable() {
-			r.warnings.add("deleted-file", 1, at, f.ID)
-		} else {
-			r.warnings.add("file", 1, at, firstNonBlank(f.Name, f.Title, f.ID))
-		}
-	}
-	if m.Starred {
-		r.warnings.add("star", 1, at, m.Text)
-	}
 }
 
 func (s stagedMessage) encode(file int) []byte {
@@ -157,6 +147,7 @@ func (s stagedMessage) encode(file int) []byte {
 	f.putInt(int64(s.at.line))
 	f.putText(s.text)
 	f.putAmendments(s.amendments)
+	f.putAttachments(s.attachments)
 	return f
 }
 
@@ -164,7 +155,7 @@ func decodeStaged(f recordBuffer, files []file) stagedMessage {
 	s := stagedMessage{kind: f.text(), author: int(f.int()), user: f.text(), thread: f.time()}
 	s.at = position{files[f.int()].path, int(f.int())}
 	s.text = f.text()
-	s.amendments = f.amendments()
+	s.amendments, s.attachments = f.amendments(), f.attachments()
 	return s
 }
 

@@ -20,6 +20,11 @@ func (r *reader) countSkipped() {
 	for _, list := range slices.Sorted(maps.Keys(r.lists)) {
 		r.other = append(r.other, r.lists[list]...)
 	}
+	for _, id := range slices.Sorted(maps.Keys(r.uploads)) {
+		if r.export.uploads[id] == nil {
+			r.other = append(r.other, r.uploads[id])
+		}
+	}
 	for _, f := range r.other {
 		if path.Base(f.path) == appLog {
 			continue

@@ -74,7 +74,8 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 			f := recordBuffer(record)
 			m := Message{User: c.export.users.all[f.int()].ID, TS: f.time(), Root: f.time(), Absent: f.time()}
 			m.Text = c.export.addLabels(f.text())
-			m.Amendments = f.amendments()
+			m.Amendments, m.Attachments = f.amendments(), f.attachments()
+			m.Caption = c.export.addLabels(m.Caption)
 			if !yield(m, nil) {
 				return
 			}
@@ -89,13 +90,14 @@ func (c *Channel) Fault(err error) error { return fileError(c.File, c.Line, "%s"
 type Message struct {
 	User string // ID of a user in Export.Users
 	TS   chat.Timestamp
-	Text string         // Parley markup; mentions still use Slack IDs
+	Text string         // Parley markup, with a link for each file; mentions still use Slack IDs
 	Root chat.Timestamp // TS of the thread root as returned by Messages; 0 for a top-level message
 	// Absent is set on a placeholder for a thread root that is missing from the export. It holds
 	// the missing root's timestamp.
 	Absent chat.Timestamp
 
 	Amendments
+	Attachments
 }
 
 // Export is a parsed Slack export. The caller must close it.
@@ -106,18 +108,24 @@ type Export struct {
 	Channels []Channel
 	Totals   Totals
 	Notes    []Note // warnings about skipped or adjusted data
+	// ArchivedFiles and AbsentFiles count the messages' files whose content is and is not in the
+	// archive.
+	ArchivedFiles, AbsentFiles FileTotals
 
-	spool       *spool
-	users       *userTable
-	publicNames map[string]string // channel ID to a name that is safe to show to all users
+	zip           *zip.ReadCloser
+	uploads       map[string]*zip.File // the archive's entries that messages refer to, by file ID
+	filePositions map[string]position  // by file ID
+	spool         *spool
+	users         *userTable
+	publicNames   map[string]string // channel ID to a name that is safe to show to all users
 }
 
-// Close removes the temporary file that Open created. It is idempotent.
+// Close closes the ZIP file and removes the temporary file that Open created. It is idempotent.
 func (e *Export) Close() error {
 	if e.spool == nil {
 		return nil
 	}
-	err := e.spool.close()
+	err := errors.Join(e.spool.close(), e.zip.Close())
 	e.spool = nil
 	return err
 }
@@ -148,7 +156,7 @@ func (e *Export) addLabels(text string) string {
 }
 
 // Open reads an export. It uses now to skip messages dated in the future.
-func Open(file string, now time.Time) (*Export, error) {
+func Open(file string, now time.Time) (_ *Export, err error) {
 	digest, size, err := hashFile(file)
 	if err != nil {
 		return nil, err
@@ -157,7 +165,12 @@ func Open(file string, now time.Time) (*Export, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file or is truncated: %v", file, err)
 	}
-	defer func() { _ = z.Close() }() // read-only
+	e := &Export{Digest: digest, zip: z, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
+	defer func() {
+		if err != nil {
+			_ = z.Close() // read-only
+		}
+	}()
 	a, err := newArchive(file, &z.Reader, size)
 	if err != nil {
 		return nil, err
@@ -167,7 +180,6 @@ func Open(file string, now time.Time) (*Export, error) {
 		return nil, err
 	}
 	defer func() { _ = stage.close() }() // the staged data is no longer needed
-	e := &Export{Digest: digest, publicNames: map[string]string{}}
 	if e.spool, err = newSpool(); err != nil {
 		return nil, err
 	}
@@ -175,7 +187,7 @@ func Open(file string, now time.Time) (*Export, error) {
 	e.users = newUserTable(n)
 	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
 	if err := r.readAll(file); err != nil {
-		return nil, errors.Join(err, e.Close())
+		return nil, errors.Join(err, e.spool.close())
 	}
 	return e, nil
 }

@@ -172,7 +172,7 @@ func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) er
 
 // writeMessage writes a message, splitting it if it is too long.
 func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
-	m := Message{TS: max(ts, o.last+1), Amendments: s.amendments}
+	m := Message{TS: max(ts, o.last+1), Amendments: s.amendments, Attachments: s.attachments}
 	switch {
 	case s.thread > ts:
 		o.warnings.add("early-reply", 1, s.at, s.text)
@@ -196,11 +196,14 @@ func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool
 	if len(parts) > 1 {
 		o.warnings.add("long-text", 1, s.at, s.text)
 	}
+	if len(m.Files) > 0 && len(parts) > 0 && (len(parts) > 1 || !m.fits()) {
+		m.keepLinks(parts[0])
+	}
 	for _, m.Text = range parts {
 		if err := o.writeRecord(m, s.author); err != nil {
 			return err
 		}
-		m.TS, m.Amendments = o.last+1, Amendments{} // only the first part has them
+		m.TS, m.Amendments, m.Attachments = o.last+1, Amendments{}, Attachments{} // only the first part has them
 	}
 	return nil
 }
@@ -213,7 +216,15 @@ func (o *sequencer) writeRecord(m Message, author int) error {
 	f.putInt(int64(m.Absent))
 	f.putText(m.Text)
 	f.putAmendments(m.Amendments)
+	f.putAttachments(m.Attachments)
 	o.export.Totals.Add(m.Amendments)
+	for i := range m.Files {
+		if file := &m.Files[i]; file.InArchive {
+			o.export.ArchivedFiles.Add(file.Size)
+		} else {
+			o.export.AbsentFiles.Add(file.Size)
+		}
+	}
 	_, err := o.spool.add(f)
 	if o.ch.Count == 0 {
 		o.ch.First = m.TS

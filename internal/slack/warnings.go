@@ -22,6 +22,9 @@ type Note struct {
 	Example string `json:"example"`
 }
 
+// NoteFileAbsent is the Note.Kind for files whose content is not in the archive.
+const NoteFileAbsent = "file"
+
 // noticeKind is the prefix of Note.Kind for Slack system messages. The message subtype follows it.
 const noticeKind = "notice:"
 
@@ -38,7 +41,9 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"edit":           {true, "edit history; only the current text is imported"},
 	"pin":            {true, "pins beyond 100 per channel; the messages are imported unpinned"},
 	"star":           {true, "stars; the messages are imported unstarred"},
-	"file":           {true, "files; only the name and link are imported"},
+	NoteFileAbsent:   {true, "files that are not in the archive, imported as links; --download-files gets them from Slack"},
+	"external-file":  {true, "canvases, posts and files of other services, imported as links"},
+	"file-limit":     {true, "files beyond 10 per message, imported as links"},
 	"deleted-file":   {true, "files deleted in Slack or hidden by the Slack plan's limits"},
 	"deleted":        {true, "messages that were deleted in Slack"},
 	"blank":          {true, "messages without text"},
