@@ -64,7 +64,7 @@ func codecFor(mediaType string) (codec, bool) {
 	case GIF:
 		return codec{gif.DecodeConfig, gif.Decode, imagemeta.GIF}, true
 	case WebP:
-		return codec{webp.DecodeConfig, webp.Decode, imagemeta.WebP}, true
+		return codec{webp.DecodeConfig, decodeWebP, imagemeta.WebP}, true
 	}
 	return codec{}, false
 }
@@ -77,12 +77,22 @@ func readHeader(data []byte) (header, error) {
 	}
 	config, err := c.decodeConfig(bytes.NewReader(data))
 	if err != nil || config.Width <= 0 || config.Height <= 0 {
-		return h, nil //nolint:nilerr // a corrupt image is stored like any other file
+		// A corrupt image is stored like any other file. But a browser may open what Go's decoder
+		// rejects, so the limit still applies.
+		result, _ := imagemeta.Decode(imagemeta.Options{R: bytes.NewReader(data), ImageFormat: c.metadata, Sources: imagemeta.CONFIG})
+		return h, checkSize(result.ImageConfig.Width, result.ImageConfig.Height)
 	}
-	if int64(config.Width)*int64(config.Height) > PixelsMax {
-		return h, problem.New(problem.TooLarge, "the image has %d × %d pixels, and the limit is %d megapixels; scale it down or put it in a zip file",
-			config.Width, config.Height, PixelsMax/1_000_000)
+	if err := checkSize(config.Width, config.Height); err != nil {
+		return h, err
 	}
 	h.Config, h.orientation = config, readOrientation(data, c.metadata)
 	return h, nil
+}
+
+func checkSize(width, height int) error {
+	if float64(width)*float64(height) <= PixelsMax {
+		return nil
+	}
+	return problem.New(problem.TooLarge, "the image has %d × %d pixels, and the limit is %d megapixels; scale it down or put it in a zip file",
+		width, height, PixelsMax/1_000_000)
 }
