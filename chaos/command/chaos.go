@@ -63,6 +63,7 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 	f.StringVar(&c.Dir, "dir", "", "directory for data, logs and histories (default: a new temporary directory)")
 	f.StringVar(&c.Etcd, "etcd", "bin/etcd", "path to the etcd binary")
 	f.StringVar(&c.Engines, "engines", "", "path to tools/engines/engines; cells use its database sets cell-1 and cell-2, which must be running and empty (default: embedded stores)")
+	f.StringVar(&c.Mailpit, "mailpit", "", "path to the mailpit binary, to receive mail over SMTP (default: installed by --engines; otherwise the cells write mail to a folder)")
 	f.StringVar(&exportFile, "replay", "", "Slack export to replay as client traffic (default: synthetic messages)")
 	f.Float64Var(&c.Speed, "speed", 1, "speed multiplier for client traffic")
 	f.DurationVar(&c.Away, "outage", 0, "duration of database outages (default: 15s to 1m, depending on the drill)")

@@ -32,9 +32,14 @@ func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 		cfg: cfg, procs: map[string]*process.Process{}, relays: map[topology.GatewayID]*fault.Relay{}, proxies: map[string]*fault.Wire{},
 		web: &http.Client{Timeout: adminTimeout}, cancelPosting: func() {},
 	}
-	if w.layout, err = newLayout(ctx, dir, cfg); err != nil {
+	mail, err := openMailbox(ctx, dir, cfg) // first, so that the layout avoids its ports
+	if err != nil {
 		return nil, err
 	}
+	if w.layout, err = newLayout(ctx, dir, cfg); err != nil {
+		return nil, errors.Join(err, mail.close())
+	}
+	w.mail = mail
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.stop())
@@ -184,7 +189,7 @@ func (w *cluster) createWorkspaces(ctx context.Context) error {
 // stop kills all processes and closes the proxies. The cluster's data is disposable, so no graceful
 // shutdown is needed.
 func (w *cluster) stop() error {
-	var errs []error
+	errs := []error{w.mail.close()}
 	for _, p := range w.procs {
 		errs = append(errs, p.Kill())
 	}

@@ -139,6 +139,9 @@ func coreDrills() []Drill { //nolint:funlen // table of drills
 			Name: "drain", Title: "all workspaces of a cell move to another region concurrently, then move back", P99: 500 * time.Millisecond, Max: time.Second,
 			Do: drainAndReturn,
 		}, {
+			Name: "notify-files", Title: "the notification worker is killed and the workspace moves, with pushes, emails and uploads in progress", Short: true,
+			P99: 15 * time.Second, Max: 30 * time.Second, Do: notifyAndShare,
+		}, {
 			Name: "disk-full", Embedded: true, Title: "the cell's disk is full for 5 s", P99: 15 * time.Second, Max: 15 * time.Second,
 			Do: fillDisk,
 		}, { // must be last in this list, because it starts two more cells

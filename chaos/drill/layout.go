@@ -21,6 +21,7 @@ type layout struct {
 	rig.Place
 	regions []region
 	control []controlNode
+	mail    mailbox
 	token   string
 	quota   int64 // posts per second, per workspace and channel server
 }
@@ -202,6 +203,7 @@ func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
 	c.WorkspacePostsPerS = int(l.quota)
 	c.ID, c.Region, c.Etcd, c.Servers, c.Workers = in.id, r.id, r.etcdClients(), u.servers, u.workers
 	c.ProcessID, c.ServerAddr, c.Stores = u.name, u.serverAddr, in.stores
+	l.mail.configure(&c.Notifications, l.regions[0].edge.url())
 	for _, g := range u.gateways {
 		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}

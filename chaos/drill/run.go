@@ -31,6 +31,9 @@ type Config struct {
 	// script's database servers and the first cell runs its components as separate processes. If it
 	// is empty, the cells use embedded stores.
 	Engines string
+	// Mailpit is the path of the mailpit program, which receives the cells' mail. If it is empty, the
+	// engines script installs it; on embedded stores, the cells write mail to a folder instead.
+	Mailpit string
 	Dir     string // for data, logs and histories
 	Short   bool   // short mode: shorter waits, no pause budgets, and on engines only drills that exercise the stores
 	Only    []string
