@@ -66,6 +66,7 @@ func addNotificationFlags(f *pflag.FlagSet, n *devcluster.Notifications) {
 	f.StringVar(&n.SMTPPasswordFile, "smtp-password-file", "", "file containing the password for the SMTP server")
 	f.StringVar(&n.MailFrom, "mail-from", n.MailFrom, "sender of outgoing mail")
 	f.DurationVar(&n.PushDelay, "push-delay", n.PushDelay, "time in which a user can read a message before it is pushed")
+	f.IntVar(&n.PushRate, "push-rate", 0, "pushes per second from each cell to each push service (default: as in production)")
 	f.DurationVar(&n.EmailDelay, "email-delay", n.EmailDelay, "time from the first unread message to its email digest")
 	f.BoolVar(&n.AllowPrivatePush, "allow-private-push", false, "accept Web Push endpoints at private addresses and without TLS, such as a test's mock service")
 }

@@ -14,6 +14,7 @@ import (
 // Notifications configures the notifications of all cells.
 type Notifications struct {
 	PushDelay        time.Duration
+	PushRate         int // pushes per second from each cell to each push service; 0 selects the default
 	EmailDelay       time.Duration
 	AllowPrivatePush bool   // accept Web Push endpoints at private addresses and without TLS
 	MailFrom         string // empty selects DefaultMailFrom
@@ -30,6 +31,7 @@ const DefaultMailFrom = "Parley <parley@example.com>"
 
 const (
 	maxPushDelay  = 10 * time.Minute
+	maxPushRate   = 100_000
 	maxEmailDelay = time.Hour
 )
 
@@ -40,6 +42,7 @@ func (n Notifications) validate() (errs []error) {
 		}
 	}
 	check(n.PushDelay >= 0 && n.PushDelay <= maxPushDelay, "push-delay", "must be between 0 and %s", maxPushDelay)
+	check(n.PushRate >= 0 && n.PushRate <= maxPushRate, "push-rate", "must be between 0 and %d", maxPushRate)
 	check(n.EmailDelay >= 0 && n.EmailDelay <= maxEmailDelay, "email-delay", "must be between 0 and %s", maxEmailDelay)
 	check(n.MailFrom == "" || mail.CheckFrom(n.MailFrom) == nil, "mail-from", "must be an address such as %q", DefaultMailFrom)
 	if n.SMTP == "" {
@@ -73,6 +76,7 @@ func (w *cluster) configureNotifications(cell *roles.Notifications) {
 	n := w.Notifications
 	cell.PublicURL = w.plan.edgeURLs(w.Config)[0].URL
 	cell.Push.Delay, cell.Push.AllowPrivate = n.PushDelay, n.AllowPrivatePush
+	cell.Push.RatePerS = cmp.Or(n.PushRate, cell.Push.RatePerS)
 	cell.Email.Delay, cell.Email.From, cell.Email.Folder = n.EmailDelay, cmp.Or(n.MailFrom, DefaultMailFrom), w.mailFolder()
 	if n.SMTP != "" {
 		cell.Email.SMTP = roles.SMTP{Address: n.SMTP, Security: n.smtpSecurity(), Username: n.SMTPUser, PasswordFile: n.SMTPPasswordFile}
