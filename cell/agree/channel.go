@@ -2,6 +2,7 @@ package agree
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"parley/cell/change"
@@ -17,7 +18,7 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	if err := c.readLog(ctx, l); err != nil {
 		return err
 	}
-	l.mentions.top, l.mentions.head = l.top, l.head
+	l.mentions.top, l.mentions.head, l.mentions.expired = l.top, l.head, l.expired
 	mark, err := c.History.Mark(ctx, ref)
 	if err != nil {
 		return err
@@ -41,6 +42,9 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 		return err
 	}
 	if err := c.compareAmendments(ctx, l, mark); err != nil {
+		return err
+	}
+	if err := c.compareExpiry(ctx, l, mark); err != nil {
 		return err
 	}
 	return c.compareIndex(ctx, l)
@@ -81,10 +85,11 @@ const checkpointPollInterval = 500 * time.Millisecond
 
 // digest is a compact fingerprint of a message's body, author, idempotency key, ID and timestamp.
 type digest struct {
-	body [16]byte // everything but the text
-	text [16]byte
-	ts   int64
-	id   topology.MessageID
+	body  [16]byte // everything but the text and the files
+	text  [16]byte
+	files [16]byte
+	ts    int64
+	id    topology.MessageID
 
 	redacted bool
 	isCopy   bool // the top-level copy of a broadcast reply
@@ -93,12 +98,16 @@ type digest struct {
 
 func digestOf(ch *change.Change) digest {
 	body := history.HashBody(ch.Root, string(ch.Author)+"\x00"+ch.ClientMsgID)
-	return digest{body: body, text: history.HashBody("", ch.Text), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
+	d := digest{body: body, text: history.HashBody("", ch.Text), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
+	if len(ch.Files) > 0 {
+		d.files = history.HashBody("", string(change.Change{Files: ch.Files}.Append(nil)))
+	}
+	return d
 }
 
 func storedDigest(m *history.Message) digest {
 	d := digestOf(&m.Change)
-	d.amended = len(m.CurrentChanges()) > 0
+	d.amended = slices.ContainsFunc(m.CurrentChanges(), func(c change.Change) bool { return c.Kind.Amends() })
 	return d
 }
 
@@ -114,6 +123,7 @@ type logSummary struct {
 	replies  map[topology.Seq][]digest
 	mentions *channelMentions
 	amended  map[topology.MessageID]*amendedMessage
+	expired  change.Bound // from the newest retained expiry
 }
 
 // readLog reads a channel's retained log and checks that revs and seqs have no gaps.
@@ -176,6 +186,8 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
 		l.amend(ch)
 		l.mentions.amend(ch)
+	case change.Expired:
+		l.expire(ch)
 	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated: // not messages
 	}
 }

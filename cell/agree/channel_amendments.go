@@ -37,8 +37,8 @@ func (l *logSummary) amend(ch *change.Change) {
 		a = &amendedMessage{target: ch.Target, reactions: map[reaction]bool{}}
 		l.amended[ch.Target.ID] = a
 	}
-	if a.deleted {
-		l.report.add(InLog, l.ref.Channel, "rev %d changes message %s after its deletion", ch.Rev, ch.Target.ID)
+	if a.deleted || ch.Target.Rev <= l.expired.Rev {
+		l.report.add(InLog, l.ref.Channel, "rev %d changes message %s after its deletion or expiry", ch.Rev, ch.Target.ID)
 	}
 	switch ch.Kind {
 	case change.Edited:
@@ -58,15 +58,19 @@ func (l *logSummary) amend(ch *change.Change) {
 }
 
 // expected returns the digest that history must have for a logged post. It also reports a post whose
-// redaction in the log does not match its deletion.
+// redaction in the log does not match its deletion or expiry.
 func (l *logSummary) expected(d digest) digest {
 	a := l.amended[d.id]
-	if deleted := a != nil && a.deleted; deleted != d.redacted {
-		l.report.add(InLog, l.ref.Channel, "message %s is deleted: %t, but its text is erased: %t", d.id, deleted, d.redacted)
+	deleted := a != nil && a.deleted || d.ts <= l.expired.TS && l.expired.Rev > 0
+	if deleted != d.redacted {
+		l.report.add(InLog, l.ref.Channel, "message %s is deleted or expired: %t, but its text is erased: %t", d.id, deleted, d.redacted)
 		d.redacted = deleted
 	}
-	if d.amended = a != nil; d.amended && (a.edited != 0 || a.deleted) {
+	if d.amended = a != nil; d.amended && a.edited != 0 {
 		d.text = a.text
+	}
+	if deleted {
+		d.text, d.files = history.HashBody("", ""), [16]byte{}
 	}
 	return d
 }
@@ -80,7 +84,11 @@ func (c *checker) compareAmendments(ctx context.Context, l *logSummary, mark his
 		if err != nil && !problem.Is(err, problem.NotFound) {
 			return err
 		}
-		if m.ID != id || !a.matches(&m, a.target.Rev >= l.first) {
+		matches := a.matches(&m, a.target.Rev >= l.first)
+		if a.target.Rev <= l.expired.Rev {
+			matches = m.IsDeleted() && !a.editHasText
+		}
+		if m.ID != id || !matches {
 			c.report.add(InHistory, l.ref.Channel, "the edits, deletion, reactions or pin of message %s differ from the log", id)
 		}
 		if a.pinChanged {

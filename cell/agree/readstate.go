@@ -19,10 +19,11 @@ type channelMentions struct {
 	// current holds the mentions in each message and reply, by rev, for undoing them after an edit.
 	current map[topology.Rev][]topology.UserID
 
-	top    []digest
-	before topology.Seq
-	first  topology.Rev
-	head   topology.Rev
+	top     []digest
+	before  topology.Seq
+	first   topology.Rev
+	head    topology.Rev
+	expired change.Bound
 }
 
 // tally counts mentions.
@@ -88,6 +89,12 @@ func (n *channelMentions) expected(u topology.UserID) (lo, hi int) {
 	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
 }
 
+// verifiable returns the position after which the log has all mentions: they are missing from trimmed
+// rows and erased from expired ones.
+func (n *channelMentions) verifiable() readstate.From {
+	return readstate.From{Seq: max(n.before, n.expired.Seq), Rev: max(n.first-min(n.first, 1), n.expired.Rev)}
+}
+
 // workspaceMentions holds the mention counts for each channel of a workspace.
 type workspaceMentions map[topology.ChannelID]*channelMentions
 
@@ -142,7 +149,7 @@ func (c *checker) checkReadState(ctx context.Context, u readstate.User, m worksp
 	from := make(map[topology.ChannelID]readstate.From, len(in))
 	for _, ms := range in {
 		if n := m[ms.Channel]; n != nil {
-			from[ms.Channel] = readstate.From{Seq: n.before, Rev: n.first - min(n.first, 1)} // mentions older than the retained log cannot be verified
+			from[ms.Channel] = n.verifiable()
 		}
 	}
 	listed, err := readstate.CurrentMentions(ctx, c.Marks, u, from)

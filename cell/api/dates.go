@@ -29,7 +29,7 @@ func (a *API) lastBefore(ctx context.Context, ref topology.ChannelRef, at time.T
 	older, newer := topology.Seq(0), heads[0].Seq+1
 	for newer-older > 1 {
 		middle := older + (newer-older)/2
-		ms, err := a.channels.Page(ctx, ref, history.PageQuery{Forward: true, After: middle - 1, Limit: 1})
+		ms, err := a.channels.Page(ctx, ref, history.PageQuery{Forward: true, After: middle - 1, Limit: 1, WithExpired: true})
 		if err != nil {
 			return 0, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"parley/cell/change"
 	"parley/cell/history"
 	"parley/internal/topology"
 )
@@ -157,7 +158,8 @@ func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Checkpoi
 	}
 	p := h.cache[ch]
 	if p.persisted = max(p.persisted, persisted); m.Applied > p.Applied {
-		p.Checkpoint = history.Checkpoint{Applied: m.Applied, Seq: m.Seq, TS: m.TS, Deleted: m.Deleted}
+		p.Checkpoint = m
+		p.Emitted = 0
 	}
 	h.cache[ch] = p
 }
@@ -170,7 +172,8 @@ func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (
 	}
 	h.recordProgress(ch, m, m.Applied)
 	if p := h.progress(ch); p.Applied > m.Applied {
-		m.Applied, m.Seq, m.TS, m.Deleted = p.Applied, p.Seq, p.TS, p.Deleted
+		p.Emitted = m.Emitted
+		m = p.Checkpoint
 	}
 	return m, nil
 }
@@ -199,6 +202,9 @@ func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRe
 	m.Applied, m.Seq, m.TS = topology.Rev(f.uvarint()), topology.Seq(f.uvarint()), f.varint()
 	if len(f.buf) > 0 { // absent in checkpoints of earlier releases
 		m.Deleted = f.uvarint()
+	}
+	if len(f.buf) > 0 {
+		m.Expired = change.Bound{Rev: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
 	}
 	return m, f.err("mark")
 }
@@ -256,7 +262,7 @@ func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRe
 func appliedValue(m history.Checkpoint) []byte {
 	v := binary.AppendUvarint(nil, uint64(m.Applied))
 	v = binary.AppendUvarint(v, uint64(m.Seq))
-	return binary.AppendUvarint(binary.AppendVarint(v, m.TS), m.Deleted)
+	return m.Expired.Append(binary.AppendUvarint(binary.AppendVarint(v, m.TS), m.Deleted))
 }
 
 // dedupeSlots is the number of partitions for a channel's deduplication keys. At 100,000 posts a

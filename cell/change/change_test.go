@@ -35,8 +35,15 @@ func drawChange(t *rapid.T) change.Change {
 	}
 	id := func(name string) string { return rapid.StringN(0, 60, 255).Draw(t, name) }
 	target := rapid.SampledFrom([]*change.Target{nil, {}, sample().AsTarget()}).Draw(t, "target")
+	files := rapid.SampledFrom([][]change.File{
+		nil, {{}}, {{ID: "F1", Name: id("name"), Type: "image/png", Size: 1 << 40, Width: 50_000, Height: 1, Thumbnail: true}, {ID: "F2"}},
+	}).Draw(t, "files")
+	expiry := rapid.SampledFrom([]*change.Expiry{
+		nil, {}, {From: change.Bound{Rev: 300, Seq: 2, TS: 1}, Threads: []change.ThreadStart{{Rev: 301, Root: 1, Seq: 4}}},
+	}).Draw(t, "expiry")
 	return change.Change{
-		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.Updated)).Draw(t, "kind")),
+		Files: files, Expiry: expiry,
+		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.Expired)).Draw(t, "kind")),
 		Flags: change.Flags(rapid.Byte().Draw(t, "flags")), Target: target, Emoji: id("emoji"), Count: rapid.Uint64().Draw(t, "count"),
 		Seq: topology.Seq(rapid.Uint64().Draw(t, "seq")), TS: rapid.Int64().Draw(t, "ts"),
 		ID: topology.MessageID(id("id")), Author: topology.UserID(id("author")), ClientMsgID: id("key"), Root: topology.MessageID(id("root")),

@@ -209,7 +209,7 @@ func (op *amendOp) twinID(ctx context.Context) (topology.MessageID, error) {
 
 func (op *amendOp) loadPins(ctx context.Context) (err error) {
 	v := op.channel.snapshot()
-	op.pins, err = v.index(ctx, op.channel.sh.s.deps.History, op.Channel, history.PinIndex, 0, maxIndexEntries)
+	op.pins, err = v.pins(ctx, op.channel.sh.s.deps.History, op.Channel)
 	op.pinsAsOf = v.head.Rev
 	return err
 }

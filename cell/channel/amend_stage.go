@@ -38,6 +38,9 @@ func (op *amendOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 }
 
 func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
+	if op.message.target.Rev <= d.head.Expired.Rev {
+		return result{err: problem.New(problem.NotFound, "the message has expired")}
+	}
 	m := d.state(op.message)
 	if m.deleted && op.Kind != change.MessageDeleted {
 		return result{err: problem.New(problem.NotFound, "the message was deleted")}
@@ -107,7 +110,8 @@ func (op *amendOp) checkPinLimit(ctx context.Context, d *draft) error {
 	} else if err := op.loadPins(ctx); err != nil {
 		return err
 	}
-	if op.pins.update(history.PinIndex, d.entries); len(op.pins) >= chat.PinsMax {
+	op.pins.update(history.PinIndex, d.entries)
+	if op.pins.dropUpTo(d.head.Expired.Rev); len(op.pins) >= chat.PinsMax {
 		return problem.New(problem.Conflict, "the channel has reached the limit of %d pinned messages; unpin one first", chat.PinsMax)
 	}
 	return nil

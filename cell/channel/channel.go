@@ -93,7 +93,8 @@ type Head struct {
 	Rev     topology.Rev
 	Seq     topology.Seq
 	TS      int64
-	Deleted uint64 // number of deleted top-level messages; they still count in Seq
+	Deleted uint64       // number of deleted top-level messages; they still count in Seq
+	Expired change.Bound // the retention bound; expired messages still count in Seq and Deleted
 }
 
 // Servers routes requests from the rest of the cell to the channel server that owns a channel. It
@@ -116,10 +117,11 @@ type Servers interface { //nolint:interfacebloat // one method per request type
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]Head, error)
 	// Changes returns up to limit confirmed changes after the given rev, in ascending order, each
 	// with its encoded client event. It returns fewer if the changes are large, so only an empty
-	// result means that after is the head. If after is above the head or no longer in the log,
-	// Changes returns Conflict and the caller must reload the channel.
+	// result means that after is the head. If after is above the head, below the retention bound
+	// or no longer in the log, Changes returns Conflict and the caller must reload the channel.
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error)
-	// Page, Thread and Get read history up to the confirmed head. Get also finds replies.
+	// Page, Thread and Get read history up to the confirmed head. Get also finds replies. They
+	// omit expired messages, except for the tombstone of a root that has unexpired replies.
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)

@@ -2,6 +2,7 @@ package channel
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"parley/cell/change"
@@ -17,6 +18,9 @@ const (
 	deriveChannels = 1024
 	deriveChanges  = 4096
 	deriveBytes    = 4 << 20
+	// expiryWeight is the cost of an Expired change in a round, in changes. Erasing its messages delays
+	// the other channels, so a round has at most two.
+	expiryWeight = deriveChanges / 2
 	// A failed round is retried with exponential backoff from minDeriveBackoff to maxDeriveBackoff.
 	minDeriveBackoff = 10 * time.Millisecond
 	maxDeriveBackoff = 2 * time.Second
@@ -175,6 +179,9 @@ func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, e
 			continue // shard lost; the next owner applies these changes
 		}
 		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left)
+		if len(cs) > 0 && cs[0].Kind == change.Expired {
+			left.changes -= expiryWeight
+		}
 		var tombstones []history.Part
 		if e == nil {
 			tombstones, e = c.redactLog(cp.ctx, cs)
@@ -205,7 +212,8 @@ func (sh *shard) recordApplied(b deriveBatch) {
 }
 
 // unappliedChanges returns the channel's next changes that are not in the history store. They come
-// from memory, or from the log if the history store has lost writes.
+// from memory, or from the log if the history store has lost writes. Only the first may be an
+// Expired change, because its messages are erased from what the store already has.
 func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget) ([]change.Change, error) {
 	c.mu.Lock()
 	t := c.tail
@@ -214,6 +222,9 @@ func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *bud
 		cs := make([]change.Change, 0, min(int(head+1-from), left.changes)) //nolint:gosec // at most the tail's entries
 		for rev := from; rev <= head && left.changes > 0 && left.bytes > 0; rev++ {
 			e := t.at(rev)
+			if e.Kind == change.Expired && rev > from {
+				break
+			}
 			left.changes--
 			left.bytes -= e.bytes()
 			cs = append(cs, e.Change)
@@ -230,6 +241,9 @@ func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *bud
 	}
 	if len(cs) == 0 || cs[0].Rev != from { // the log never drops changes that history still needs
 		return nil, problem.New(problem.Internal, "cannot apply changes to history: the log of channel %s is missing rev %d", c.ref.Channel, from)
+	}
+	if i := slices.IndexFunc(cs[1:], func(c change.Change) bool { return c.Kind == change.Expired }); i >= 0 {
+		cs = cs[:i+1]
 	}
 	return cs, nil
 }

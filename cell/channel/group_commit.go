@@ -143,6 +143,8 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 			d.threads = map[topology.Seq]topology.Seq{}
 		}
 		d.threads[root] = reply
+	case change.Expired:
+		d.head.Expired = c.Bound(d.head.Expired)
 	}
 	c.HeadSeq = d.head.Seq
 	if c.ClientMsgID != "" {

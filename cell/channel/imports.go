@@ -241,6 +241,9 @@ func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if op.missing == 0 && op.Messages[0].TS <= op.newest.TS {
 		return result{}, false, problem.Field("messages[0].ts", "must be later than the timestamp of the newest message in the channel")
 	}
+	if op.missing == 0 && op.Messages[0].TS <= d.head.Expired.TS {
+		return result{}, false, problem.Field("messages[0].ts", "must be later than the messages that retention has removed from the channel")
+	}
 	trial := *d
 	trial.threads, trial.entries = maps.Clone(d.threads), nil
 	ids := map[topology.Seq]topology.MessageID{}
@@ -281,6 +284,10 @@ func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology
 		}
 		c.Root = t.id
 		n++
+		// A reply to an expired root may restart its thread. The index needs only the batch's first one.
+		if _, started := d.threads[m.Root]; m.Root <= d.head.Expired.Seq && !started {
+			c.Expiry = &change.Expiry{From: d.head.Expired, Threads: []change.ThreadStart{{Rev: d.head.Rev + 1, Root: m.Root, Seq: n}}}
+		}
 	}
 	c.Count = op.progress(d, i, len(followUps))
 	done := d.add(c, m.TS, op.info.Number, m.Root, n)

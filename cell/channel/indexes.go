@@ -52,6 +52,18 @@ func (v *view) index(ctx context.Context, h history.Store, ch topology.ChannelRe
 	return set, nil
 }
 
+// pins returns the pin index without the expired messages.
+func (v *view) pins(ctx context.Context, h history.Store, ch topology.ChannelRef) (indexSet, error) {
+	set, err := v.index(ctx, h, ch, history.PinIndex, uint64(v.head.Expired.Rev), maxIndexEntries)
+	set.dropUpTo(v.head.Expired.Rev)
+	return set, err
+}
+
+// dropUpTo removes the entries up to rev from an index that is ordered by rev.
+func (s indexSet) dropUpTo(rev topology.Rev) {
+	maps.DeleteFunc(s, func(number uint64, _ history.Position) bool { return number <= uint64(rev) })
+}
+
 // DeletedSeqs returns the seqs of the deleted top-level messages with seq > after, in ascending
 // order.
 func (s *Server) DeletedSeqs(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]topology.Seq, error) {
@@ -76,7 +88,7 @@ func (s *Server) Pins(ctx context.Context, ch topology.ChannelRef) ([]history.Me
 	if err != nil {
 		return nil, err
 	}
-	set, err := v.index(ctx, s.deps.History, ch, history.PinIndex, 0, maxIndexEntries)
+	set, err := v.pins(ctx, s.deps.History, ch)
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,8 @@ func (sh *shard) find(ctx context.Context, v *view, ch topology.ChannelRef, id t
 		err = errNoSuchMessage()
 	case p.ReplyRev == 0:
 		m, err = v.get(ctx, sh.s.deps.History, ch, id)
+	case p.ReplyRev <= v.head.Expired.Rev:
+		err = errNoSuchMessage()
 	case p.ReplyRev >= v.from:
 		m.Change = v.entries[p.ReplyRev-v.from].Change
 	default:

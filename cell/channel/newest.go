@@ -89,6 +89,13 @@ func newestOfHistory(ctx context.Context, r Reader, ch topology.ChannelRef) (cha
 		}
 		before = ms[len(ms)-1].Seq
 	}
+	if last.Rev == 0 { // all messages may have expired
+		ms, err := r.Page(ctx, ch, history.PageQuery{Limit: 1, WithExpired: true})
+		if err != nil || len(ms) == 0 {
+			return change.Change{}, err
+		}
+		return ms[0].Change, nil
+	}
 	if root.LastReplyTS <= last.TS {
 		return last.Change, nil
 	}
@@ -104,7 +111,7 @@ func newestOfHistory(ctx context.Context, r Reader, ch topology.ChannelRef) (cha
 func NewestImported(ctx context.Context, r Reader, ch topology.ChannelRef, head topology.Seq) (found change.Change, err error) {
 	// Binary search, starting at the newest message because usually nothing has been posted.
 	for low, high, at := topology.Seq(0), head, head; low < high; at = low + (high-low+1)/2 {
-		ms, err := r.Page(ctx, ch, history.PageQuery{Before: at + 1, Limit: 1})
+		ms, err := r.Page(ctx, ch, history.PageQuery{Before: at + 1, Limit: 1, WithExpired: true})
 		if err != nil || len(ms) == 0 {
 			return found, err
 		}

@@ -11,7 +11,7 @@ import (
 func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Channel) }
 
 // payloadOf returns the encoded client event for a change. It is deterministic, so an event
-// replayed from the log has the same bytes as the live event, unless its message was deleted since.
+// replayed from the log has the same bytes as the live event, unless its message was deleted or expired since.
 func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	switch c.Kind {
 	case change.Message, change.Reply:
@@ -29,6 +29,9 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 		return amendmentPayload(ch, c, chat.TypePinAdded)
 	case change.Unpinned:
 		return amendmentPayload(ch, c, chat.TypePinRemoved)
+	case change.Expired:
+		before := chat.Timestamp(c.Bound(change.Bound{}).TS + 1)
+		return chat.Encode(chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: ch, Rev: c.Rev, BeforeTS: before})
 	case change.Created:
 		return memberPayload(ch, c, chat.ChannelCreated)
 	case change.Joined:

@@ -75,6 +75,9 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 		if op.root, err = c.findRoot(ctx, p.Root, info.Number); err != nil {
 			return change.Change{}, err
 		}
+		if op.root.gone {
+			return change.Change{}, problem.Field("thread_root", "the message and its thread have expired; post a new message instead")
+		}
 	}
 	q := newRequest(c, shutCount, 1, len(p.Text)+change.FilesBytes(p.Files), op.stage)
 	if p.Trace != nil {
@@ -192,6 +195,9 @@ type threadRoot struct {
 	seq    topology.Seq
 	count  topology.Seq
 	author topology.UserID
+
+	bound change.Bound // the channel's retention bound when the root was read
+	gone  bool         // the root and all of its replies had expired by then
 }
 
 // checkDuplicate returns the original change c for a retried post, or Conflict if the bodies
@@ -230,6 +236,9 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Mentions: op.mentions, Files: op.Files}
 	var n topology.Seq
 	if op.Root != "" {
+		if op.root.seq <= d.head.Expired.Seq && op.root.bound != d.head.Expired {
+			return result{}, false, errReadmit // the whole thread may have expired since
+		}
 		var err error
 		if n, err = d.replyCount(ctx, op.root, op.info.Number); err != nil {
 			return result{}, false, err
@@ -359,7 +368,8 @@ func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, numbe
 	if m.ID != id {
 		return threadRoot{}, bad
 	}
-	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount), author: m.Author}, nil
+	m = v.withThread(m)
+	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount), author: m.Author, bound: v.head.Expired, gone: v.isGone(&m)}, nil
 }
 
 // replyCount returns the number of replies in a thread, including those in the draft.

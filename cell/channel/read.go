@@ -121,6 +121,8 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	switch {
 	case after > v.head.Rev:
 		return nil, problem.New(problem.Conflict, "rev %d is above the channel's head %d; reload the channel", after, v.head.Rev)
+	case after < v.head.Expired.Rev:
+		return nil, errLogTruncated(after + 1)
 	case v.head.Rev-after > maxCatchUp:
 		return nil, problem.New(problem.Conflict, "rev %d is more than 10,000 changes behind; reload the channel", after)
 	}
@@ -237,12 +239,11 @@ func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.Pag
 	if q.Limit = min(q.Limit, maxPageSize); q.Limit <= 0 {
 		return nil, nil
 	}
-	read := v.backward
-	if q.Forward {
-		read = v.forward
+	ms, err := v.page(ctx, s.deps.History, ch, q)
+	if err != nil {
+		return nil, err
 	}
-	ms, err := read(ctx, s.deps.History, ch, q)
-	return v.overlay(ms...), err
+	return v.overlay(ms...), nil
 }
 
 // backward returns a page of messages with seq < Before, newest first. It reads from memory first
@@ -313,17 +314,25 @@ func (v *view) get(ctx context.Context, h history.Store, ch topology.ChannelRef,
 	if err != nil || p.ReplyRev != 0 || p.Seq > v.head.Seq {
 		return history.Message{}, notFound
 	}
-	m, ok := v.message(p.Seq)
-	if !ok {
-		if m, err = h.Get(ctx, ch, p.Seq); err != nil {
-			return history.Message{}, err
-		}
-		m = v.withThread(m)
-	}
-	if m.ID != id {
+	m, err := v.topLevel(ctx, h, ch, p.Seq)
+	switch {
+	case err != nil:
+		return history.Message{}, err
+	case m.ID != id:
 		return history.Message{}, notFound
+	case m.Seq <= v.head.Expired.Seq:
+		return v.expiredRoot(ctx, h, ch, m)
 	}
 	return m, nil
+}
+
+// topLevel returns the message with the given seq from memory or the store, even if it has expired.
+func (v *view) topLevel(ctx context.Context, h history.Store, ch topology.ChannelRef, seq topology.Seq) (history.Message, error) {
+	if m, ok := v.message(seq); ok {
+		return m, nil
+	}
+	m, err := h.Get(ctx, ch, seq)
+	return v.withThread(m), err
 }
 
 // Thread returns the replies to a top-level message, oldest first.
@@ -339,6 +348,7 @@ func (s *Server) Thread(ctx context.Context, ch topology.ChannelRef, id topology
 	if limit = min(limit, maxPageSize); limit <= 0 {
 		return nil, nil
 	}
+	after = max(after, topology.Seq(m.ExpiredReplies))
 	newer := v.replies(id)
 	first := topology.Seq(m.ReplyCount) + 1
 	if len(newer) > 0 {

@@ -52,7 +52,7 @@ type thread struct {
 //     writes.
 //   - keys and threads index exactly the changes in entries.
 //   - Entries are immutable, so a view may share them. Redaction replaces the whole slice.
-//   - No entry holds the text of a deleted message.
+//   - No entry holds the text of a deleted or expired message.
 type tail struct {
 	head    Head
 	from    topology.Rev
@@ -64,10 +64,12 @@ type tail struct {
 	states  map[topology.MessageID]*cachedState
 	bytes   int  // total size of entries
 	deleted bool // the head is the channel's deletion
+
+	trimSuspended int // number of requests that need all entries to stay in memory
 }
 
 func headAt(m history.Checkpoint) Head {
-	return Head{Rev: m.Applied, Seq: m.Seq, TS: m.TS, Deleted: m.Deleted}
+	return Head{Rev: m.Applied, Seq: m.Seq, TS: m.TS, Deleted: m.Deleted, Expired: m.Expired}
 }
 
 func newTail(m history.Checkpoint) *tail {
@@ -90,7 +92,11 @@ func (t *tail) grow(n int) {
 // add appends the next confirmed change.
 func (t *tail) add(e entry) {
 	t.entries = append(t.entries, e)
-	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS, Deleted: t.head.Deleted}
+	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS, Deleted: t.head.Deleted, Expired: t.head.Expired}
+	if e.Kind == change.Expired {
+		t.head.Expired = e.Bound(t.head.Expired)
+		t.dropIdleStates()
+	}
 	if history.DeletesTopLevel(&e.Change) {
 		t.head.Deleted++
 	}
@@ -145,6 +151,9 @@ func (t *tail) findByKey(k keyID, now time.Time) (change.Change, bool) {
 
 // trim evicts the oldest applied entries until the tail is within keep entries and tailKeepBytes.
 func (t *tail) trim(keep int) {
+	if t.trimSuspended > 0 {
+		return
+	}
 	n := 0
 	for left := len(t.entries); n < len(t.entries) && t.entries[n].Rev <= t.applied; n, left = n+1, left-1 {
 		if left <= keep && t.bytes <= tailKeepBytes {

@@ -44,7 +44,8 @@ type cell struct {
 	ca    *pki.Authority
 	log   *slog.Logger
 
-	outdated string // name of a process that runs the previous release
+	outdated      string // name of a process that runs the previous release
+	outdatedLevel channel.Level
 
 	mu      sync.Mutex
 	entries map[topology.ServerID]regions.Server
@@ -130,14 +131,14 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 		}, p.cluster)
 		must(c.tb, err)
 		if name == c.outdated {
-			s.SetLevel(0)
+			s.SetLevel(uint32(c.outdatedLevel))
 		}
 		parts = append(parts, part{run: s.Run})
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{Cell: cellID, Process: name, Self: self, Identity: identity, Log: log}, p.cluster, c.table)
 	must(c.tb, err)
 	if name == c.outdated {
-		peers.SetLevel(0)
+		peers.SetLevel(uint32(c.outdatedLevel))
 	}
 	parts = append(parts, part{run: peers.Run})
 	for _, id := range ids {

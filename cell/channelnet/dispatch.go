@@ -41,6 +41,8 @@ func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.An
 		return v.post(ctx, s, ask.Post)
 	case *cellv1.Call_Amend:
 		return v.amend(ctx, s, ask.Amend)
+	case *cellv1.Call_Expire:
+		return v.expire(ctx, s, ask.Expire)
 	case *cellv1.Call_Member:
 		return v.member(ctx, s, ask.Member)
 	case *cellv1.Call_Import:

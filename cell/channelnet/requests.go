@@ -171,12 +171,14 @@ func decodeAdopt(m *cellv1.Adopt) (channel.Copied, error) {
 
 func pageRequest(ref topology.ChannelRef, q history.PageQuery) *cellv1.Call {
 	return &cellv1.Call{Ask: &cellv1.Call_Page{Page: &cellv1.Page{
-		Channel: encodeRef(ref), Before: uint64(q.Before), Forward: q.Forward, After: uint64(q.After), Limit: encodeLimit(q.Limit),
+		Channel: encodeRef(ref), Before: uint64(q.Before), Forward: q.Forward, After: uint64(q.After), Limit: encodeLimit(q.Limit), WithExpired: q.WithExpired,
 	}}}
 }
 
 func decodePageQuery(p *cellv1.Page) history.PageQuery {
-	return history.PageQuery{Before: topology.Seq(p.GetBefore()), Forward: p.GetForward(), After: topology.Seq(p.GetAfter()), Limit: int(p.GetLimit())}
+	return history.PageQuery{
+		Before: topology.Seq(p.GetBefore()), Forward: p.GetForward(), After: topology.Seq(p.GetAfter()), Limit: int(p.GetLimit()), WithExpired: p.GetWithExpired(),
+	}
 }
 
 // encodeLimit clamps a limit to the range of the wire format. Negative limits become 0.

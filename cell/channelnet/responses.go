@@ -14,7 +14,7 @@ func changeResponse(c change.Change) *cellv1.Answer { return &cellv1.Answer{Chan
 func headsResponse(hs []channel.OwnedHead) *cellv1.Answer {
 	a := &cellv1.Answer{Heads: make([]*cellv1.Head, len(hs))}
 	for i, h := range hs {
-		a.Heads[i] = &cellv1.Head{Owned: h.Owned, Rev: uint64(h.Rev), Seq: uint64(h.Seq), Ts: h.TS, Deleted: h.Deleted}
+		a.Heads[i] = &cellv1.Head{Owned: h.Owned, Rev: uint64(h.Rev), Seq: uint64(h.Seq), Ts: h.TS, Deleted: h.Deleted, Expired: encodeBound(h.Expired)}
 	}
 	return a
 }
@@ -26,7 +26,9 @@ func decodeHeads(a *cellv1.Answer, n int) ([]channel.OwnedHead, error) {
 	}
 	out := make([]channel.OwnedHead, n)
 	for i, h := range a.GetHeads() {
-		out[i] = channel.OwnedHead{Owned: h.GetOwned(), Head: channel.Head{Rev: topology.Rev(h.GetRev()), Seq: topology.Seq(h.GetSeq()), TS: h.GetTs(), Deleted: h.GetDeleted()}}
+		out[i] = channel.OwnedHead{Owned: h.GetOwned(), Head: channel.Head{
+			Rev: topology.Rev(h.GetRev()), Seq: topology.Seq(h.GetSeq()), TS: h.GetTs(), Deleted: h.GetDeleted(), Expired: decodeBound(h.GetExpired()),
+		}}
 	}
 	return out, nil
 }
@@ -54,7 +56,7 @@ func decodeEvents(a *cellv1.Answer) ([]channel.Event, error) {
 func messagesResponse(ms ...history.Message) *cellv1.Answer {
 	a := &cellv1.Answer{Messages: make([]*cellv1.Message, len(ms))}
 	for i := range ms {
-		a.Messages[i] = &cellv1.Message{Change: ms[i].Append(nil), ReplyCount: ms[i].ReplyCount, LastReplyTs: ms[i].LastReplyTS}
+		a.Messages[i] = &cellv1.Message{Change: ms[i].Append(nil), ReplyCount: ms[i].ReplyCount, LastReplyTs: ms[i].LastReplyTS, ExpiredReplies: ms[i].ExpiredReplies}
 		for _, p := range ms[i].Amendments {
 			a.Messages[i].Parts = append(a.Messages[i].Parts, &cellv1.Part{Name: []byte(p.Name), Change: p.Append(nil)})
 		}
@@ -69,7 +71,9 @@ func decodeMessages(a *cellv1.Answer) ([]history.Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, history.Message{Change: c, ReplyCount: m.GetReplyCount(), LastReplyTS: m.GetLastReplyTs()})
+		out = append(out, history.Message{
+			Change: c, ReplyCount: m.GetReplyCount(), LastReplyTS: m.GetLastReplyTs(), ExpiredReplies: m.GetExpiredReplies(), DeletedReplies: m.GetExpiredReplies(),
+		})
 		amendments := make([]history.Amendment, len(m.GetParts()))
 		for i, p := range m.GetParts() {
 			if c, err = change.Decode(p.GetChange()); err != nil {

@@ -73,10 +73,11 @@ func (e *event) removesUser(u topology.UserID) bool {
 	return slices.Contains(e.left, u) || slices.Contains(e.left, change.MentionAll)
 }
 
-// deletesMessage reports whether the event is the deletion of a message. Router events do not carry
+// deletesMessage reports whether the event deletes or expires messages. Router events do not carry
 // the change kind, but the type is always the first field of the payload.
 func (e *event) deletesMessage() bool {
-	return bytes.HasPrefix(e.payload, []byte(`{"type":"`+chat.TypeMessageDeleted+`"`))
+	return bytes.HasPrefix(e.payload, []byte(`{"type":"`+chat.TypeMessageDeleted+`"`)) ||
+		bytes.HasPrefix(e.payload, []byte(`{"type":"`+chat.TypeMessagesExpired+`"`))
 }
 
 // dropCached discards the events that are kept for catch-up. The follower calls it when a message

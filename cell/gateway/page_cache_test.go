@@ -31,3 +31,31 @@ func TestGateway_CatchUpOmitsDeletedText(t *testing.T) {
 		}
 	}
 }
+
+// Connected clients get the expiry as an event. A cursor below the bound gets a reset, even if the
+// gateway had cached its page, and a cursor at the bound gets a replay.
+func TestGateway_CatchUpOmitsExpiredMessages(t *testing.T) {
+	c := newCell(t)
+	us := c.people(1)
+	ref := c.channel("C1", false, us...)
+	old, kept := c.say(ref, us[0], "expired"), c.say(ref, us[0], "kept")
+	e := c.edge(c.gateway("gw"), 1)
+	resume := func(after topology.Rev) *client {
+		return e.open(us[0], map[topology.ChannelID]topology.Rev{"C1": after, chat.UserCursor: 1})
+	}
+	live := resume(old.Rev - 1)
+	live.live("C1")
+	_, err := c.servers.Servers.(channel.Expirer).Expire(c.ctx(), channel.Expiration{Channel: ref, Before: kept.TS})
+	c.must(err)
+	for _, s := range []*client{live, resume(old.Rev)} {
+		s.reach("C1", kept.Rev+1)
+		if expiries, resets := len(s.got(chat.TypeMessagesExpired)), len(s.got(chat.TypeReset)); expiries != 1 || resets != 0 {
+			t.Errorf("got %d expiries and %d resets", expiries, resets)
+		}
+	}
+	behind := resume(old.Rev - 1)
+	behind.reach("C1", kept.Rev+1)
+	if messages, resets := len(behind.got(chat.TypeMessage)), len(behind.got(chat.TypeReset)); messages != 0 || resets != 1 {
+		t.Errorf("below the bound: got %d messages and %d resets", messages, resets)
+	}
+}

@@ -69,6 +69,8 @@ func eachAmendment(c *change.Change, add func(Position, Amendment)) {
 		add(at, Amendment{partReaction + c.Emoji + " " + string(c.Author), stored})
 	case change.Pinned, change.Unpinned:
 		add(at, Amendment{partPin, stored})
+	case change.Expired:
+		add(at, Amendment{partExpiry, stored})
 	default:
 	}
 }
@@ -92,7 +94,10 @@ func (m *Message) Amend(more []Amendment) {
 	if len(more) == 0 {
 		return
 	}
-	*m = Message{Change: m.Change, ReplyCount: m.ReplyCount, LastReplyTS: m.LastReplyTS, Amendments: latest(m.Amendments, more)}
+	*m = Message{
+		Change: m.Change, ReplyCount: m.ReplyCount, LastReplyTS: m.LastReplyTS,
+		ExpiredReplies: m.ExpiredReplies, DeletedReplies: m.ExpiredReplies, Amendments: latest(m.Amendments, more),
+	}
 	for i := range m.Amendments {
 		m.apply(&m.Amendments[i])
 	}
@@ -129,7 +134,9 @@ func (m *Message) apply(a *Amendment) {
 	switch {
 	case strings.HasPrefix(a.Name, partVersion):
 	case strings.HasPrefix(a.Name, partDeletedReply):
-		m.DeletedReplies++
+		if seq, _ := strconv.ParseUint(a.Name[len(partDeletedReply):], 10, 64); seq > m.ExpiredReplies {
+			m.DeletedReplies++
+		}
 	case a.Kind == change.Edited:
 		m.Text, m.Mentions, m.EditedRev, m.EditedTS = a.Text, a.Mentions, a.Rev, a.TS
 		m.Flags |= a.Flags & change.Redacted
@@ -161,7 +168,8 @@ func (m *Message) EditRevs() []topology.Rev {
 }
 
 // CurrentChanges returns the changes to m that no later change has superseded, in rev order.
-// Applying them to m.Change reproduces m's text, reactions and pin.
+// Applying them to m.Change reproduces m's text, reactions and pin. They include the Expired change
+// whose bound is m.
 func (m *Message) CurrentChanges() []change.Change {
 	var out []change.Change
 	target := m.AsTarget()

@@ -4,17 +4,19 @@ import (
 	"context"
 
 	"parley/cell/change"
+	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-// Erasure lists the stored copies of deleted text.
+// Erasure lists the stored copies of deleted or expired text.
 type Erasure struct {
 	Revs       []topology.Rev // the posts and edits to redact in the log
 	Tombstones []Part         // for Batch.Tombstones
 }
 
-// PlanErasure finds the text of the messages that b deletes. All changes before b must have been
-// applied to s. The result is the same if some or all of b has been applied too.
+// PlanErasure finds the text of the messages that b deletes or expires. All changes before b must
+// have been applied to s, and only the first change of b may be an expiry. The result is the same if
+// some or all of b has been applied too.
 func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
 	var (
 		e       Erasure
@@ -22,6 +24,14 @@ func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
 	)
 	for i := range b.Changes {
 		c := &b.Changes[i]
+		if c.Kind == change.Expired {
+			if i > 0 {
+				return Erasure{}, problem.New(problem.Internal, "rev %d expires messages but does not start its batch", c.Rev)
+			}
+			if err := eachExpired(ctx, s, b.Channel, c, func(m Message) { e.addExpired(&m, c.Rev) }); err != nil {
+				return Erasure{}, err
+			}
+		}
 		if c.Kind != change.MessageDeleted || c.Target == nil {
 			continue
 		}
@@ -40,8 +50,31 @@ func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
 			return Erasure{}, err
 		}
 		overlay.Apply(&m)
-		e.Revs = append(append(e.Revs, m.Rev), m.EditRevs()...)
-		e.Tombstones = append(e.Tombstones, Part{Root: at.Root, Seq: at.Seq, Name: Body, Rev: c.Rev, Value: m.WithoutText().Append(nil)})
+		e.add(&m, c.Rev)
 	}
 	return e, nil
+}
+
+// add erases m's post and its edits in the log, and its body in the store, on behalf of the change at rev.
+func (e *Erasure) add(m *Message, rev topology.Rev) {
+	e.Revs = append(append(e.Revs, m.Rev), m.EditRevs()...)
+	e.replace(m, Body, &m.Change, rev)
+}
+
+// addExpired is like add, and also erases the stored edit, which a deletion would have overwritten.
+func (e *Erasure) addExpired(m *Message, rev topology.Rev) {
+	if m.DeletedRev != 0 {
+		return
+	}
+	e.add(m, rev)
+	for i := range m.Amendments {
+		if a := &m.Amendments[i]; a.Name == partText {
+			e.replace(m, partText, &a.Change, rev)
+		}
+	}
+}
+
+func (e *Erasure) replace(m *Message, name string, c *change.Change, rev topology.Rev) {
+	at := PositionOf(m.Root, m.Seq)
+	e.Tombstones = append(e.Tombstones, Part{Root: at.Root, Seq: at.Seq, Name: name, Rev: rev, Value: c.WithoutText().Append(nil)})
 }

@@ -19,6 +19,7 @@ type Checkpoint struct {
 	Seq     topology.Seq // number of top-level messages up to Applied
 	TS      int64        // timestamp of the change at Applied, in µs
 	Deleted uint64       // number of top-level messages deleted up to Applied
+	Expired change.Bound // the retention bound as of Applied
 }
 
 // Message is the current state of a message. Change is the Message or Reply that created it, with
@@ -37,6 +38,7 @@ type Message struct {
 	Reactions  []Reaction // oldest first
 
 	DeletedReplies uint64 // included in ReplyCount
+	ExpiredReplies uint64 // included in DeletedReplies; set by the channel server, not by a Store
 	// Amendments holds the stored parts from which the fields above were computed, in rev order.
 	Amendments []Amendment
 }
@@ -55,7 +57,7 @@ type Reaction struct {
 type Batch struct {
 	Channel topology.ChannelRef
 	Changes []change.Change
-	// Tombstones replace the bodies of the messages that Changes deletes. See PlanErasure.
+	// Tombstones replace the text of the messages that Changes deletes or expires. See PlanErasure.
 	Tombstones []Part
 }
 
@@ -80,7 +82,8 @@ type Batch struct {
 //     change without one is not indexed.
 //  8. A store keeps parts of any name, and reads assemble each message from all of its parts.
 //  9. Index returns up to limit entries of a channel's index with Number > after, in ascending order.
-//  10. A batch's tombstones overwrite the stored bodies before the checkpoint passes the batch.
+//  10. A batch's tombstones overwrite the stored parts before the checkpoint passes the batch.
+//  11. The checkpoint keeps the retention bound. Expired messages stay readable, as tombstones.
 type Store interface {
 	Apply(ctx context.Context, batches []Batch) error
 	Mark(ctx context.Context, ch topology.ChannelRef) (Checkpoint, error)
@@ -99,4 +102,7 @@ type PageQuery struct {
 	Forward bool         // oldest first, starting after After
 	After   topology.Seq
 	Limit   int
+	// WithExpired makes a channel server return a tombstone for every expired message, so that the
+	// seqs have no gaps. A Store always does.
+	WithExpired bool
 }

@@ -12,8 +12,11 @@ type Index uint8
 const (
 	PinIndex     Index = 1 // pinned messages and replies, by the rev that created them
 	DeletedIndex Index = 2 // deleted top-level messages, by seq
+	// ThreadIndex lists, by rev, the oldest unexpired reply of each thread whose root has expired. Its
+	// entries are never removed: readers skip those up to the retention bound, as they do for pins.
+	ThreadIndex Index = 3
 
-	LastIndex = DeletedIndex
+	LastIndex = ThreadIndex
 )
 
 // IndexEntry is a message in an index.
@@ -31,11 +34,16 @@ type IndexUpdate struct {
 
 // IndexUpdates returns the effect of c on the channel's indexes.
 func IndexUpdates(c *change.Change) []IndexUpdate {
+	var out []IndexUpdate
+	if c.Expiry != nil {
+		for _, t := range c.Expiry.Threads {
+			out = append(out, IndexUpdate{IndexEntry{uint64(t.Rev), Position{Root: t.Root, Seq: t.Seq}}, ThreadIndex, false})
+		}
+	}
 	t := c.Target
 	if t == nil {
-		return nil
+		return out
 	}
-	var out []IndexUpdate
 	if c.Kind == change.Pinned || c.Kind == change.Unpinned || c.Flags&change.WasPinned != 0 {
 		out = append(out, IndexUpdate{IndexEntry{uint64(t.Rev), PositionOf(t.Root, t.Seq)}, PinIndex, c.Kind != change.Pinned})
 	}

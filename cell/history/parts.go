@@ -31,6 +31,7 @@ const (
 	partPin          = "p" // the latest pin change
 	partReaction     = "r" // plus emoji and user: the user's latest change to that reaction
 	partDeletedReply = "x" // plus the seq of a deleted reply; belongs to the thread root
+	partExpiry       = "z" // the Expired change whose bound is this message, for a move from a trimmed log
 )
 
 // Reading holds the data that a store must write for one change.
@@ -50,10 +51,9 @@ type Reader struct {
 // Read returns the parts and the deduplication record for c.
 func (r *Reader) Read(c *change.Change) (Reading, error) {
 	r.parts, r.buf = r.parts[:0], r.buf[:0]
-	var index []IndexUpdate
 	switch c.Kind {
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated, change.Expired:
-	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
+	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated:
+	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned, change.Expired:
 		if c.Target == nil {
 			return Reading{}, problem.New(problem.Internal, "rev %d amends a message but has no target", c.Rev)
 		}
@@ -62,7 +62,6 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 			r.buf = a.Append(r.buf)
 			r.addPart(from, Part{Root: at.Root, Seq: at.Seq, Name: a.Name, Rev: c.Rev})
 		})
-		index = IndexUpdates(c)
 	case change.Message:
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
@@ -79,6 +78,7 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	default:
 		return Reading{}, problem.New(problem.Unsupported, "rev %d has unknown kind %d; upgrade this process", c.Rev, c.Kind)
 	}
+	index := IndexUpdates(c)
 	if c.ClientMsgID == "" {
 		return Reading{Parts: r.parts, Index: index}, nil
 	}
@@ -165,7 +165,7 @@ func (m Checkpoint) Next(changes []change.Change) ([]change.Change, Checkpoint, 
 		if c.Rev != m.Applied+1 {
 			return nil, m, problem.New(problem.Conflict, "cannot apply rev %d after rev %d: apply the missing changes first", c.Rev, m.Applied)
 		}
-		m.Applied, m.TS = c.Rev, c.TS
+		m.Applied, m.TS, m.Expired = c.Rev, c.TS, c.Bound(m.Expired)
 		if c.Kind == change.Message {
 			m.Seq = c.Seq
 		}

@@ -93,7 +93,8 @@ func (s *Service) flagged(ctx context.Context, u readstate.User, kind readstate.
 
 func flagCursor(r readstate.Record) string { return r.Value + r.Item }
 
-// visibleFlags returns the flags that are set and whose channel the user can read.
+// visibleFlags returns the flags that are set, whose channel the user can read, and whose message has
+// not expired. All must have the same kind.
 func (s *Service) visibleFlags(ctx context.Context, rs []readstate.Record) ([]readstate.Record, error) {
 	readable := map[topology.ChannelID]bool{}
 	for _, r := range rs {
@@ -106,5 +107,9 @@ func (s *Service) visibleFlags(ctx context.Context, rs []readstate.Record) ([]re
 		}
 		readable[r.Channel] = err == nil
 	}
-	return slices.DeleteFunc(rs, func(r readstate.Record) bool { return r.Value == "" || !readable[r.Channel] }), nil
+	rs = slices.DeleteFunc(rs, func(r readstate.Record) bool { return r.Value == "" || !readable[r.Channel] })
+	if len(rs) > 0 && rs[0].Kind == readstate.KindSaved {
+		return s.withoutExpired(ctx, rs[0].User.Place, rs)
+	}
+	return rs, nil
 }

@@ -96,14 +96,26 @@ func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out 
 	if err != nil {
 		return nil, "", err
 	}
+	records := slices.DeleteFunc(slices.Concat(found...), func(record readstate.Record) bool {
+		_, member := r.members[record.Channel]
+		return !member
+	})
+	b, err := boundsOf(ctx, s, r.Place, records, channelOfRecord)
+	if err != nil {
+		return nil, "", err
+	}
 	for i, rs := range found {
-		if len(rs) == qs[i].Limit { // the merge is complete only down to this item
-			next = max(next, rs[len(rs)-1].Item)
+		if len(rs) < qs[i].Limit {
+			continue
+		}
+		// The merge is complete only down to the last item, unless the rest of its channel has expired.
+		if last := rs[len(rs)-1]; i == 0 || !b.expired(last.Channel, topology.MessageID(last.Item)) {
+			next = max(next, last.Item)
 		}
 	}
-	for _, record := range slices.Concat(found...) {
+	for _, record := range records {
 		m, ok := decodeMention(record.Value)
-		if _, member := r.members[record.Channel]; ok && member && m.author != r.ID && record.Item >= next {
+		if ok && m.author != r.ID && record.Item >= next && !b.expired(record.Channel, m.id) {
 			out = append(out, mention{mentionRef: m, channel: record.Channel})
 		}
 	}

@@ -70,8 +70,10 @@ func (s *Service) loadThread(ctx context.Context, u readstate.User, ch topology.
 		return nil, err
 	}
 	t := &thread{user: u, channel: ch, root: root, joinedRev: m.JoinedRev}
-	_, err = s.fill(ctx, u, threadSet{root: t}, t.queries())
-	return t, err
+	if _, err = s.fill(ctx, u, threadSet{root: t}, t.queries()); err != nil {
+		return nil, err
+	}
+	return t, s.fillExpired(ctx, u, []*thread{t})
 }
 
 // listThreads returns the threads that a user follows or has unread mentions in, latest reply
@@ -94,10 +96,13 @@ func (s *Service) listThreads(ctx context.Context, u readstate.User, ms []direct
 	}
 	unlisted := func(t *thread) bool {
 		state := t.state()
-		return state.UnreadCount == 0 && (unreadOnly || !state.Following || t.head() == 0)
+		return state.UnreadCount == 0 && (unreadOnly || !state.Following || t.head() <= t.expired)
 	}
 	// Filter first, so that read threads in closed conversations cause no membership lookups.
 	out, err := s.inMemberChannels(ctx, u, ms, slices.DeleteFunc(slices.Collect(maps.Values(ts)), unlisted))
+	if err == nil {
+		err = s.fillExpired(ctx, u, out)
+	}
 	slices.SortFunc(out, func(a, b *thread) int { return strings.Compare(b.cursor(), a.cursor()) })
 	return slices.DeleteFunc(out, unlisted), err
 }

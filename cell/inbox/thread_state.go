@@ -40,6 +40,7 @@ type thread struct {
 	last     topology.Seq
 	lastID   topology.MessageID
 	deleted  []topology.Seq
+	expired  topology.Seq // the replies up to this one have expired, and count as read
 }
 
 // add merges one of the thread's records.
@@ -107,9 +108,9 @@ func (t *thread) cursor() string { return string(max(t.lastID, t.root)) }
 // read returns the seq up to which the user has seen the replies.
 func (t *thread) read() topology.Seq {
 	if t.replied > t.resetAt {
-		return max(t.marked, t.replied)
+		return max(t.marked, t.replied, t.expired)
 	}
-	return t.marked
+	return max(t.marked, t.expired)
 }
 
 // subscription reports whether the user follows the thread, and after which reply.

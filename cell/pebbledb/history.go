@@ -248,6 +248,9 @@ func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Checkpo
 	if len(f.rest) > 0 { // absent in checkpoints of earlier releases
 		m.Deleted = f.uvarint()
 	}
+	if len(f.rest) > 0 {
+		m.Expired = change.Bound{Rev: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
+	}
 	return m, f.err("checkpoint")
 }
 
@@ -256,7 +259,7 @@ func encodeCheckpoint(m history.Checkpoint) []byte {
 	b = binary.AppendUvarint(b, uint64(m.Applied))
 	b = binary.AppendUvarint(b, uint64(m.Emitted))
 	b = binary.AppendUvarint(b, uint64(m.Seq))
-	return binary.AppendUvarint(binary.AppendVarint(b, m.TS), m.Deleted)
+	return m.Expired.Append(binary.AppendUvarint(binary.AppendVarint(b, m.TS), m.Deleted))
 }
 
 // Mark implements history.Store.

@@ -44,7 +44,7 @@ func (s *Source) digestAll(ctx context.Context, p topology.Place, spans []cellap
 	return ds, forEachParallel(ctx, len(spans), func(ctx context.Context, i int) error {
 		span := spans[i]
 		ds[i] = spanDigest{
-			history: s.History, ref: topology.ChannelRef{Place: p, Channel: span.Channel}, hash: sha256.New(),
+			history: s.History, channels: s.Channels, ref: topology.ChannelRef{Place: p, Channel: span.Channel}, hash: sha256.New(),
 			span: span, rest: cellapi.CopySpan{Channel: span.Channel, UpTo: span.UpTo, Seq: span.Seq, Reply: span.Reply, Limit: span.Limit},
 		}
 		if err := ds[i].read(ctx); err != nil {
@@ -56,13 +56,15 @@ func (s *Source) digestAll(ctx context.Context, p topology.Place, spans []cellap
 
 // spanDigest hashes the messages of one span.
 type spanDigest struct {
-	history history.Store
-	ref     topology.ChannelRef
-	span    cellapi.CopySpan // add extends span.Amended
-	rest    cellapi.CopySpan // starts after the last message hashed
-	count   int
-	hash    hash.Hash
-	buf     []byte
+	history  history.Store
+	channels Channels
+	expired  topology.Rev // lower bound of the channel's retention bound
+	ref      topology.ChannelRef
+	span     cellapi.CopySpan // add extends span.Amended
+	rest     cellapi.CopySpan // starts after the last message hashed
+	count    int
+	hash     hash.Hash
+	buf      []byte
 }
 
 func (d *spanDigest) sum() cellapi.CopySum {
@@ -74,6 +76,7 @@ func (d *spanDigest) full() bool { return d.count >= min(d.span.Limit, checksumB
 
 func (d *spanDigest) read(ctx context.Context) error {
 	checkpoint, err := d.history.Mark(ctx, d.ref)
+	d.expired = checkpoint.Expired.Rev
 	switch {
 	case err != nil:
 		return err
@@ -91,6 +94,9 @@ func (d *spanDigest) read(ctx context.Context) error {
 // readTopLevel hashes the next page of top-level messages, each followed by its replies.
 func (d *spanDigest) readTopLevel(ctx context.Context) (more bool, err error) {
 	page, err := d.history.Page(ctx, d.ref, history.PageQuery{Forward: true, After: d.rest.Seq, Limit: logPage})
+	if err == nil {
+		err = d.refreshBound(ctx, page)
+	}
 	for i := 0; i < len(page) && err == nil; i++ {
 		if !d.add(&page[i]) {
 			return false, nil
@@ -106,6 +112,9 @@ func (d *spanDigest) readTopLevel(ctx context.Context) (more bool, err error) {
 func (d *spanDigest) readThread(ctx context.Context) error {
 	for {
 		page, err := d.history.Thread(ctx, d.ref, d.rest.Seq, d.rest.Reply, logPage)
+		if err == nil {
+			err = d.refreshBound(ctx, page)
+		}
 		if err != nil {
 			return err
 		}
@@ -121,14 +130,31 @@ func (d *spanDigest) readThread(ctx context.Context) error {
 	}
 }
 
-// add hashes m, except for the parts amended after cutover. It returns false if m is not in the
-// span.
+// erasedWithoutDeletion reports whether m is stored like an expired message.
+func erasedWithoutDeletion(m *history.Message) bool { return m.IsDeleted() && m.DeletedRev == 0 }
+
+// refreshBound asks the channel's owner for the retention bound if the page has a message that seems
+// to have expired since the checkpoint was read.
+func (d *spanDigest) refreshBound(ctx context.Context, page []history.Message) error {
+	if !slices.ContainsFunc(page, func(m history.Message) bool { return erasedWithoutDeletion(&m) && m.Rev > d.expired }) {
+		return nil
+	}
+	heads, err := d.channels.Heads(ctx, []topology.ChannelRef{d.ref})
+	if err == nil {
+		d.expired = max(d.expired, heads[0].Expired.Rev)
+	}
+	return err
+}
+
+// add hashes m, except for the parts amended after cutover. An expired message counts as rewritten,
+// because it may have expired since. It returns false if m is not in the span.
 func (d *spanDigest) add(m *history.Message) bool {
 	if d.full() || m.Rev > d.span.UpTo {
 		return false
 	}
 	d.count++
-	if rewritten := max(m.EditedRev, m.DeletedRev) > d.span.UpTo; rewritten || m.AmendedRev > d.span.UpTo {
+	expired := erasedWithoutDeletion(m) && m.Rev <= d.expired
+	if rewritten := expired || max(m.EditedRev, m.DeletedRev) > d.span.UpTo; rewritten || m.AmendedRev > d.span.UpTo {
 		if d.span.Amended == nil {
 			d.span.Amended = map[topology.Rev]bool{}
 		}

@@ -16,8 +16,9 @@ import (
 // A log may lack its oldest entries: Cassandra expires changes 30 days after they are written to
 // history. For a copy, those changes are reconstructed from history. Each message and reply gets its
 // current text and mentions, and the edit, deletion, reactions and pin change that are still in
-// effect keep their revs. Every other change is replaced with an empty placeholder. The target cell
-// derives the same state, because it also receives the change that superseded an omitted one.
+// effect keep their revs, as do the changes that advance the retention bound. Every other change is
+// replaced with an empty placeholder. The target cell derives the same state, because it also
+// receives the change that superseded an omitted one.
 
 // maxCachedReaders is the number of idle readers to keep: one per concurrent batch, plus spares.
 const maxCachedReaders = 16

@@ -160,8 +160,8 @@ func (w *channelAuthors) extendTo(ctx context.Context, c Channels, ch topology.C
 
 // fetchAuthors returns the authors of n messages, starting at seq from and going backwards.
 func fetchAuthors(ctx context.Context, c Channels, ch topology.ChannelRef, from, n topology.Seq) ([]unique.Handle[topology.UserID], bool) {
-	ms, err := c.Page(ctx, ch, history.PageQuery{Before: from + 1, Limit: int(n)}) //nolint:gosec // n is at most authorPageSize
-	if err != nil || len(ms) != int(n) || ms[0].Seq != from {                      //nolint:gosec // n is at most authorPageSize
+	ms, err := c.Page(ctx, ch, history.PageQuery{Before: from + 1, Limit: int(n), WithExpired: true}) //nolint:gosec // n is at most authorPageSize
+	if err != nil || len(ms) != int(n) || ms[0].Seq != from {                                         //nolint:gosec // n is at most authorPageSize
 		return nil, false
 	}
 	by := make([]unique.Handle[topology.UserID], n)

@@ -79,7 +79,7 @@ func (c *Counter) messageAt(ctx context.Context, ch topology.ChannelRef, seq top
 	if seq == 0 {
 		return history.Message{}, nil
 	}
-	ms, err := c.channels.Page(ctx, ch, history.PageQuery{Before: seq + 1, Limit: 1})
+	ms, err := c.channels.Page(ctx, ch, history.PageQuery{Before: seq + 1, Limit: 1, WithExpired: true})
 	if err != nil || len(ms) == 0 {
 		return history.Message{}, err
 	}

@@ -8,7 +8,7 @@
 //	   a later message is read. Mentions from before the user joined do not count.
 //	U3 Counts are exact up to exactCountLimit. Higher counts may include the user's
 //	   own messages.
-//	U4 Deleted messages do not count, and mentions are those of the current text.
+//	U4 Deleted and expired messages do not count, and mentions are those of the current text.
 package unread
 
 import (
@@ -152,8 +152,8 @@ func (c *Counter) checkExists(ctx context.Context, ch topology.ChannelRef, m top
 		return notFound
 	}
 	if id.ReplyRev == 0 {
-		_, err := c.channels.Get(ctx, ch, m)
-		if problem.Is(err, problem.NotFound) {
+		found, err := c.messageAt(ctx, ch, id.Seq) // a client may still show an expired message
+		if err == nil && found.ID != m {
 			return notFound
 		}
 		return err
@@ -175,7 +175,7 @@ func (c *Counter) checkPlausibleReply(ctx context.Context, ch topology.ChannelRe
 	if err != nil {
 		return err
 	}
-	newest, err := c.channels.Page(ctx, ch, history.PageQuery{Limit: 1})
+	newest, err := c.channels.Page(ctx, ch, history.PageQuery{Limit: 1, WithExpired: true})
 	if err != nil {
 		return err
 	}
@@ -267,23 +267,65 @@ func (c *Counter) computeStates(ctx context.Context, u readstate.User, ms []dire
 	out := make([]chat.ReadState, len(ms))
 	uncounted := make([]*chat.ReadState, 0, len(ms))
 	for i, m := range ms {
-		out[i] = chat.ReadState{ChannelID: m.Channel, MentionCount: uint64(len(mentions[m.Channel])), ReadVersion: marks[m.Channel].Version}
-		for _, mention := range mentions[m.Channel] {
-			if mention.Reply {
-				out[i].ReplyMentionCount++
-			}
-		}
+		out[i] = chat.ReadState{ChannelID: m.Channel, ReadVersion: marks[m.Channel].Version}
+		countMentions(&out[i], mentions[m.Channel])
 		if last := marks[m.Channel].Message; last != "" {
 			out[i].LastReadMessageID = &last
 		}
-		if !m.Closed || m.ClosedSeq > from[m.Channel].Seq { // a closed conversation's head is known
+		if !m.Closed || m.ClosedSeq > from[m.Channel].Seq || out[i].MentionCount > 0 { // a closed conversation's head is known
 			uncounted = append(uncounted, &out[i])
 		}
 	}
 	return out, c.countUnread(ctx, u, uncounted, from)
 }
 
-// countUnread sets the UnreadCount of each state.
+func countMentions(s *chat.ReadState, mentions []readstate.MentionAt) {
+	s.MentionCount, s.ReplyMentionCount = uint64(len(mentions)), 0
+	for _, m := range mentions {
+		if m.Reply {
+			s.ReplyMentionCount++
+		}
+	}
+}
+
+// skipExpired advances the positions in from that are below their channel's retention bound, and
+// counts the mentions in those channels again.
+func (c *Counter) skipExpired(ctx context.Context, u readstate.User, states []*chat.ReadState, heads []channel.Head, from map[topology.ChannelID]readstate.From) error {
+	recount := map[topology.ChannelID]readstate.From{}
+	for i, s := range states {
+		old, bound := from[s.ChannelID], heads[i].Expired
+		from[s.ChannelID] = readstate.From{Seq: max(old.Seq, bound.Seq), Rev: max(old.Rev, bound.Rev)}
+		if s.MentionCount > 0 && from[s.ChannelID] != old {
+			recount[s.ChannelID] = from[s.ChannelID]
+		}
+	}
+	if len(recount) == 0 {
+		return nil
+	}
+	mentions, err := readstate.CurrentMentions(ctx, c.store, u, recount)
+	for _, s := range states {
+		if _, ok := recount[s.ChannelID]; ok {
+			countMentions(s, mentions[s.ChannelID])
+		}
+	}
+	return err
+}
+
+// Bounds returns the retention bound of each channel.
+func (c *Counter) Bounds(ctx context.Context, p topology.Place, chs []topology.ChannelID) (map[topology.ChannelID]change.Bound, error) {
+	refs := make([]topology.ChannelRef, len(chs))
+	for i, ch := range chs {
+		refs[i] = topology.ChannelRef{Place: p, Channel: ch}
+	}
+	heads, err := c.channels.Heads(ctx, refs)
+	bounds := make(map[topology.ChannelID]change.Bound, len(heads))
+	for i := range heads {
+		bounds[chs[i]] = heads[i].Expired
+	}
+	return bounds, err
+}
+
+// countUnread sets the UnreadCount of each state, and removes expired mentions from its counts.
 func (c *Counter) countUnread(ctx context.Context, u readstate.User, states []*chat.ReadState, from map[topology.ChannelID]readstate.From) error {
 	refs := make([]topology.ChannelRef, len(states))
 	for i, s := range states {
@@ -291,6 +333,9 @@ func (c *Counter) countUnread(ctx context.Context, u readstate.User, states []*c
 	}
 	heads, err := c.channels.Heads(ctx, refs)
 	if err != nil {
+		return err
+	}
+	if err := c.skipExpired(ctx, u, states, heads, from); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)

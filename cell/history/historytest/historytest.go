@@ -55,6 +55,8 @@ func Run(t *testing.T, h Harness) {
 		{"C7_SweepKeepsTheWindow", sweepKeepsWindow},
 		{"C8_C9_AmendmentsAndIndexes", amendments},
 		{"C10_TombstonesReplaceBodies", tombstones},
+		{"C8_FilesAreKeptUntilDeletion", files},
+		{"C10_C11_ExpiryErasesTextAndKeepsItsBound", expiry},
 		{"NoLeakBetweenPartitions", partitionsAreIsolated},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })
