@@ -233,6 +233,8 @@ type UserChange struct {
 //  21. A link creates exactly one sign-in, even under concurrent requests, and a prompt retry
 //     returns the same one. A sign-in lasts until SignInLife after its last use, or until it is
 //     revoked. User reports a revocation for EndedFor. Secrets cannot be recovered from the tables.
+//  22. UpdateFiles is atomic, and keeps FileUsage equal to the total size of the files. A deleted
+//     file has no chunks. A copied chunk is in MissingChunks until MarkStored.
 type Directory struct {
 	engine      engine
 	write       *sql.DB

@@ -17,8 +17,9 @@ type Profile struct {
 	Title    string
 	TimeZone string // IANA name; empty if unknown
 	Status   CustomStatus
-	Away     bool         // the user appears away even while active
-	DND      dnd.Settings // evaluated in TimeZone; see dnd.Evaluator
+	Away     bool            // the user appears away even while active
+	DND      dnd.Settings    // evaluated in TimeZone; see dnd.Evaluator
+	Avatar   topology.FileID // set only by SetAvatar
 }
 
 // CustomStatus is the text and emoji shown next to a user's name.
@@ -41,6 +42,7 @@ func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	out := chat.User{
 		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Inactive: u.Inactive,
 		Title: u.Profile.Title, TimeZone: u.Profile.TimeZone, StatusText: status.Text, StatusEmoji: status.Emoji, ProfileVersion: u.Profile.Version,
+		AvatarFileID: u.Profile.Avatar,
 	}
 	if status.Expires != 0 {
 		out.StatusExpiresTS = new(chat.Timestamp(status.Expires))
@@ -48,32 +50,36 @@ func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	return out
 }
 
-const profileColumns = `profile_version, title, time_zone, status_text, status_emoji, status_expires, away, snooze_until, dnd_days, dnd_start, dnd_end`
+const profileColumns = `profile_version, title, time_zone, status_text, status_emoji, status_expires, away, snooze_until, dnd_days, dnd_start, dnd_end, avatar`
 
 // UpdateProfile atomically applies edit to a user and returns the result. It stores only changes to
 // DisplayName and Profile; if there are none, the version stays the same. edit may be called more
 // than once.
 func (d *Directory) UpdateProfile(ctx context.Context, p topology.Place, id topology.UserID, edit func(*User)) (user User, err error) {
-	err = d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
-			return err
-		}
-		rows, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id)
-		if err != nil {
-			return err
-		}
-		if len(rows) == 0 {
-			return problem.New(problem.NotFound, "no such user")
-		}
-		old := rows[0]
-		user = old
-		if edit(&user); user == old {
-			return nil
-		}
-		user.Profile.Version = old.Profile.Version + 1
-		return storeProfile(ctx, tx, p, old, user)
+	err = d.tx(ctx, func(tx *txn) (err error) {
+		user, err = updateProfile(ctx, tx, p, id, edit)
+		return err
 	})
 	return user, err
+}
+
+func updateProfile(ctx context.Context, tx *txn, p topology.Place, id topology.UserID, edit func(*User)) (User, error) {
+	if err := lockForWrite(ctx, tx, p); err != nil {
+		return User{}, err
+	}
+	rows, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id)
+	if err != nil {
+		return User{}, err
+	}
+	if len(rows) == 0 {
+		return User{}, problem.New(problem.NotFound, "no such user")
+	}
+	old, user := rows[0], rows[0]
+	if edit(&user); user == old {
+		return user, nil
+	}
+	user.Profile.Version = old.Profile.Version + 1
+	return user, storeProfile(ctx, tx, p, old, user)
 }
 
 func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) error {
@@ -98,7 +104,7 @@ func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) e
 	args := []any{p.Workspace, p.Generation, old.ID}
 	values := placeholders(&args, []any{
 		clampInt64(entry), u.DisplayName, f.Version, f.Title, f.TimeZone, f.Status.Text, f.Status.Emoji, f.Status.Expires,
-		boolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End,
+		boolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End, f.Avatar,
 	})
 	_, err = tx.ExecContext(ctx, `UPDATE users SET (entry, display_name, `+profileColumns+`) = (`+values+`) WHERE workspace = $1 AND generation = $2 AND id = $3`, args...)
 	return err

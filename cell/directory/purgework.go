@@ -45,6 +45,9 @@ func workspaceTables() []table {
 		{name: "members", key: "channel, member", ofChannel: true},
 		{name: "looks", key: "channel, since, person", ofChannel: true},
 		{name: "settings", key: "name, channel", ofChannel: true},
+		{name: "file_usage", key: "name"},
+		{name: "file_chunks", key: "file, start"},
+		{name: "files", key: "id"}, // package files deletes those of a deleted channel, with their blobs
 		{name: "user_changes", key: "member, urev"},
 		{name: "outbox", key: "id", ofChannel: true},
 		{name: "channels", key: "id", unique: []string{"name", "number"}},

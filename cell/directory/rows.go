@@ -123,7 +123,7 @@ func (t table) selectRows(ctx context.Context, db querier, query string, args []
 	}
 	carried := make([]int, 0, len(columns)) // indexes of the columns to copy
 	for i, c := range columns {
-		if c != "workspace" && c != "generation" && c != entryColumn && c != "indexed_generation" {
+		if c != "workspace" && c != "generation" && c != entryColumn && c != "indexed_generation" && c != storedColumn {
 			carried = append(carried, i)
 			out.Columns = append(out.Columns, c)
 		}

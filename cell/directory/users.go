@@ -18,7 +18,7 @@ func scanUser(s scanner) (u User, err error) {
 	p := &u.Profile
 	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Inactive, &u.SignedOut, &u.Ended,
 		&p.Version, &p.Title, &p.TimeZone, &p.Status.Text, &p.Status.Emoji, &p.Status.Expires,
-		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End)
+		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End, &p.Avatar)
 	return u, err
 }
 

@@ -34,6 +34,7 @@ const (
 	CopyChanged     = "changed"      // POST the last CopyChangedPage.Token, if any, to get a stream of CopyChangedPages
 	CopyChangedRows = "changed-rows" // returns changed directory rows; takes ?after= (JSON) and CopySource.Writes in ?up_to=
 	CopyDigests     = "digests"      // POST CopySpans to get a CopySum for each
+	CopyBlob        = "blob"         // returns a chunk of a file; takes ?file=, ?start= and ?name=
 )
 
 // CopyFormat is the version of the workspace data that this release stores. The target cell sends

@@ -1,0 +1,204 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+
+	"parley/cell/blob"
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// Find returns a file that the caller may read: their own unposted file, a profile picture, or a
+// file in a channel for which checkChannel returns nil.
+func (s *Service) Find(ctx context.Context, r Ref, checkChannel func(topology.ChannelID) error) (directory.File, error) {
+	f, err := s.dir.File(ctx, r.Place, r.ID)
+	if err != nil {
+		return f, err
+	}
+	ch := topology.ChannelRef{Place: r.Place, Channel: f.Channel}
+	if f.State == directory.FileClaimed { // readers receive the message before its files are recorded as posted
+		posts, err := s.findPosts(ctx, ch, []directory.File{f})
+		if err != nil && !problem.Is(err, problem.NotFound) {
+			return f, err
+		}
+		if post, ok := posts[f.ID]; ok {
+			markPosted(&f, post)
+		}
+	}
+	switch f.State {
+	case directory.FileAvatar:
+		return f, nil
+	case directory.FilePosted:
+		if err = checkChannel(f.Channel); err == nil {
+			err = s.checkMessage(ctx, ch, &f)
+		}
+		if problem.Is(err, problem.NotFound) {
+			err = errNoFile()
+		}
+		return f, err
+	default:
+		if err = r.checkOwn(&f); err == nil && f.State == directory.FileUploading {
+			err = errIncomplete(&f)
+		}
+		return f, err
+	}
+}
+
+func errIncomplete(f *directory.File) error {
+	return problem.New(problem.Conflict, "the upload of file %s is not complete: %d bytes have arrived", f.ID, f.Received)
+}
+
+// checkMessage returns NotFound if a posted file's message was deleted or has expired (F4).
+func (s *Service) checkMessage(ctx context.Context, ch topology.ChannelRef, f *directory.File) error {
+	m, err := s.channels.Get(ctx, ch, f.Message)
+	if err == nil && m.IsDeleted() {
+		return errNoFile()
+	}
+	return err
+}
+
+// List returns a page of a channel's files, newest first. The caller must check access to the channel.
+func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string, limit int) (chat.FilePage, error) {
+	out := chat.FilePage{Files: []chat.FileInfo{}}
+	cursor := directory.FileCursor{Time: math.MaxInt64}
+	if after != "" {
+		ts, id, found := strings.Cut(after, ".")
+		n, err := strconv.ParseInt(ts, 10, 64)
+		if err != nil || !found {
+			return out, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
+		}
+		cursor = directory.FileCursor{Time: n, ID: topology.FileID(id)}
+	}
+	rows, err := s.dir.ChannelFiles(ctx, ch, directory.FilePosted, cursor, limit+1)
+	if err != nil {
+		return out, err
+	}
+	if len(rows) > limit {
+		rows = rows[:limit]
+		out.Next = strconv.FormatInt(rows[limit-1].TS, 10) + "." + string(rows[limit-1].ID)
+	}
+	for i := range rows {
+		var err error
+		if rows[i].Due != 0 { // its message may have been deleted
+			err = s.checkMessage(ctx, ch, &rows[i])
+		}
+		if err == nil {
+			out.Files = append(out.Files, rows[i].Wire())
+		} else if !problem.Is(err, problem.NotFound) {
+			return out, err
+		}
+	}
+	return out, nil
+}
+
+// Reader reads a file's content or thumbnail, opening one chunk at a time. The caller must close it.
+type Reader struct {
+	open   func(offset int64) (body io.ReadCloser, end int64, err error)
+	s      *Service
+	size   int64
+	offset int64
+	body   io.ReadCloser // the open chunk, if any
+	end    int64         // offset at which body ends
+}
+
+// Content returns a reader for a file's content, which is valid until ctx is done.
+func (s *Service) Content(ctx context.Context, p topology.Place, f *directory.File) *Reader {
+	return &Reader{s: s, size: f.Size, open: func(offset int64) (io.ReadCloser, int64, error) {
+		c, err := s.dir.ChunkAt(ctx, p, f.ID, offset)
+		if err != nil {
+			return nil, 0, err
+		}
+		body, err := s.openChunk(ctx, p, c, offset-c.Start)
+		return body, c.Start + c.Size, err
+	}}
+}
+
+// Thumbnail is like Content for a file's thumbnail. It returns NotFound if there is none.
+func (s *Service) Thumbnail(ctx context.Context, p topology.Place, f *directory.File) (*Reader, error) {
+	if f.Thumbnail == "" {
+		return nil, problem.New(problem.NotFound, "this file has no thumbnail")
+	}
+	c, err := s.dir.ChunkAt(ctx, p, f.ID, directory.ThumbnailStart)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{s: s, size: c.Size, open: func(offset int64) (io.ReadCloser, int64, error) {
+		body, err := s.openChunk(ctx, p, c, offset)
+		return body, c.Size, err
+	}}, nil
+}
+
+// openChunk opens a chunk's blob at an offset within it. It returns NotFound only if the file has
+// been deleted.
+func (s *Service) openChunk(ctx context.Context, p topology.Place, c directory.Chunk, offset int64) (io.ReadCloser, error) {
+	if err := s.checkStorage(); err != nil {
+		return nil, err
+	}
+	body, err := s.blobs.Get(ctx, blobKey(p, c), offset, blob.ToEnd)
+	if !problem.Is(err, problem.NotFound) {
+		return body, s.metrics.countStoreError(ctx, err)
+	}
+	switch recorded, checkErr := s.dir.HasBlob(ctx, p, c.File, c.Start, c.Blob); {
+	case checkErr != nil:
+		return nil, checkErr
+	case !recorded:
+		return nil, errNoFile()
+	}
+	s.log.Error("blob is missing from the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
+	return nil, problem.Wrap(s.metrics.countStoreError(ctx, err), problem.Internal, "the content of file %s is missing from the file store; ask the operator to restore it", c.File)
+}
+
+// Read implements io.Reader.
+func (r *Reader) Read(b []byte) (n int, err error) {
+	if r.offset >= r.size {
+		return 0, io.EOF
+	}
+	if r.body == nil {
+		if r.body, r.end, err = r.open(r.offset); err != nil {
+			r.body = nil
+			return 0, err
+		}
+	}
+	n, err = r.body.Read(b[:max(min(int64(len(b)), r.end-r.offset), 0)])
+	r.s.metrics.bytes.WithLabelValues("read").Add(float64(n))
+	switch r.offset += int64(n); {
+	case n > 0 && r.offset == r.end:
+		r.Close()
+		return n, nil
+	case errors.Is(err, io.EOF), r.offset >= r.end:
+		return n, problem.New(problem.Internal, "the stored content of the file is truncated; ask the operator to restore it")
+	default:
+		return n, err
+	}
+}
+
+// Seek implements io.Seeker.
+func (r *Reader) Seek(offset int64, whence int) (int64, error) {
+	switch whence {
+	case io.SeekCurrent:
+		offset += r.offset
+	case io.SeekEnd:
+		offset += r.size
+	}
+	if offset < 0 {
+		return 0, problem.New(problem.Invalid, "cannot seek before the start of a file")
+	}
+	r.Close()
+	r.offset = offset
+	return offset, nil
+}
+
+// Close closes the open chunk.
+func (r *Reader) Close() {
+	if r.body != nil {
+		_ = r.body.Close() // it was only read
+		r.body = nil
+	}
+}
