@@ -70,7 +70,7 @@ type Deps struct {
 	Channels  channel.Servers
 	Unread    Unread
 	Inbox     *inbox.Service
-	Files     *files.Service
+	Files     *files.Service // nil disables files
 	Notify    *notify.Service
 	Retention Retention
 	Marks     readstate.Store
@@ -208,7 +208,7 @@ func (s *statusRecorder) Write(b []byte) (int, error) { return len(b), nil }
 // withTimeoutAndRecovery sets a deadline on every request and converts a panic to a 500 response.
 func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), timeoutOf(r))
 		defer cancel()
 		defer func() {
 			if v := recover(); v != nil {

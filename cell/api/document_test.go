@@ -51,6 +51,9 @@ func (c *cell) conforms(method, path string, a answered) {
 		if known && a.status == http.StatusNoContent && len(a.body) == 0 {
 			return
 		}
+		if _, binary := response.Content["*/*"]; binary || known && len(response.Content) == 0 {
+			return
+		}
 		content, ok := response.Content[kind]
 		if !ok {
 			c.t.Errorf("%s returned %d %s, which is not in the OpenAPI document", a.what, a.status, kind)

@@ -1,9 +1,152 @@
 package api
 
 import (
+	"context"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"parley/cell/change"
+	"parley/cell/channel"
+	"parley/cell/directory"
+	"parley/cell/files"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
-func (a *API) registerFiles(huma.API, *http.ServeMux) {}
+type fileIn struct {
+	File topology.FileID `path:"file_id"`
+}
+
+type channelFilesIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	After   string             `query:"after" maxLength:"100" doc:"pagination cursor: the next field of the previous page"`
+	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
+}
+
+func (a *API) registerFiles(doc huma.API, root *http.ServeMux) {
+	if a.files == nil {
+		return
+	}
+	const file, avatar = "/api/v1/files/{file_id}", "/api/v1/users/me/avatar"
+	route(a, doc, http.MethodGet, file, "get-file", "Describe a file", http.StatusOK, 0, a.getFile)
+	route(a, doc, http.MethodDelete, file, "delete-file", "Delete a file that has not been posted", http.StatusNoContent, 0, a.deleteFile)
+	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/files", "list-files", "List a channel's files, newest first", http.StatusOK, 0, a.listFiles)
+	route(a, doc, http.MethodGet, "/api/v1/storage", "get-storage", "Get the workspace's storage limits and usage", http.StatusOK, 0, a.getStorage)
+	route(a, doc, http.MethodPatch, "/api/v1/admin/storage", "set-quota", "Set the workspace's storage quota", http.StatusOK, chat.BodyBytesMax, a.setQuota)
+	route(a, doc, http.MethodPut, avatar, "set-avatar", "Set the user's profile picture", http.StatusOK, chat.BodyBytesMax, a.setAvatar)
+	route(a, doc, http.MethodDelete, avatar, "delete-avatar", "Remove the user's profile picture", http.StatusOK, 0, a.deleteAvatar)
+	a.registerUploads(root)
+	a.registerDownloads(root)
+	documentTransfers(doc.OpenAPI())
+}
+
+func (c caller) file(id topology.FileID) files.Ref {
+	return files.Ref{Place: c.Place, User: c.User, ID: id}
+}
+
+// readableFile returns a file if the caller may read it.
+func (a *API) readableFile(ctx context.Context, c caller, id topology.FileID) (directory.File, error) {
+	return a.files.Find(ctx, c.file(id), func(ch topology.ChannelID) error {
+		_, err := a.readableChannel(ctx, c, ch)
+		return err
+	})
+}
+
+func (a *API) getFile(ctx context.Context, in *fileIn) (*body[chat.FileInfo], error) {
+	f, err := a.readableFile(ctx, callerOf(ctx), in.File)
+	return respond(f.Wire()), err
+}
+
+func (a *API) deleteFile(ctx context.Context, in *fileIn) (*struct{}, error) {
+	return nil, a.files.Delete(ctx, callerOf(ctx).file(in.File))
+}
+
+func (a *API) listFiles(ctx context.Context, in *channelFilesIn) (*body[chat.FilePage], error) {
+	c := callerOf(ctx)
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+		return nil, err
+	}
+	page, err := a.files.List(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.After, in.Limit)
+	return respond(page), err
+}
+
+func (a *API) getStorage(ctx context.Context, _ *struct{}) (*body[chat.Storage], error) {
+	out, err := a.files.Storage(ctx, callerOf(ctx).Place)
+	return respond(out), err
+}
+
+func (a *API) setQuota(ctx context.Context, in *body[chat.StorageRequest]) (*body[chat.Storage], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.files.SetQuota(ctx, c.Place, in.Body.QuotaBytes); err != nil {
+		return nil, err
+	}
+	return a.getStorage(ctx, nil)
+}
+
+func (a *API) setAvatar(ctx context.Context, in *body[chat.AvatarRequest]) (*body[chat.User], error) {
+	if in.Body.FileID == "" {
+		return nil, problem.Field("file_id", "must not be empty; use DELETE to remove the picture")
+	}
+	return a.replaceAvatar(ctx, in.Body.FileID)
+}
+
+func (a *API) deleteAvatar(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
+	return a.replaceAvatar(ctx, "")
+}
+
+func (a *API) replaceAvatar(ctx context.Context, id topology.FileID) (*body[chat.User], error) {
+	c := callerOf(ctx)
+	if c.User == "" {
+		return nil, errNoProfile()
+	}
+	u, err := a.files.SetAvatar(ctx, c.file(id))
+	return a.respondOwnUser(c, u), err
+}
+
+func errNoFileService() error {
+	return problem.New(problem.Unsupported, "this cell does not support files")
+}
+
+// commitPost commits a post with the given files, if any.
+func (a *API) commitPost(ctx context.Context, p channel.Post, ids []topology.FileID) (change.Change, error) {
+	if len(ids) == 0 {
+		return a.channels.Post(ctx, p)
+	}
+	if a.files == nil {
+		return change.Change{}, errNoFileService()
+	}
+	// An error about the files must not reveal that a private channel exists.
+	if _, err := directory.Readable(ctx, a.directory, p.Channel.Place, p.Author, false, p.Channel.Channel); err != nil {
+		return change.Change{}, err
+	}
+	return a.files.Post(ctx, p, ids)
+}
+
+// commitAmendment commits an amendment. A deletion also deletes the message's files.
+func (a *API) commitAmendment(ctx context.Context, req channel.Amendment) (channel.Amended, error) {
+	if req.Kind != change.MessageDeleted || a.files == nil {
+		return a.channels.Amend(ctx, req)
+	}
+	return a.files.DeleteMessage(ctx, req)
+}
+
+// commitImport commits a batch with the files that its messages list.
+func (a *API) commitImport(ctx context.Context, im channel.Import, by topology.UserID, messages []chat.ImportMessage) (uint64, error) {
+	ids := make([][]topology.FileID, len(messages))
+	for i := range messages {
+		ids[i] = messages[i].FileIDs
+	}
+	if !slices.ContainsFunc(ids, func(of []topology.FileID) bool { return len(of) > 0 }) {
+		return a.channels.Import(ctx, im)
+	}
+	if a.files == nil {
+		return 0, errNoFileService()
+	}
+	return a.files.Import(ctx, im, by, ids)
+}

@@ -60,7 +60,9 @@ func (g *guardedWriter) WriteHeader(status int) {
 		}
 		if err != nil {
 			g.replaced = true
-			g.Header().Del("Content-Length")
+			for _, name := range []string{"Content-Length", "Content-Range", "Content-Disposition", "Cache-Control", "ETag"} {
+				g.Header().Del(name)
+			}
 			problem.Write(g.ResponseWriter, err)
 			return
 		}

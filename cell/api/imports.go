@@ -53,7 +53,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 	if out.SkippedPins, err = a.dropExcessPins(ctx, im); err != nil {
 		return nil, err
 	}
-	changes, err := a.channels.Import(ctx, im)
+	changes, err := a.commitImport(ctx, im, c.User, in.Body.Messages)
 	if err != nil {
 		return nil, err
 	}

@@ -54,8 +54,9 @@ type cell struct {
 	epoch   string
 	index   *index
 	inbox   *inbox.Service
-	doc     *document
-	online  *presence.Memory
+	fileFixture
+	doc    *document
+	online *presence.Memory
 }
 
 // index is a search index that can simulate an outage.

@@ -63,7 +63,7 @@ func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) 
 		p.Root = *in.Body.ThreadRoot
 	}
 	p.Trace = a.tracer.Join("gateway", c.Trace)
-	done, err := a.channels.Post(ctx, p)
+	done, err := a.commitPost(ctx, p, in.Body.FileIDs)
 	p.Trace.End(err)
 	if err != nil {
 		return nil, err

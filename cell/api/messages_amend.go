@@ -69,7 +69,7 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 			return nil, err
 		}
 	}
-	done, err := a.channels.Amend(ctx, req)
+	done, err := a.commitAmendment(ctx, req)
 	if err != nil {
 		return nil, err
 	}

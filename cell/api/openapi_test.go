@@ -33,7 +33,7 @@ func TestDocument_HasTheLimits(t *testing.T) {
 	c := newCell(t)
 	c.check(json.Unmarshal(c.ask(c.edge, "GET", "/api/v1/openapi.json", nil).body, &d)) // other fields are ignored
 	for field, want := range map[[2]string]bounds{
-		{"PostRequest", "text"}:            {MinLength: 1, MaxLength: chat.TextRunesMax},
+		{"PostRequest", "text"}:            {MaxLength: chat.TextRunesMax},
 		{"PostRequest", "client_msg_id"}:   {MaxLength: chat.ClientMsgIDBytesMax},
 		{"CreateChannelRequest", "name"}:   {MinLength: 1, MaxLength: chat.NameRunesMax},
 		{"CreateChannelRequest", "topic"}:  {MaxLength: chat.TopicRunesMax},

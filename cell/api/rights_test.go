@@ -20,11 +20,13 @@ type rights map[string]struct {
 	want [5]int
 }
 
+// edges stands for the status of an operation that the edge handles.
+const edges = -1
+
 // TestRights_OfEachCall calls every documented operation on a private channel as a member, a
 // non-member, an admin, a service token and a deactivated member. Every new operation needs a row
 // with its permissions.
 func TestRights_OfEachCall(t *testing.T) {
-	const edges = -1 // handled by the edge
 	rows := rights{
 		"DELETE /api/v1/admin/channels/{channel_id}":                {nil, [5]int{403, 403, 204, 204, 401}},
 		"GET /api/v1/admin/channels":                                {nil, [5]int{403, 403, 200, 200, 401}},
@@ -57,6 +59,8 @@ func TestRights_OfEachCall(t *testing.T) {
 	c.check(err)
 	n := 0
 	shared, sharedMessage := c.secretChannel(n)
+	sharedFile := c.upload("Uann", "secret.png", testImage(t, 8, 8))
+	c.postFiles("Uann", shared.ID, "", sharedFile.ID).into(201, &chat.Posted{})
 	for path, methods := range c.doc.Paths {
 		for method := range methods {
 			method = strings.ToUpper(method)
@@ -78,7 +82,7 @@ func TestRights_OfEachCall(t *testing.T) {
 				if method != http.MethodGet && strings.Contains(path, "{channel_id}") { // the call may change the channel
 					ch, m = c.secretChannel(n)
 				}
-				fill := strings.NewReplacer("{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{n}", strconv.Itoa(n))
+				fill := strings.NewReplacer("{file_id}", string(sharedFile.ID), "{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{n}", strconv.Itoa(n))
 				body := row.body
 				if s, ok := body.(string); ok {
 					body = fill.Replace(s)

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"parley/cell/directory"
+	"parley/cell/files"
+	"parley/cell/files/media"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+const (
+	// downloadStallTimeout ends a download whose reader has stopped. It exceeds the edge's timeout
+	// for a stalled client.
+	downloadStallTimeout = 2 * time.Minute
+	downloadBufferBytes  = 128 << 10
+)
+
+func (a *API) registerDownloads(root *http.ServeMux) {
+	for _, part := range []string{"content", "thumbnail"} {
+		root.Handle("GET /api/v1/files/{file_id}/"+part, a.identify(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if err := a.download(w, r, part == "thumbnail"); err != nil {
+				a.failTransfer(w, r, err)
+			}
+		})))
+	}
+}
+
+// timeoutOf returns the time limit of a request. That of a download is only a backstop, because the
+// edge cancels a download that makes no progress, and resumes one that ends early.
+func timeoutOf(r *http.Request) time.Duration {
+	switch path := r.URL.Path; {
+	case strings.HasPrefix(path, cellapi.PathUploads):
+		return cellapi.ChunkTimeout
+	case strings.HasPrefix(path, "/api/v1/files/") && strings.HasSuffix(path, "/content"):
+		return time.Hour
+	default:
+		return requestTimeout
+	}
+}
+
+// download serves a file's content or thumbnail. It returns an error only if it has sent nothing.
+func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) error {
+	ctx, c := r.Context(), callerOf(r.Context())
+	lookup, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	f, err := a.readableFile(lookup, c, topology.FileID(r.PathValue("file_id")))
+	if err != nil {
+		return err
+	}
+	out := &downloadWriter{to: w, header: http.Header{}}
+	var content *files.Reader
+	mediaType, etag, caching := f.Type, string(f.ID), "private, no-cache" // revalidation rechecks access
+
+	// The original of a profile picture can contain a location.
+	if thumbnail || f.State == directory.FileAvatar && f.Owner != c.User {
+		if content, err = a.files.Thumbnail(ctx, c.Place, &f); err != nil {
+			return err
+		}
+		mediaType, etag, caching = f.Thumbnail, etag+"-thumbnail", "private, max-age=3600"
+	} else {
+		content = a.files.Content(ctx, c.Place, &f)
+	}
+	defer content.Close()
+	setContentHeaders(out.header, f.Name, mediaType, r.URL.Query().Get("download") == "1")
+	out.header.Set("ETag", `"`+etag+`"`)
+	out.header.Set("Cache-Control", caching)
+	if strings.Contains(r.Header.Get("Range"), ",") { // RFC 9110 allows ignoring ranges, and an edge can resume only one
+		r.Header.Del("Range")
+	}
+	http.ServeContent(out, r, "", time.Time{}, content)
+	if out.readErr != nil && !out.started {
+		return out.readErr
+	}
+	if out.start(); out.readErr != nil && ctx.Err() == nil {
+		a.log.Warn("download ended early", "workspace", c.Place.Workspace, "file", f.ID, "err", out.readErr)
+	}
+	return nil
+}
+
+// setContentHeaders describes a file so that a browser never runs it. Only types that cannot contain
+// scripts are shown inline.
+func setContentHeaders(h http.Header, name, mediaType string, download bool) {
+	base, _, _ := strings.Cut(mediaType, ";")
+	disposition := "attachment"
+	switch {
+	case media.InlineImage(base), base == "text/plain", strings.HasPrefix(base, "audio/"), strings.HasPrefix(base, "video/"):
+		if !download {
+			disposition = "inline"
+		}
+	case strings.Contains(base, "html"), strings.HasSuffix(base, "xml"), strings.Contains(base, "script"):
+		mediaType = "application/octet-stream"
+	}
+	h.Set("Content-Type", mediaType)
+	h.Set("Content-Disposition", disposition+"; "+filenameParams(name))
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Content-Security-Policy", "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")
+	h.Set("Referrer-Policy", "no-referrer")
+}
+
+// filenameParams returns the parameters of Content-Disposition (RFC 6266): an ASCII name, and the full
+// name for clients that support it. Neither contains path separators or control characters.
+func filenameParams(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if r == '/' || r == '\\' || unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+			return '_'
+		}
+		return r
+	}, name)
+	plain := strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII || r == '"' || r == '%' || r == ';' {
+			return '_'
+		}
+		return r
+	}, name)
+	var encoded strings.Builder
+	for _, b := range []byte(name) {
+		if 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9' || b == '.' || b == '-' || b == '_' {
+			encoded.WriteByte(b)
+		} else {
+			fmt.Fprintf(&encoded, "%%%02X", b)
+		}
+	}
+	return `filename="` + plain + `"; filename*=UTF-8''` + encoded.String()
+}
+
+// downloadWriter holds back the header that http.ServeContent writes until the first bytes have been
+// read, so that a failure of the store can still be reported.
+type downloadWriter struct {
+	to      http.ResponseWriter
+	header  http.Header
+	status  int
+	started bool
+	readErr error
+}
+
+// Header implements http.ResponseWriter.
+func (d *downloadWriter) Header() http.Header { return d.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (d *downloadWriter) WriteHeader(status int) { d.status = status }
+
+func (d *downloadWriter) start() {
+	if d.started {
+		return
+	}
+	d.started = true
+	maps.Copy(d.to.Header(), d.header)
+	d.to.WriteHeader(d.status)
+}
+
+// Write implements http.ResponseWriter.
+func (d *downloadWriter) Write(b []byte) (int, error) {
+	d.start()
+	_ = http.NewResponseController(d.to).SetWriteDeadline(time.Now().Add(downloadStallTimeout)) // not supported by every server
+	return d.to.Write(b)
+}
+
+// ReadFrom implements io.ReaderFrom. It records the read error, which http.ServeContent discards.
+func (d *downloadWriter) ReadFrom(r io.Reader) (total int64, _ error) {
+	buf := make([]byte, downloadBufferBytes)
+	for {
+		n, err := r.Read(buf)
+		if n > 0 {
+			if _, err := d.Write(buf[:n]); err != nil {
+				return total, err
+			}
+			total += int64(n)
+		}
+		if err == io.EOF {
+			return total, nil
+		}
+		if err != nil {
+			d.readErr = err
+			return total, err
+		}
+	}
+}
