@@ -30,6 +30,7 @@ type cellClient struct {
 	pool     *pool
 	routes   *routeTable
 	requests *link.Requests
+	bulk     *link.Requests // separate connections, so that files do not delay other requests
 	// onKeysFetched is called after signing keys have been fetched from a cell.
 	onKeysFetched func()
 
@@ -40,11 +41,12 @@ type cellClient struct {
 func newCellClient(p *pool, id *pki.Bundle) *cellClient {
 	return &cellClient{
 		pool: p, routes: p.routes, requests: link.NewRequests(id.Client(pki.RoleGateway), p.cfg.Net),
+		bulk:     link.NewBulkRequests(id.Client(pki.RoleGateway), p.cfg.Net),
 		suspects: map[topology.GatewayID]time.Time{},
 	}
 }
 
-func (c *cellClient) close() { _ = c.requests.Close() } // best-effort cleanup
+func (c *cellClient) close() { _, _ = c.requests.Close(), c.bulk.Close() } // best-effort cleanup
 
 const (
 	// firstAttemptTimeout and attemptTimeout limit each attempt of an idempotent request. The first
@@ -68,6 +70,13 @@ type cellRequest struct {
 	header     http.Header
 	body       []byte
 	idempotent bool // safe to retry after an unknown outcome
+
+	chunk   *chunk        // the body, if it is a part of an upload
+	bulk    bool          // use the connections for file content
+	timeout time.Duration // per attempt; 0 selects the defaults
+	// stream leaves the body of a successful response unbuffered, and applies the timeout to each
+	// read of it.
+	stream bool
 }
 
 // cellResponse is a response whose first bytes are buffered in head. The caller reads any remainder
@@ -75,6 +84,15 @@ type cellRequest struct {
 type cellResponse struct {
 	*http.Response
 	head []byte
+}
+
+// problem returns the error that a failed response describes.
+func (r cellResponse) problem() error {
+	var d problem.Document
+	if err := json.Unmarshal(r.head, &d); err != nil || d.Kind == "" {
+		return problem.New(problem.KindForStatus(r.StatusCode), "the workspace's cell returned HTTP status %d", r.StatusCode)
+	}
+	return &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}
 }
 
 // send routes a request to a gateway of the workspace's cell, retrying on other gateways when that
@@ -152,61 +170,95 @@ func (c *cellClient) isSuspect(id topology.GatewayID, now time.Time) bool {
 }
 
 func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest, attempt int) (cellResponse, error) {
-	cancel := func() {}
-	if req.idempotent {
-		timeout := attemptTimeout
-		if attempt == 1 {
-			timeout = firstAttemptTimeout
-		}
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		if gone := c.pool.linkDone(g); gone != nil {
-			go func() { // link pings detect a dead gateway sooner than the request timeout
-				select {
-				case <-gone:
-					cancel()
-				case <-ctx.Done():
-				}
-			}()
-		}
-	}
-	q, err := http.NewRequestWithContext(ctx, req.method, "https://"+g.APIAddr+req.uri, bytes.NewReader(req.body))
+	ctx, body := c.watchAttempt(ctx, g, req, attempt)
+	res, err := c.roundTrip(ctx, g, e, req)
 	if err != nil {
-		cancel()
-		return cellResponse{}, errors.Join(link.ErrNotSent, err)
-	}
-	if len(req.body) == 0 {
-		q.Body = nil // http3 starts a goroutine and allocates a buffer even for http.NoBody
-	}
-	q.Header = req.header.Clone()
-	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
-	res, err := c.requests.RoundTrip(q)
-	if err == nil && res.TLS != nil {
-		if id, idErr := pki.PeerIdentity(*res.TLS); idErr != nil || !validForCell(id, g.Cell) { // do not trust a response from outside the expected cell
-			_ = res.Body.Close()
-			err = problem.New(problem.Unavailable, "the address belongs to a gateway of another cell (%s)", id.Cell)
-		}
-	}
-	if err != nil {
-		cancel()
+		body.cancel()
 		return cellResponse{}, err
 	}
-	head, err := io.ReadAll(io.LimitReader(res.Body, responseBufferBytes))
+	body.ReadCloser, res.Body = res.Body, body
+	if req.stream && res.StatusCode < http.StatusMultipleChoices {
+		body.timer.Stop()
+		body.readTimeout = req.timeout
+		return cellResponse{Response: res}, nil
+	}
+	head, err := io.ReadAll(io.LimitReader(body, responseBufferBytes))
 	if err != nil {
-		cancel()
-		_ = res.Body.Close() // the read error takes precedence
+		_ = body.Close() // the read error takes precedence
 		return cellResponse{}, err
 	}
-	res.Body = &cancelOnClose{ReadCloser: res.Body, cancel: cancel}
 	return cellResponse{Response: res, head: head}, nil
 }
 
-// cancelOnClose cancels a request's context when the response body is closed.
-type cancelOnClose struct {
-	io.ReadCloser
-	cancel context.CancelFunc
+// watchAttempt returns the context for one attempt. That of an idempotent request ends after a timeout
+// or when the gateway fails.
+func (c *cellClient) watchAttempt(ctx context.Context, g regions.Gateway, req cellRequest, attempt int) (context.Context, *attemptBody) {
+	if !req.idempotent {
+		return ctx, &attemptBody{cancel: func() {}}
+	}
+	timeout := attemptTimeout
+	if attempt == 1 {
+		timeout = firstAttemptTimeout
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(cmp.Or(req.timeout, timeout), cancel)
+	if gone := c.pool.linkDone(g); gone != nil {
+		go func() { // link pings detect a dead gateway sooner than the request timeout
+			select {
+			case <-gone:
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+	}
+	return ctx, &attemptBody{timer: timer, cancel: func() { timer.Stop(); cancel() }}
 }
 
-func (b *cancelOnClose) Close() error {
+func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest) (*http.Response, error) {
+	var body io.Reader // http3 starts a goroutine and allocates a buffer even for http.NoBody
+	switch {
+	case len(req.body) > 0:
+		body = bytes.NewReader(req.body)
+	case req.chunk != nil:
+		body = io.NewSectionReader(req.chunk, 0, req.chunk.size)
+	}
+	q, err := http.NewRequestWithContext(ctx, req.method, "https://"+g.APIAddr+req.uri, body)
+	if err != nil {
+		return nil, errors.Join(link.ErrNotSent, err)
+	}
+	q.Header = req.header.Clone()
+	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
+	transport := c.requests
+	if req.bulk {
+		transport = c.bulk
+	}
+	res, err := transport.RoundTrip(q)
+	if err == nil && res.TLS != nil {
+		if id, idErr := pki.PeerIdentity(*res.TLS); idErr != nil || !validForCell(id, g.Cell) { // do not trust a response from outside the expected cell
+			_ = res.Body.Close()
+			return nil, problem.New(problem.Unavailable, "the address belongs to a gateway of another cell (%s)", id.Cell)
+		}
+	}
+	return res, err
+}
+
+// attemptBody is a response body that ends its attempt when it is closed.
+type attemptBody struct {
+	io.ReadCloser
+	cancel      func()
+	timer       *time.Timer   // cancels the attempt; nil unless the request is idempotent
+	readTimeout time.Duration // if set, the timer runs only during reads
+}
+
+func (b *attemptBody) Read(p []byte) (int, error) {
+	if b.readTimeout > 0 {
+		b.timer.Reset(b.readTimeout)
+		defer b.timer.Stop()
+	}
+	return b.ReadCloser.Read(p)
+}
+
+func (b *attemptBody) Close() error {
 	defer b.cancel()
 	return b.ReadCloser.Close()
 }

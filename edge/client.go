@@ -163,6 +163,9 @@ func (s *session) handlePost(f chat.ClientFrame, now time.Time) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
+	if len(f.FileIDs) > 0 {
+		return problem.Field("file_ids", "cannot be sent over the socket; use POST /api/v1/channels/{channel_id}/messages")
+	}
 	if n := utf8.RuneCountInString(f.Text); n == 0 || n > chat.TextRunesMax {
 		return problem.Field("text", "must have 1 to %d characters, has %d", chat.TextRunesMax, n)
 	}

@@ -73,6 +73,7 @@ type Edge struct {
 	cells             *cellClient // HTTP/3 to gateways
 	peers             *pool       // links to gateways
 	sockets           *sockets
+	transfers         *transfers
 	tickets           token.Tickets
 	signIns           signInCache
 	edgeOrigins       sync.Map              // origins of all edges that are or have been registered
@@ -107,6 +108,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
+	e.transfers = newTransfers(e.metrics)
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
@@ -131,6 +133,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	close(e.bound)
 	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests must outlive the sockets
 	defer cancel()
+	e.transfers.background = workCtx
 	e.loadKeys()
 	e.peers.start(workCtx)
 	e.wg.Go(func() { e.watchRoutes(workCtx) })

@@ -59,6 +59,7 @@ func (e *Edge) handler() http.Handler {
 	mux.HandleFunc("POST "+apiPrefix+"sessions", e.createSession)
 	mux.HandleFunc("DELETE "+apiPrefix+"sessions/{id}", e.endSession)
 	e.routeUnsubscribe(mux)
+	e.routeFiles(mux)
 	mux.HandleFunc(apiPrefix, e.proxy)
 	mux.Handle("/", web.Handler(web.Chat(), web.Reaching(e.origins)))
 	return e.withMetricsAndRecovery(e.cors(mux))
@@ -189,12 +190,12 @@ func (e *Edge) cors(next http.Handler) http.Handler {
 		ok := e.originAllowed(origin, r)
 		if ok {
 			h.Set("Access-Control-Allow-Origin", origin)
-			h.Set("Access-Control-Expose-Headers", "Retry-After, "+cellapi.HeaderRequestID)
+			h.Set("Access-Control-Expose-Headers", "Retry-After, "+cellapi.HeaderRequestID+", "+transferResponseHeaders)
 		}
 		if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
 			if ok {
-				h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, PATCH, DELETE")
-				h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, "+headerIdempotencyKey)
+				h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE")
+				h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, "+headerIdempotencyKey+", "+transferRequestHeaders)
 				h.Set("Access-Control-Max-Age", "600")
 			}
 			w.WriteHeader(http.StatusNoContent)
@@ -481,7 +482,8 @@ func isRepeatableWrite(r *http.Request) bool {
 	case http.MethodPut, http.MethodPatch:
 		return true
 	case http.MethodDelete:
-		return strings.Contains(r.URL.Path, "/messages/") || strings.HasSuffix(r.URL.Path, "/mute")
+		return strings.Contains(r.URL.Path, "/messages/") || strings.HasPrefix(r.URL.Path, apiPrefix+"files/") ||
+			slices.Contains([]string{"mute", "avatar"}, path.Base(r.URL.Path))
 	case http.MethodPost:
 		return isMessagePost(r) || slices.Contains([]string{"dms", "mark_read", "mark_unread", "mark_all_read"}, path.Base(r.URL.Path))
 	default:
@@ -533,14 +535,19 @@ func forwardedHeaders(in http.Header) http.Header {
 	return out
 }
 
+// copyHeaders copies the headers of a cell's response that are meant for the client.
+func copyHeaders(to, from http.Header) {
+	for name, vs := range from {
+		if !isStrippedHeader(name) {
+			to[name] = vs
+		}
+	}
+}
+
 // relay copies a cell's response to the client.
 func relay(w http.ResponseWriter, res cellResponse) {
 	defer func() { _ = res.Body.Close() }() // a close error cannot affect the response
-	for name, vs := range res.Header {
-		if !isStrippedHeader(name) {
-			w.Header()[name] = vs
-		}
-	}
+	copyHeaders(w.Header(), res.Header)
 	w.WriteHeader(res.StatusCode)
 	if _, err := w.Write(res.head); err != nil {
 		return // the client has disconnected

@@ -21,6 +21,7 @@ type metrics struct {
 	requests   *prometheus.CounterVec
 	retries    prometheus.Counter
 	detached   prometheus.Gauge
+	transfers  prometheus.Gauge
 	refused    *prometheus.CounterVec
 	signIns    *prometheus.CounterVec
 	pauses     *pauseTracker
@@ -43,8 +44,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		repaired:   counter("repaired_total", "Total sessions resumed because of an event gap on a link."),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts(name("requests_total", "Client HTTP requests by status.")),
 			[]string{"code"}),
-		retries:  counter("retries_total", "Total HTTP requests retried on another gateway or with a newer route."),
-		detached: gauge("homeless_sockets", "Open client sockets that have waited for a gateway for a second or more."),
+		retries:   counter("retries_total", "Total HTTP requests retried on another gateway or with a newer route."),
+		detached:  gauge("homeless_sockets", "Open client sockets that have waited for a gateway for a second or more."),
+		transfers: gauge("file_transfers", "Uploads and large downloads in progress."),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts(name("refused_total", "Total client WebSocket frames that received an error, by error kind.")),
 			[]string{"kind"}),
 		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),
@@ -56,7 +58,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	if r != nil {
 		for _, c := range []prometheus.Collector{
-			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.refused, m.signIns,
+			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.transfers, m.refused, m.signIns,
 			pauses.NewCollector(time.Now, m.pauses.list),
 		} {
 			_ = r.Register(c) // a second edge in the same process does not export its metrics

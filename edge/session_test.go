@@ -475,6 +475,7 @@ func TestClientFrames_BadOnesAreNamed(t *testing.T) {
 		{`{"type":"post","channel_id":"` + long + `","text":"x"}`, "invalid", "channel_id"},
 		{`{"type":"post","channel_id":"C1","text":"x","client_msg_id":"` + long + `"}`, "invalid", "client_msg_id"},
 		{`{"type":"post","channel_id":"C1","text":"x","thread_root":"` + long + `"}`, "invalid", "thread_root"},
+		{`{"type":"post","channel_id":"C1","text":"x","file_ids":["F1"]}`, "invalid", "file_ids"},
 		{`{"type":"mark_read","channel_id":"C1"}`, "invalid", "last_read_message_id"},
 		{`{"type":"typing_start"}`, "invalid", "channel_id"},
 		{`{"type":"resume","cursors":{}}`, "invalid", "type"},

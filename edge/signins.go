@@ -143,11 +143,7 @@ func callCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path
 	}
 	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	if res.StatusCode != http.StatusOK {
-		var d problem.Document
-		if err := json.Unmarshal(res.head, &d); err != nil || d.Kind == "" {
-			return out, problem.New(problem.KindForStatus(res.StatusCode), "the workspace's cell returned HTTP status %d", res.StatusCode)
-		}
-		return out, &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}
+		return out, res.problem()
 	}
 	if err := json.Unmarshal(res.head, &out); err != nil {
 		return out, problem.Wrap(err, problem.Internal, "cannot decode the cell's response")

@@ -27,6 +27,9 @@ const (
 	maxHeaderBytes    = 64 << 10
 	keepAliveInterval = 10 * time.Second
 	handshakeTimeout  = 5 * time.Second
+	// streamWindow lets a peer send a whole chunk of a file without waiting for a round trip.
+	streamWindow     = 4<<20 + 64<<10
+	connectionWindow = 64 << 20
 )
 
 // Server serves a handler over HTTP/3 at an address.
@@ -54,6 +57,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 		Handler: s.Handler, TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
 		QUICConfig: &quic.Config{
 			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
+			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
 		},
 	}
 	served := make(chan error, 1)

@@ -27,12 +27,27 @@ const dialTimeout = 3 * time.Second
 
 // NewRequests returns a connection pool that authenticates peers with tc.
 func NewRequests(tc *tls.Config, via network.Network) *Requests {
-	cfg := &quic.Config{
-		HandshakeIdleTimeout: dialTimeout,
-		MaxIdleTimeout:       idleTimeout,
-		KeepAlivePeriod:      idleTimeout / 3, // keeps connections warm and finds dead ones
-		Allow0RTT:            false,           // 0-RTT can be replayed
-	}
+	return newRequests(tc, via, &quic.Config{})
+}
+
+// Flow control windows for file content. A response whose client has stalled occupies its stream's
+// window, so the connection's window must hold many of them.
+const (
+	bulkStreamWindow     = 1 << 20 // grows to 6 MB for a fast reader
+	bulkConnectionWindow = 512 << 20
+)
+
+// NewBulkRequests is like NewRequests, for large responses that may be read slowly.
+func NewBulkRequests(tc *tls.Config, via network.Network) *Requests {
+	return newRequests(tc, via, &quic.Config{
+		InitialStreamReceiveWindow: bulkStreamWindow, InitialConnectionReceiveWindow: bulkConnectionWindow, MaxConnectionReceiveWindow: bulkConnectionWindow,
+	})
+}
+
+func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Requests {
+	cfg.HandshakeIdleTimeout, cfg.MaxIdleTimeout = dialTimeout, idleTimeout
+	cfg.KeepAlivePeriod = idleTimeout / 3 // keeps connections warm and finds dead ones
+	cfg.Allow0RTT = false                 // 0-RTT can be replayed
 	return &Requests{transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: cfg, MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // the client and the cell negotiate compression end to end
