@@ -42,7 +42,7 @@ func (c Edge) Check(ctx context.Context) error {
 	return errors.Join(err, checkDir(c.Dir, c.dirOwner()))
 }
 
-// Check verifies all configured files and servers without modifying anything. It reports every
+// Check verifies all configured files and servers without modifying any data. It reports every
 // error, including unavailable nodes that would not prevent startup.
 func (c Cell) Check(ctx context.Context) error {
 	if err := c.Validate(); err != nil {
@@ -52,7 +52,7 @@ func (c Cell) Check(ctx context.Context) error {
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
-	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.checkFiles(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
 }
 
 func checkEtcd(ctx context.Context, etcd []string, identity *pki.Bundle) error {

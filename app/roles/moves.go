@@ -15,7 +15,7 @@ import (
 func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*replica.Orders, *replica.Source) {
 	source := &replica.Source{
 		Directory: w.cached, Channels: w.servers, Log: w.messages, History: w.history, Marks: marks, Readers: readers, Presence: w.presence,
-		Pacer: w.pacer, Apart: w.Stores.cassandra(),
+		Files: w.files, Pacer: w.pacer, Apart: w.Stores.cassandra(),
 	}
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{
@@ -33,10 +33,10 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	return orders, source
 }
 
-// workerBacklog returns the number of events that the cell's workers, in all processes, have not
-// yet handled.
+// workerBacklog returns the number of events that the cell's indexing workers, in all processes,
+// have not yet handled.
 func (w *cell) workerBacklog(ctx context.Context) (all uint64, err error) {
-	for _, group := range workers() {
+	for _, group := range []string{workerMentions, workerSearch} { // pending notifications must not delay a move
 		n, err := worker.Waiting(ctx, w.events, group)
 		if err != nil {
 			return 0, err

@@ -32,6 +32,7 @@ func (w *cell) wirePurger() error {
 	if err != nil {
 		return err
 	}
+	s.Files = w.files
 	cfg := purger.Config{Name: w.rosterConfig().Name}
 	p := purger.New(cfg, w.cached, w.roster, s, time.Now, w.log)
 	if err := w.metrics.newRegistry("purge").Register(p); err != nil {

@@ -57,6 +57,13 @@ type Stores struct {
 	Index   purge.Index
 	// Forgetting holds the message log and history, in the order in which they are purged.
 	Forgetting []purge.Channels
+	Files      Files // may be nil
+}
+
+// Files deletes uploaded files; see package files.
+type Files interface {
+	PurgeChannel(ctx context.Context, ch topology.ChannelRef) (done bool, err error)
+	PurgeWorkspace(ctx context.Context, p topology.Place) error
 }
 
 // Config configures a Purger.
@@ -266,8 +273,28 @@ func (g *Purger) warnIfOverdue(p directory.Purge, ch topology.ChannelID) {
 	g.log.Warn("purge is blocked until the deleted channel's log is written to history and the event log", "workspace", p.Place.Workspace, "channel", ch, "dur", now.Sub(p.Since))
 }
 
-// finishPass records a completed pass. After the second one, it deletes the directory rows.
+// purgeFiles deletes the files of a channel or a workspace generation.
+func (g *Purger) purgeFiles(ctx context.Context, p directory.Purge) (done bool, err error) {
+	if g.stores.Files == nil {
+		return true, nil
+	}
+	err = g.step(ctx, func(ctx context.Context) (err error) {
+		if p.Channel == "" {
+			done = true
+			return g.stores.Files.PurgeWorkspace(ctx, p.Place)
+		}
+		done, err = g.stores.Files.PurgeChannel(ctx, p.Ref())
+		return err
+	})
+	return done && err == nil, err
+}
+
+// finishPass deletes files and records a completed pass. After the second one, it deletes the
+// directory rows. Files come last, so that an unavailable file store does not delay the other stores.
 func (g *Purger) finishPass(ctx context.Context, p directory.Purge) error {
+	if done, err := g.purgeFiles(ctx, p); !done {
+		return err
+	}
 	if p.Looks == 0 {
 		return g.dir.PurgeLooked(ctx, p, 1, g.now().Add(secondPassDelay))
 	}

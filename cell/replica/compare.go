@@ -71,6 +71,9 @@ func (c *comparison) run(ctx context.Context) error {
 		}
 		return c.eachBatch(ctx, page.Heads, c.compareDigests)
 	})
+	if err == nil {
+		err = c.verifyFiles(ctx)
+	}
 	if mismatch, ok := errors.AsType[mismatchError](err); ok {
 		c.update(func(result *cellapi.CopyCompared) { result.Differs = string(mismatch) })
 		return nil

@@ -56,6 +56,7 @@ type copier struct {
 	dirFormat         int       // the source cell's format at the last directory copy
 	dirCopied         bool      // the directory has been copied completely
 	dirWrites         uint64    // the source directory's write counter at the last copy
+	filesFinal        bool      // the copy has the blobs of the closed directory
 	positionsCopiedAt time.Time // when read positions were last copied
 	positionsToken    string    // token for requesting only read positions changed since then
 	records           recordsCursor
@@ -246,6 +247,7 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	closed := c.directoryClosed(source)
 	both, work := errgroup.WithContext(ctx)
 	both.Go(func() error { return c.copyChannels(work, heads) })
+	both.Go(func() error { return c.copyFiles(work, closed) })
 	if !heads.positionsFinal {
 		both.Go(func() error { return c.maybeCopyPositions(work, closed || c.finalPass) })
 	}

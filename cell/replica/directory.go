@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
@@ -17,7 +18,7 @@ import (
 // pass it copies only the changed rows, if the source cell records them.
 func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (err error) {
 	switch {
-	case source.Format > 0 && c.hasOutdatedProcess():
+	case source.Format > 0 && c.hasOutdatedProcess(source.Format):
 		return problem.New(problem.Unsupported, "the processes of the target cell run different releases; finish upgrading it, then start the move again")
 	case source.Format < c.dirFormat:
 		return errPartlyUpgraded()
@@ -36,9 +37,12 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 	return err
 }
 
-// hasOutdatedProcess reports whether this cell has a process of an earlier release, which would serve
-// direct conversations as ordinary private channels.
-func (c *copier) hasOutdatedProcess() bool {
+// hasOutdatedProcess reports whether this cell has a process that is too old for the source cell's
+// format. It would drop attachments, or serve direct conversations as ordinary private channels.
+func (c *copier) hasOutdatedProcess(format int) bool {
+	if cluster, ok := c.Channels.(*channel.Cluster); ok && format > 1 {
+		return cluster.CheckLevel(channel.LevelFiles) != nil
+	}
 	cluster, ok := c.Channels.(interface{ CheckUpgraded() error })
 	return ok && cluster.CheckUpgraded() != nil
 }

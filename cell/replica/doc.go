@@ -2,7 +2,8 @@
 // requests, a copier writes the copy, and Orders executes the control plane's move commands.
 //
 // The target cell pulls data in passes: the directory, then the channel logs beyond its own heads,
-// then read positions. Copying is idempotent, so after any fault a new pass starts and finds most
+// then read positions and the content of files.
+// Copying is idempotent, so after any fault a new pass starts and finds most
 // of the data in place. All other data in a cell (history, search, mentions) is derived from what
 // was copied.
 //
@@ -17,4 +18,6 @@
 //	   workspace was fenced.
 //	M5 A pass requests only what changed after a token. The copier keeps a token
 //	   only once it has stored everything that came with it.
+//	M6 A copy has the closed directory only once it also has the blob of every chunk
+//	   of a file, so no blob is copied during the write pause.
 package replica

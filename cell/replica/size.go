@@ -68,7 +68,11 @@ func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi
 		after = ids[len(ids)-1]
 	}
 	perChange, err := s.sample(ctx, row.Place(), longest)
-	out.Bytes = int64(perChange * float64(out.Changes))
+	if err != nil {
+		return out, err
+	}
+	fileBytes, err := s.Directory.FileUsage(ctx, row.Place())
+	out.Bytes = int64(perChange*float64(out.Changes)) + fileBytes
 	return out, err
 }
 

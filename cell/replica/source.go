@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/cell/history"
 	"parley/cell/msglog"
 	"parley/cell/pace"
@@ -55,6 +56,7 @@ type Source struct {
 	Marks     readstate.Store
 	Readers   *Readers // tracks changed read positions; nil if tracking is not available
 	Presence  presence.Store
+	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
 	Apart     bool // the log store is remote
 
@@ -65,6 +67,7 @@ type Source struct {
 func (s *Source) Register(mux *http.ServeMux) {
 	log, marks := "POST "+cellapi.PathCopy("{id}", cellapi.CopyLog), "GET "+cellapi.PathCopy("{id}", cellapi.CopyMarks)
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyChanged), s.streamHandler(s.streamChanged))
+	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyBlob), s.blob)
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
 	for part, handler := range map[string]func(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
@@ -83,17 +86,22 @@ func (s *Source) Register(mux *http.ServeMux) {
 				return
 			}
 			body, err := s.serve(r, handler)
-			if err != nil {
-				problem.Write(w, err)
-				return
-			}
-			sum := sha256.Sum256(body)
-			w.Header().Set(cellapi.HeaderDigest, hex.EncodeToString(sum[:]))
-			w.Header().Set("Content-Type", "application/octet-stream")
-			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-			_, _ = w.Write(body) // fails only if the client has disconnected
+			writeBody(w, body, err)
 		})
 	}
+}
+
+// writeBody responds with err, or else with body and its digest.
+func writeBody(w http.ResponseWriter, body []byte, err error) {
+	if err != nil {
+		problem.Write(w, err)
+		return
+	}
+	sum := sha256.Sum256(body)
+	w.Header().Set(cellapi.HeaderDigest, hex.EncodeToString(sum[:]))
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }
 
 func (s *Source) serve(r *http.Request, handler func(context.Context, directory.Workspace, *http.Request) ([]byte, error)) ([]byte, error) {
