@@ -30,6 +30,7 @@ func (c *Client) SetRetention(ctx context.Context, ch topology.ChannelID, r chat
 		total.Messages += page.Messages
 		total.Files += page.Files
 		total.FileBytes += page.FileBytes
+		total.AtLeast = total.AtLeast || page.AtLeast
 		if page.Next == "" {
 			return total, nil
 		}

@@ -38,6 +38,8 @@ type edge struct {
 	left     []string // IDs of the channels that the user left
 	down     bool
 	now      chat.Timestamp // timestamp for new messages
+	files    map[topology.FileID]storedFile
+	attach   []chat.File // files of the next message
 	serving  sync.WaitGroup
 }
 
@@ -98,6 +100,8 @@ func newEdge(t *testing.T) *edge {
 		}
 		return chat.SearchPage{Messages: []chat.FoundMessage{{Message: found}}, HasMore: true, NextCursor: "x"}
 	}))
+	e.files = map[topology.FileID]storedFile{}
+	e.handleFiles(mux)
 	mux.HandleFunc("GET /connect", e.connect)
 	s := httptest.NewServer(mux)
 	e.url = s.URL
@@ -222,6 +226,7 @@ func (e *edge) post(ws *websocket.Conn, f chat.ClientFrame) {
 // add stores a message and sends it to the sockets. The caller must hold mu.
 func (e *edge) add(ch topology.ChannelID, by topology.UserID, text string, root *topology.MessageID, key string) chat.Message {
 	m := chat.Message{ChannelID: ch, UserID: by, Text: text, ThreadRoot: root, ClientMsgID: key, TS: e.now}
+	m.Files, e.attach = e.attach, nil
 	if root == nil {
 		m.Seq = topology.Seq(len(e.messages[ch]) + 1)
 		m.MessageID = topology.MessageID(fmt.Sprintf("%s-%06d", ch, m.Seq))

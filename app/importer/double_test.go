@@ -23,10 +23,16 @@ type workspace struct {
 	emails   map[string][]topology.UserID
 	channels []*channel
 	made     int
+	files    map[topology.FileID]*storedFile
 
 	// before and after are hooks that run around each mutating call and can fail it. They receive
 	// the call's name and the channel.
 	before, after func(call, channel string) error
+}
+
+type storedFile struct {
+	chat.File
+	attached bool
 }
 
 type channel struct {
@@ -37,6 +43,7 @@ type channel struct {
 
 func newWorkspace(people ...string) *workspace {
 	w := &workspace{origins: map[string]topology.UserID{}, emails: map[string][]topology.UserID{}}
+	w.files = map[topology.FileID]*storedFile{}
 	for _, name := range people {
 		w.add(name, name)
 	}
@@ -311,10 +318,17 @@ func (w *workspace) Import(ctx context.Context, ch topology.ChannelID, b chat.Im
 				return problem.Field(fmt.Sprintf("messages[%d].ts", i), "must be later")
 			}
 			last = m.TS
-			if _, ok := w.byID(m.UserID); !ok || m.Text == "" {
+			if _, ok := w.byID(m.UserID); !ok || m.Text == "" && len(m.FileIDs) == 0 {
 				return problem.Field(fmt.Sprintf("messages[%d]", i), "has no author or no text")
 			}
 			in := chat.Message{MessageID: topology.MessageID(fmt.Sprintf("%s-%09d", ch, len(said)+1)), ChannelID: ch, TS: m.TS, UserID: m.UserID, Text: m.Text}
+			for _, id := range m.FileIDs {
+				f := w.files[id]
+				if f == nil || f.attached {
+					return problem.Field(fmt.Sprintf("messages[%d].file_ids", i), "must be unposted uploads")
+				}
+				f.attached, in.Files = true, append(in.Files, f.File)
+			}
 			if m.RootSeq == 0 {
 				seq++
 				in.Seq = seq

@@ -32,6 +32,7 @@ type export struct {
 	channels []object            // public
 	groups   []object            // private
 	said     map[string][]object // by channel
+	entries  map[string]string   // other files in the archive
 }
 
 func person(id, name string) object {
@@ -86,6 +87,13 @@ func (e export) open(t *testing.T) *slack.Export {
 	for channel, ms := range e.said {
 		put(channel+"/2020-09-13.json", ms)
 	}
+	for name, content := range e.entries {
+		w, err := z.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprint(w, content)
+	}
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -125,6 +133,9 @@ func (w *workspace) shown() map[string][]string {
 		lines := []string{}
 		line := func(m chat.Message) string {
 			u, _ := w.byID(m.UserID)
+			for _, f := range m.Files {
+				m.Text += " [" + f.Name + "]"
+			}
 			return u.Name + ": " + m.Text
 		}
 		for _, m := range r.said {
