@@ -33,6 +33,8 @@ type Config struct {
 	// Plain uses the defaults of `parley dev`: two regions with two cells each and no admin
 	// listeners.
 	Plain bool
+	// Push accepts Web Push endpoints on loopback and sends notifications without a delay.
+	Push bool
 }
 
 // Cluster is a running `parley dev` process.
@@ -102,6 +104,9 @@ func (cfg Config) args(ctx context.Context) ([]string, error) {
 	args := []string{"dev", "--data", cfg.Dir, "--port-base", "0", "--log", "error"}
 	if cfg.Plain {
 		return args, nil
+	}
+	if cfg.Push {
+		args = append(args, "--allow-private-push", "--push-delay", "0s")
 	}
 	regions := "eu"
 	if cfg.Apart > 0 {

@@ -45,6 +45,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	far, reactions := workload.FarMovingSize(), workload.ReactionsSize()
 	idleMoves, connect, presence, autocomplete := workload.IdleMovingSize(), workload.ConnectSize(), workload.PresenceSize(), workload.AutocompleteSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
+	push, broadcast, transfer, upload := workload.PushSize(), workload.BroadcastSize(), workload.TransferSize(), workload.UploadMemorySize()
 	if quick {
 		few = 1
 		sockets, many, idle, members = 200, 500, workload.Idle{Sockets: 500, Channels: 10}, workload.Bytes{Members: 500}
@@ -57,6 +58,8 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		connect.Many, presence.Users, presence.BaselineUsers, autocomplete.Users = 100, 500, 100, 2000
 		far.Moves, copying.Messages = 4, 5000
 		spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
+		push.Channels, broadcast.Members, broadcast.Connected = 20, 4000, 500
+		transfer.Bytes, upload.Bytes = 16_000_000, 50_000_000
 	}
 	return []benchmark{
 		{"fan-out", 0, workload.Fanout{Sockets: sockets, InFlight: 16}.Run},
@@ -76,6 +79,10 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"far moves", 0, far.Run},
 		{"idle channel moves", 0, idleMoves.Run},
 		{"copying", few, copying.Run},
+		{"push", few, push.Run},
+		{"broadcast", 1, broadcast.Run}, // one run has 40,000 pushes
+		{"transfer", few, transfer.Run},
+		{"upload memory", few, upload.Run},
 		{"link", 0, workload.LinkSize().Run},
 		{"bytes", few, members.Run}, // counted, not timed
 		{"routes", 0, routes.Run},

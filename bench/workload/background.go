@@ -1,0 +1,79 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"parley/bench/cluster"
+	"parley/bench/load"
+)
+
+// chatterSeed describes the channels in which users keep posting while a benchmark runs something
+// else. All of their members are connected.
+func chatterSeed() cluster.Seed {
+	return cluster.Seed{Prefix: "chatter", Users: 200, Channels: 100, Members: 10}
+}
+
+// backgroundTimeout limits the work that runs beside the posts.
+const backgroundTimeout = 5 * time.Minute
+
+// measureWhile posts at a constant rate until work returns.
+func (s *subject) measureWhile(ctx context.Context, perS int, work func(context.Context) error) (runResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
+	defer cancel()
+	done := make(chan struct{})
+	var failed error
+	go func() {
+		defer close(done)
+		failed = work(ctx)
+	}()
+	m, err := s.measure(ctx, load.Plan{PerS: perS, For: backgroundTimeout, Until: done}, nil)
+	cancel()
+	<-done
+	return m, errors.Join(failed, err)
+}
+
+// profileWhile records a CPU profile of Parley while it repeats work, if profiles are enabled.
+func (e *Env) profileWhile(ctx context.Context, c *cluster.Cluster, file string, work func(context.Context) error) ([]Share, error) {
+	if e.Profile <= 0 {
+		return nil, nil
+	}
+	if e.Profiles != "" {
+		file = filepath.Join(e.Profiles, filepath.Base(file))
+	}
+	e.Say("parley: profiling")
+	worked := make(chan error, 1)
+	go func() { worked <- repeatFor(ctx, e.Profile, work) }()
+	ok, err := c.Profile(ctx, e.Profile, file)
+	if err = errors.Join(err, <-worked); err != nil || !ok {
+		return nil, err
+	}
+	return profileShares(ctx, file)
+}
+
+// repeatFor calls work until d has passed.
+func repeatFor(ctx context.Context, d time.Duration, work func(context.Context) error) error {
+	for start := time.Now(); time.Since(start) < d; {
+		if err := work(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// disturbanceRow compares the delivery latency of posts during some work with that on a quiet cell.
+func disturbanceRow(name string, busy, quiet []runResult, limit float64) Row {
+	r := Row{Workload: name, Measure: "post to delivery p99, ms", Against: "quiet", Targets: atMost(limit)}
+	r.compare([][]runResult{busy, quiet}, func(m runResult) float64 { return ms(m.Delivery.P99) })
+	describe := func(runs []runResult) string {
+		return fmt.Sprintf("%.0f posts per run, delivery p50 %s, maximum %s, ack p99 %s", median(runs, func(m runResult) float64 { return float64(m.Posts) }),
+			formatMedian(runs, func(m runResult) time.Duration { return m.Delivery.P50 }),
+			formatMedian(runs, func(m runResult) time.Duration { return m.Delivery.Max }),
+			formatMedian(runs, func(m runResult) time.Duration { return m.Ack.P99 }))
+	}
+	r.Notes = []string{fmt.Sprintf("Meanwhile: %s. Quiet: %s.", describe(busy), describe(quiet))}
+	return r
+}
