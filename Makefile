@@ -40,8 +40,8 @@ check-package: ## Install the package on a clean Debian and run every role (need
 ##@ Test (docs/contributing/testing.md)
 
 # One drill per kind of fault: process crash, hang, lost event, control plane outage, network
-# partition, overload, clock step, full disk and live migration.
-SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move
+# partition, overload, clock step, full disk and live migration, and one for notifications and files.
+SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files
 
 .PHONY: test
 test: ## Run all unit and conformance tests, a short simulation, the end-to-end tests and one drill per kind of fault
@@ -51,6 +51,7 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 
 .PHONY: test-all
 test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
+test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
 test-all: test-tools unit sim walk e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
 
 .PHONY: test-tools
@@ -99,13 +100,13 @@ define drill-note
 endef
 
 .PHONY: e2e
-e2e: drill-binaries ## Run every fault drill under load and update docs/drills.md (REPLAY=export.zip)
+e2e: drill-binaries test-tools ## Run every fault drill under load and update docs/drills.md (REPLAY=export.zip)
 	$(drill-note)
-	bin/parley-drill chaos run $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60))
+	bin/parley-drill chaos run --mailpit "$$(tools/engines/engines path mailpit)" $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60))
 
 .PHONY: e2e-short
-e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names")
-	bin/parley-drill chaos run --short $(DRILLS)
+e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
+	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME (30s) each
@@ -187,11 +188,12 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 ##@ Benchmarks
 
 .PHONY: bench
-bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 30 minutes (BEFORE=commit; QUICK=1: 4 minutes, print only)
+bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 35 minutes (BEFORE=commit; QUICK=1: 5 minutes, print only; ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
-	bin/parley-bench bench report --parley bin/parley --compare-with "$$before" --duration 4s --profile 4s $(if $(QUICK),--quick,--write docs/benchmarks.md)
+	bin/parley-bench bench report --parley bin/parley --compare-with "$$before" --duration 4s --profile 4s $(if $(QUICK),--quick) \
+		$(if $(ONLY),--only "$(ONLY)") $(if $(QUICK)$(ONLY),,--write docs/benchmarks.md)
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"parley/app/roles"
+	"parley/cell/blob/s3"
 )
 
 // Set is the group of database servers for one cell.
@@ -131,4 +132,17 @@ func (s Set) Stores(ctx context.Context, dir string) (roles.Engines, error) {
 	}
 	e.Postgres.URL = u.String()
 	return e, nil
+}
+
+// S3 returns the file store of a cell that uses this set. It writes the secret key to a file in dir.
+func (s Set) S3(ctx context.Context, dir string) (s3.Config, error) {
+	vars, err := s.Variables(ctx)
+	if err != nil {
+		return s3.Config{}, err
+	}
+	c := s3.Config{
+		Endpoint: vars["PARLEY_TEST_S3_ENDPOINT"], Bucket: vars["PARLEY_TEST_S3_BUCKET"], AccessKey: vars["PARLEY_TEST_S3_ACCESS_KEY"],
+		SecretKeyFile: filepath.Join(dir, s.Name+"-s3-secret-key"),
+	}
+	return c, os.WriteFile(c.SecretKeyFile, []byte(vars["PARLEY_TEST_S3_SECRET_KEY"]), 0o600)
 }

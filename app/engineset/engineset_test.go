@@ -43,6 +43,21 @@ echo export PARLEY_TEST_POSTGRES=postgres://parley:word@127.0.0.11:5432/parley
 	}
 }
 
+func TestSet_S3KeepsTheSecretInAFile(t *testing.T) {
+	s := engineset.Set{Name: "cell-1", Script: script(t, `echo export PARLEY_TEST_S3_ENDPOINT=http://127.0.0.11:21110
+echo export PARLEY_TEST_S3_BUCKET=parley
+echo export PARLEY_TEST_S3_ACCESS_KEY=access
+echo export PARLEY_TEST_S3_SECRET_KEY=secret
+`)}
+	c, err := s.S3(t.Context(), t.TempDir())
+	if err != nil || c.Validate() != nil {
+		t.Fatalf("error %v, validation %v", err, c.Validate())
+	}
+	if secret, err := os.ReadFile(c.SecretKeyFile); err != nil || string(secret) != "secret" {
+		t.Errorf("secret key file contains %q, error %v", secret, err)
+	}
+}
+
 func TestSet_SaysWhatTheScriptComplainsOf(t *testing.T) {
 	s := engineset.Set{Name: "cell-1", Script: script(t, "echo engines: port 9042 is busy >&2; exit 1")}
 	if err := s.Up(t.Context()); err == nil || !strings.Contains(err.Error(), "9042 is busy") {
