@@ -86,6 +86,11 @@ func TestCassandra_MoveFromTrimmedLog(t *testing.T) {
 	})
 }
 
+func TestCassandra_MoveWithRetention(t *testing.T) {
+	db := openCassandra(t)
+	testMoveWithRetention(t, false, func(d *channel.Deps) { d.Log, d.History = db.Log(), db.History() })
+}
+
 // wantRedactedLog checks that exactly the deleted messages and their edits have no text.
 func wantRedactedLog(t *testing.T, db *cassandra.DB, ch topology.ChannelRef) {
 	t.Helper()

@@ -62,57 +62,66 @@ func (c *cell) wantErasedBefore(p topology.Place, ms []change.Change, n int) {
 	}
 }
 
-// Messages with files expire before, during and after a move, and the cells still compare equal.
 func TestMove_WithRetention(t *testing.T) {
 	t.Parallel()
 	for _, trimmed := range []bool{false, true} {
 		t.Run(fmt.Sprint("trimmed=", trimmed), func(t *testing.T) {
 			t.Parallel()
-			from, to, copyTo := pair(t, func(cfg *channel.Config, _ *channel.Deps) { cfg.AmendsPerS = 0 })
-			var ms []change.Change
-			for i := range 12 {
-				p := channel.Post{Channel: firstChannel(here), Author: "ann", Text: fmt.Sprintf("post %d.", i), Files: []change.File{{ID: "F", Name: fmt.Sprintf("%d.png", 100+i)}}}
-				if i%2 == 1 {
-					p.Root = ms[0].ID
-				}
-				m, err := from.servers.Post(t.Context(), p)
-				from.must(err)
-				from.amendFirst(here, m, change.Edited, change.Reacted, change.Pinned)
-				ms = append(ms, m)
-			}
-			from.expireBefore(here, ms[2])
-			from.expireBefore(here, ms[4])
-			if newest := from.post(here, 0, "still in the log"); trimmed {
-				from.logOf(firstChannel(here))
-				from.oldest.Store(uint64(newest.Rev))
-			}
-			from.order("lend", 7)
-			copyTo(cellapi.CopyOnce)
-			from.expireBefore(here, ms[6])
-			want := from.visibleMessages(here)
-			from.moveTo(to, 7, 1)
-			if diff := cmp.Diff(want, to.visibleMessages(there)); diff != "" {
-				t.Errorf("the copy differs (-source +target):\n%s", diff)
-			}
-			to.wantErasedBefore(there, ms, 6)
-			to.expireBefore(there, ms[10])
-			to.wantErasedBefore(there, ms, 10)
-			if got := to.compareWith(from, 7); got != (cellapi.CopyCompared{Done: true, Messages: 13}) {
-				t.Errorf("comparison = %+v", got)
-			}
-			for name, lose := range map[string]func(*history.Message){
-				"file":              func(m *history.Message) { m.Files = nil },
-				"unexpired message": func(m *history.Message) { m.Expire(0) },
-			} {
-				to.tamper.Store(new(func(m *history.Message) {
-					if m.ID == ms[10].ID {
-						lose(m)
-					}
-				}))
-				if got := to.compareWith(from, 7); got.Differs == "" {
-					t.Errorf("a lost %s was not detected", name)
-				}
-			}
+			testMoveWithRetention(t, trimmed, func(*channel.Deps) {})
 		})
+	}
+}
+
+// testMoveWithRetention expires messages with files before, during and after a move, and checks that
+// the cells still compare equal.
+func testMoveWithRetention(t *testing.T, trimmed bool, alter func(*channel.Deps)) {
+	t.Helper()
+	from, to, copyTo := pair(t, func(cfg *channel.Config, d *channel.Deps) {
+		cfg.AmendsPerS, cfg.BeaconEvery = 0, cfg.OwnershipEvery
+		alter(d)
+	})
+	var ms []change.Change
+	for i := range 12 {
+		p := channel.Post{Channel: firstChannel(here), Author: "ann", Text: fmt.Sprintf("post %d.", i), Files: []change.File{{ID: "F", Name: fmt.Sprintf("%d.png", 100+i)}}}
+		if i%2 == 1 {
+			p.Root = ms[0].ID
+		}
+		m, err := from.servers.Post(t.Context(), p)
+		from.must(err)
+		from.amendFirst(here, m, change.Edited, change.Reacted, change.Pinned)
+		ms = append(ms, m)
+	}
+	from.expireBefore(here, ms[2])
+	from.expireBefore(here, ms[4])
+	if newest := from.post(here, 0, "still in the log"); trimmed {
+		from.logOf(firstChannel(here))
+		from.oldest.Store(uint64(newest.Rev))
+	}
+	from.order("lend", 7)
+	copyTo(cellapi.CopyOnce)
+	from.expireBefore(here, ms[6])
+	want := from.visibleMessages(here)
+	from.moveTo(to, 7, 1)
+	if diff := cmp.Diff(want, to.visibleMessages(there)); diff != "" {
+		t.Errorf("the copy differs (-source +target):\n%s", diff)
+	}
+	to.wantErasedBefore(there, ms, 6)
+	to.expireBefore(there, ms[10])
+	to.wantErasedBefore(there, ms, 10)
+	if got := to.compareWith(from, 7); got != (cellapi.CopyCompared{Done: true, Messages: 13}) {
+		t.Errorf("comparison = %+v", got)
+	}
+	for name, lose := range map[string]func(*history.Message){
+		"file":              func(m *history.Message) { m.Files = nil },
+		"unexpired message": func(m *history.Message) { m.Expire(0) },
+	} {
+		to.tamper.Store(new(func(m *history.Message) {
+			if m.ID == ms[10].ID {
+				lose(m)
+			}
+		}))
+		if got := to.compareWith(from, 7); got.Differs == "" {
+			t.Errorf("a lost %s was not detected", name)
+		}
 	}
 }
