@@ -226,6 +226,14 @@ var examples = map[string]string{
 
 	"channel delete": `  parley channel delete hiring --workspace acme`,
 
+	"retention show": `  parley retention show --workspace acme --channel random`,
+
+	"retention set": `  # Count what a period of one year would remove
+  parley retention set 365d --workspace acme --dry-run
+
+  # Exempt one channel from the workspace's period
+  parley retention set forever --workspace acme --channel contracts`,
+
 	"raft list-peers": `  parley raft list-peers`,
 
 	"raft transfer-leader": `  parley raft transfer-leader --to control-2`,

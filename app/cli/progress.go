@@ -120,5 +120,6 @@ func (p *progress) show() {
 	if total > 0 {
 		full = int(min(done, total) * barWidth / total)
 	}
-	fmt.Fprintf(p.out, "\r\x1b[K[%s%s] %s", strings.Repeat("█", full), strings.Repeat("·", barWidth-full), text)
+	// Line wrap is off while drawing, because "\r" would repeat a wrapped line.
+	fmt.Fprintf(p.out, "\r\x1b[K\x1b[?7l[%s%s] %s\x1b[?7h", strings.Repeat("█", full), strings.Repeat("·", barWidth-full), text)
 }

@@ -86,7 +86,7 @@ func newRoot() *cobra.Command {
 	}
 	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand())
 	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
-	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
+	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), retentionCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
 	addExamples(root)
 	return root
 }

@@ -1,5 +1,19 @@
 package roles
 
-import "parley/cell/api"
+import (
+	"time"
 
-func (w *cell) wireRetention() api.Retention { return nil }
+	"parley/cell/retention"
+	"parley/internal/lifecycle"
+)
+
+// wireRetention sets up the service that removes expired messages and files. Every process with
+// gateways runs one, but only one of them sweeps at a time.
+func (w *cell) wireRetention() *retention.Service {
+	s := retention.New(retention.Deps{
+		Process: w.rosterConfig().Name, Directory: w.cached, Channels: w.servers, Files: w.files, Now: time.Now, Log: w.log,
+	})
+	w.metrics.newRegistry("retention").MustRegister(s.Collectors()...)
+	w.add(lifecycle.Part{Name: "retention", Run: s.Run})
+	return s
+}

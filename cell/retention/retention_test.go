@@ -1,0 +1,282 @@
+package retention_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"parley/cell/change"
+	"parley/cell/channel"
+	"parley/cell/directory"
+	"parley/cell/retention"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+const day = 24 * time.Hour
+
+var place = topology.Place{Workspace: "W1", Generation: 1}
+
+// fixture has a real directory and simulated channels. Each channel starts with ten messages, from
+// noon of each of the last ten days. Every message has one file of 100 bytes.
+type fixture struct {
+	t   *testing.T
+	dir *movingDirectory
+
+	mu       sync.Mutex
+	messages map[topology.ChannelID][]int64 // timestamps, oldest first
+	files    map[topology.ChannelID][]int64
+	bounds   map[topology.ChannelID]change.Bound
+	broken   map[string]bool // "messages" or "files", followed by a channel ID
+	latency  time.Duration
+	calls    int
+}
+
+// movingDirectory can report the workspace as the target copy of a move.
+type movingDirectory struct {
+	*directory.Directory
+	copying atomic.Bool
+}
+
+func (d *movingDirectory) Workspace(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error) {
+	w, err := d.Directory.Workspace(ctx, ws)
+	if d.copying.Load() {
+		w.State = directory.StateCopy
+	}
+	return w, err
+}
+
+func newFixture(t *testing.T, channels ...topology.ChannelID) *fixture {
+	t.Helper()
+	dir, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, slog.New(slog.DiscardHandler))
+	f := &fixture{t: t, dir: &movingDirectory{Directory: dir}, messages: map[topology.ChannelID][]int64{}, bounds: map[topology.ChannelID]change.Bound{}}
+	f.check(err)
+	t.Cleanup(func() { f.check(dir.Close()) })
+	f.check(dir.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	for i, id := range channels {
+		_, _, err := dir.CreateChannel(t.Context(), place, directory.Channel{ID: id, Name: fmt.Sprint("channel-", i)}, nil)
+		f.check(err)
+		for age := 10; age > 0; age-- {
+			f.messages[id] = append(f.messages[id], time.Now().Truncate(day).Add(day/2-time.Duration(age)*day).UnixMicro())
+		}
+	}
+	f.files = maps.Clone(f.messages)
+	return f
+}
+
+func (f *fixture) check(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixture) service(process string) *retention.Service {
+	return retention.New(retention.Deps{
+		Process: process, Directory: f.dir, Channels: f, Files: fileStore{f}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+	})
+}
+
+func (f *fixture) run(process string) (s *retention.Service, stop func()) {
+	s = f.service(process)
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = s.Run(ctx, func() {}) })
+	stop = func() { cancel(); wg.Wait() }
+	f.t.Cleanup(stop)
+	return s, stop
+}
+
+func (f *fixture) set(s *retention.Service, ch topology.ChannelID, days *int) {
+	f.t.Helper()
+	_, err := s.Set(f.t.Context(), place, ch, days)
+	f.check(err)
+}
+
+func (f *fixture) fail(names ...string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.broken = map[string]bool{}
+	for _, name := range names {
+		f.broken[name] = true
+	}
+}
+
+func older(ts []int64, before int64) (n int) {
+	for n < len(ts) && ts[n] < before {
+		n++
+	}
+	return n
+}
+
+// Expire removes at most two messages per call.
+func (f *fixture) Expire(_ context.Context, e channel.Expiration) (channel.Expired, error) {
+	<-time.After(f.latency)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls++
+	id := e.Channel.Channel
+	if f.broken["messages"+string(id)] {
+		return channel.Expired{}, problem.New(problem.Unavailable, "injected failure")
+	}
+	due := older(f.messages[id], e.Before)
+	if e.DryRun {
+		return channel.Expired{Messages: int64(due)}, nil
+	}
+	n := min(due, 2)
+	if n > 0 {
+		f.bounds[id] = change.Bound{Rev: 1, TS: f.messages[id][n-1]}
+		f.messages[id] = f.messages[id][n:]
+	}
+	return channel.Expired{Messages: int64(n), More: n < due, Bound: f.bounds[id]}, nil
+}
+
+type fileStore struct{ *fixture }
+
+func (f fileStore) Expire(_ context.Context, ch topology.ChannelRef, before int64, dryRun bool) (files, bytes int64, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.broken["files"+string(ch.Channel)] {
+		return 0, 0, problem.New(problem.Unavailable, "injected failure")
+	}
+	n := older(f.files[ch.Channel], before)
+	if !dryRun {
+		f.files[ch.Channel] = f.files[ch.Channel][n:]
+	}
+	return int64(n), int64(100 * n), nil
+}
+
+// remaining maps a channel to its numbers of messages and files.
+type remaining map[topology.ChannelID][2]int
+
+func (f *fixture) expectAfter(d time.Duration, want remaining) {
+	f.t.Helper()
+	<-time.After(d)
+	synctest.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	got := remaining{}
+	for id := range f.messages {
+		got[id] = [2]int{len(f.messages[id]), len(f.files[id])}
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		f.t.Fatalf("remaining messages and files (-want +got):\n%s", diff)
+	}
+}
+
+func TestSweep_AppliesEachChannelsPeriodOnceADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "Cinherits", "Cforever", "Cshort")
+		s, _ := f.run("")
+		f.expectAfter(time.Hour, remaining{"Cinherits": {10, 10}, "Cforever": {10, 10}, "Cshort": {10, 10}})
+		f.set(s, "Cforever", new(0))
+		f.set(s, "Cshort", new(2))
+		f.expectAfter(time.Second, remaining{"Cinherits": {10, 10}, "Cforever": {10, 10}, "Cshort": {2, 2}})
+		f.set(s, "", new(7))
+		want := remaining{"Cinherits": {7, 7}, "Cforever": {10, 10}, "Cshort": {2, 2}}
+		f.expectAfter(time.Second, want)
+
+		calls := f.calls
+		f.expectAfter(22*time.Hour, want)
+		if f.calls != calls {
+			t.Errorf("%d more calls on the same day, want none", f.calls-calls)
+		}
+		f.expectAfter(2*time.Hour, remaining{"Cinherits": {6, 6}, "Cforever": {10, 10}, "Cshort": {1, 1}})
+		f.set(s, "Cforever", nil)
+		f.expectAfter(time.Second, remaining{"Cinherits": {6, 6}, "Cforever": {6, 6}, "Cshort": {1, 1}})
+	})
+}
+
+func TestSweep_RetriesFailuresWithoutBlockingOtherChannels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1", "C2", "C3")
+		f.fail("messagesC1", "filesC2")
+		s, _ := f.run("")
+		f.set(s, "", new(8))
+		f.expectAfter(time.Second, remaining{"C1": {10, 10}, "C2": {8, 10}, "C3": {8, 8}})
+		f.fail()
+		f.expectAfter(time.Minute, remaining{"C1": {8, 8}, "C2": {8, 8}, "C3": {8, 8}})
+	})
+}
+
+func TestSweep_StopsWhenThePeriodIsCorrected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1", "C2")
+		f.latency = time.Second
+		s, _ := f.run("")
+		f.set(s, "", new(1))
+		f.expectAfter(1500*time.Millisecond, remaining{"C1": {8, 8}, "C2": {10, 10}})
+		f.set(s, "", new(100))
+		f.expectAfter(time.Hour, remaining{"C1": {8, 8}, "C2": {10, 10}})
+	})
+}
+
+func TestSweep_WaitsUntilTheCellServesTheWorkspace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1")
+		f.set(f.service(""), "", new(1))
+		f.dir.copying.Store(true)
+		f.run("")
+		f.expectAfter(time.Hour, remaining{"C1": {10, 10}})
+		f.dir.copying.Store(false)
+		f.expectAfter(2*time.Minute, remaining{"C1": {1, 1}})
+	})
+}
+
+func TestSweep_AnotherProcessTakesOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1")
+		f.latency = time.Second
+		first, stop := f.run("first")
+		f.set(first, "", new(1))
+		f.expectAfter(1500*time.Millisecond, remaining{"C1": {8, 8}})
+		stop()
+		f.run("second")
+		f.expectAfter(time.Minute, remaining{"C1": {8, 8}})
+		f.expectAfter(4*time.Minute, remaining{"C1": {1, 1}})
+	})
+}
+
+func TestPreview_PagesAddUpAndChangeNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1", "C2", "C3", "C4", "Cown")
+		f.latency = time.Second
+		s := f.service("")
+		f.set(s, "Cown", new(0))
+		var sum chat.RetentionResult
+		pages := 0
+		for more := true; more; pages++ {
+			page, err := s.Preview(t.Context(), place, "", new(7), topology.ChannelID(sum.Next))
+			f.check(err)
+			sum.Channels, sum.Messages, sum.FileBytes = sum.Channels+page.Channels, sum.Messages+page.Messages, sum.FileBytes+page.FileBytes
+			sum.Next, more = page.Next, page.Next != ""
+		}
+		if want := (chat.RetentionResult{Channels: 4, Messages: 12, FileBytes: 1200}); sum != want || pages < 2 {
+			t.Errorf("got %+v in %d pages, want %+v in several", sum, pages, want)
+		}
+		f.run("")
+		f.expectAfter(time.Hour, remaining{"C1": {10, 10}, "C2": {10, 10}, "C3": {10, 10}, "C4": {10, 10}, "Cown": {10, 10}})
+	})
+}
+
+func TestSet_RejectsBadInput(t *testing.T) {
+	s := newFixture(t).service("")
+	for _, days := range []int{-1, chat.RetentionDaysMax + 1} {
+		if _, err := s.Set(t.Context(), place, "", &days); !problem.Is(err, problem.Invalid) {
+			t.Errorf("%d days: got %v, want an invalid field", days, err)
+		}
+	}
+	if _, err := s.Set(t.Context(), place, "Cmissing", new(1)); !problem.Is(err, problem.NotFound) {
+		t.Errorf("unknown channel: got %v, want not found", err)
+	}
+}
