@@ -133,5 +133,3 @@ func (e Email) validate(f *validator) {
 	}
 	f.check(slices.Contains([]string{"", "starttls", "tls", "none"}, e.SMTP.Security), "notifications.email.smtp.security", "must be starttls, tls or none")
 }
-
-func (w *cell) wireNotifications() error { return nil }

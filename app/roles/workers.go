@@ -9,12 +9,13 @@ import (
 
 // Names of workers.
 const (
-	workerMentions = "mentions"
-	workerSearch   = "search"
+	workerMentions      = "mentions"
+	workerSearch        = "search"
+	workerNotifications = "notifications"
 )
 
 // workers returns the names of all workers.
-func workers() []string { return []string{workerMentions, workerSearch} }
+func workers() []string { return []string{workerMentions, workerSearch, workerNotifications} }
 
 // wireWorkers sets up the configured workers.
 func (w *cell) wireWorkers() error {
@@ -27,6 +28,9 @@ func (w *cell) wireWorkers() error {
 			return worker.NewSearchIndexer(worker.SearchDeps{
 				Events: w.events, Changes: changes, History: w.history, Directory: w.cached, Index: w.index, Pacer: w.pacer, Log: w.log,
 			})
+		},
+		workerNotifications: func() (*worker.Worker, error) {
+			return w.notify.NewWorker(w.events, w.metrics.newRegistry("notification deliveries"))
 		},
 	} {
 		if !slices.Contains(w.Workers, name) {

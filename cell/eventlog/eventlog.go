@@ -1,7 +1,7 @@
 // Package eventlog defines the cell's durable event stream. It carries the channel IDs and revs of
-// confirmed changes, ordered per channel, to background workers (mentions and search; notifications
-// and retention are planned). Events are appended after the commit, so an event log outage delays
-// workers but never chat.
+// confirmed changes, ordered per channel, to background workers (mentions, search and
+// notifications). Events are appended after the commit, so an event log outage delays workers but
+// never chat.
 package eventlog
 
 import (

@@ -13,10 +13,11 @@ import (
 // the items, versions and values of each kind.
 type Kind byte
 
-// Kinds that users write. A move copies them.
+// Kinds that cannot be derived, most of which users write. A move copies them.
 const (
 	KindFollow     Kind = 'F'
 	KindMute       Kind = 'M'
+	KindNotified   Kind = 'N' // defined by package notify
 	KindPreference Kind = 'P'
 	KindThreadRead Kind = 'R'
 	KindSaved      Kind = 'S'
@@ -35,12 +36,12 @@ const (
 	KindThreadMention   Kind = 't'
 )
 
-// AuthoredKinds returns the kinds that users write.
+// AuthoredKinds returns the kinds that a move copies.
 func AuthoredKinds() []Kind {
-	return []Kind{KindFollow, KindMute, KindPreference, KindThreadRead, KindSaved}
+	return []Kind{KindFollow, KindMute, KindNotified, KindPreference, KindThreadRead, KindSaved}
 }
 
-// Authored reports whether users write records of this kind, so that they cannot be derived again.
+// Authored reports whether records of this kind cannot be derived again from the logs.
 func (k Kind) Authored() bool { return k >= 'A' && k <= 'Z' }
 
 // Limits on records.

@@ -49,6 +49,9 @@ func (p *partition) processed() eventlog.Position {
 // consume handles the partition's events until ctx is done.
 func (p *partition) consume(ctx context.Context) {
 	defer close(p.ended)
+	if q := p.w.deps.Queue; q != nil {
+		defer q.Release(p.id)
+	}
 	retries := p.w.newBackoff("handling events")
 	for ctx.Err() == nil {
 		if err := p.poll(ctx); err != nil && ctx.Err() == nil {

@@ -50,6 +50,7 @@ type Deps struct {
 	// Handle processes an ordered batch of events from one partition. After an error or a crash, it
 	// is called again with the same events and possibly more. It may retain the slice.
 	Handle func(ctx context.Context, events []eventlog.Event) error
+	Queue  Queue        // if set, used instead of Handle
 	Log    *slog.Logger // optional
 
 	async asyncHandler // if set, used instead of Handle
@@ -128,6 +129,9 @@ func New(cfg Config, deps Deps) (*Worker, error) {
 	}
 	if err := cfg.check(); err != nil {
 		return nil, err
+	}
+	if deps.Queue != nil {
+		deps.async = queueHandler{deps.Queue}
 	}
 	if deps.Events == nil || deps.Handle == nil && deps.async == nil {
 		return nil, problem.New(problem.Internal, "a worker needs an event log and a handler")
@@ -254,7 +258,10 @@ func (w *Worker) Lag(ctx context.Context) (uint64, error) {
 	}
 	var lag uint64
 	for _, p := range w.sortedPartitions() {
-		at := p.processed()
+		at := p.position()
+		if w.deps.Queue == nil { // a Queue reports its own backlog
+			at = p.processed()
+		}
 		if at == 0 { // not started yet
 			var err error
 			if at, err = w.deps.Events.Committed(ctx, w.cfg.Group, p.id); err != nil {

@@ -62,6 +62,11 @@ type NotificationPolicy struct {
 	HideText bool `json:"hide_text" doc:"keep message text out of push notifications and email"`
 }
 
+// EmailAddress is the body and the response of GET and PUT /api/v1/admin/users/{user_id}/email.
+type EmailAddress struct {
+	Email string `json:"email" maxLength:"320" doc:"where the user's digests are sent; empty if there is no address"`
+}
+
 // Kinds of device.
 const (
 	DeviceWebPush = "webpush"
@@ -123,7 +128,7 @@ type NotificationExplanation struct {
 
 // PushPayload is the decrypted body of a Web Push message, and the data of an APNs or FCM message.
 type PushPayload struct {
-	ID          string               `json:"id"` // the same in every repeat of a notification
+	ID          string               `json:"id"` // the message ID, or a random ID in a test notification
 	WorkspaceID topology.WorkspaceID `json:"workspace_id"`
 	UserID      topology.UserID      `json:"user_id"`              // the recipient
 	ChannelID   topology.ChannelID   `json:"channel_id,omitempty"` // empty in a test notification

@@ -1,0 +1,226 @@
+package notify
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"parley/cell/change"
+	"parley/cell/directory"
+	"parley/cell/eventlog"
+	"parley/cell/inbox"
+	"parley/internal/topology"
+)
+
+const (
+	// planPage is the number of users that one step of the planner resolves.
+	planPage = 200
+	// The planner's concurrency, in total and for one class of a workspace.
+	plansInFlight = 32
+	plansPerClass = 4
+)
+
+// job is a post that may notify users. It is referenced by the planner and by each delivery.
+type job struct {
+	post
+
+	incident  bool
+	workspace *workspace
+	state     *channelState
+	after     eventlog.Position // precedes the post's event
+	element   *list.Element     // in state.jobs
+	refs      atomic.Int64
+
+	// The planner first resolves the named users and then, for @channel and @here, the other members.
+	named       []topology.UserID // sorted
+	needsThread bool              // named lacks the thread's participants
+	namedDone   int
+	lastMember  topology.UserID
+	planned     int // users so far
+}
+
+// newJob returns the job for a post, or nil if the post cannot notify any user.
+func newJob(ws *workspace, ch *channelState, row directory.Channel, c *change.Change) *job {
+	if c.Flags&change.Redacted != 0 {
+		return nil
+	}
+	j := &job{
+		post: newPost(ch.ref, row.IsDirect(), c, &ws.snapshot.keywords), incident: ws.snapshot.incidents[row.ID] != "",
+		workspace: ws, state: ch, needsThread: c.Kind == change.Reply && !row.IsDirect(),
+	}
+	j.addNamed(slices.Concat(row.Participants.IDs(), j.mentions, slices.Collect(maps.Keys(j.keywords))))
+	if j.inChannel() {
+		j.addNamed(ch.watchers)
+	}
+	if len(j.named) == 0 && !j.needsThread && j.everyone == triggerNone {
+		return nil
+	}
+	return j
+}
+
+func (j *job) addNamed(us []topology.UserID) {
+	j.named = slices.DeleteFunc(append(j.named, us...), func(u topology.UserID) bool { return u == j.Author })
+	slices.Sort(j.named)
+	j.named = slices.Compact(j.named)
+}
+
+// class returns the priority of the job's next page.
+func (j *job) class() class {
+	switch bulk := j.planned >= planPage; {
+	case j.incident && bulk:
+		return classIncidentBulk
+	case j.incident:
+		return classIncident
+	case bulk:
+		return classBulk
+	default:
+		return classNormal
+	}
+}
+
+func (e *engine) startPlanning(j *job) {
+	j.refs.Store(1)
+	j.workspace.unplanned.Add(1)
+	e.backlog.add(j.ticket())
+	e.planner.push(j.channel.Place, j.class(), j)
+}
+
+func (j *job) ticket() ticket {
+	return ticket{place: j.channel.Place, provider: provider{kind: kindPlanner}, due: j.time()}
+}
+
+// plan resolves one page of a job's recipients, and queues the job again if there are more.
+func (e *engine) plan(ctx context.Context, b *batch[*job]) {
+	defer b.finish(1, false)
+	j, more := b.items[0], false
+	var err error
+	switch {
+	case j.state.dropped.Load():
+	case e.tooOld(&j.post):
+		e.metrics.count(kindPlanner, outcomeDropped)
+	default:
+		err = e.step(ctx, b.place, b.class, func(ctx context.Context, _ directory.Workspace) (err error) {
+			more, err = e.planPage(ctx, j)
+			return err
+		})
+	}
+	switch {
+	case err != nil && !errors.Is(err, errGone):
+		e.tasks.after(postponeDelay, func() { e.planner.push(b.place, b.class, j) })
+	case more:
+		e.planner.push(b.place, j.class(), j)
+	default:
+		j.named = nil
+		j.workspace.unplanned.Add(-1)
+		e.backlog.remove(j.ticket())
+		e.release(j)
+	}
+}
+
+// planPage creates the deliveries for the job's next users. After an error it can be called again.
+func (e *engine) planPage(ctx context.Context, j *job) (more bool, err error) {
+	if j.needsThread {
+		participants, err := inbox.Participants(ctx, e.deps.ReadState, j.channel, j.Root)
+		if err != nil {
+			return false, err
+		}
+		j.addNamed(participants)
+		j.needsThread = false
+	}
+	if j.namedDone < len(j.named) || j.everyone == triggerNone {
+		page := j.named[j.namedDone:min(j.namedDone+planPage, len(j.named))]
+		if err := e.planUsers(ctx, j, page, false); err != nil {
+			return false, err
+		}
+		j.namedDone += len(page)
+		return j.namedDone < len(j.named) || j.everyone != triggerNone, nil
+	}
+	page, err := e.dir.Members(ctx, j.channel.Place, j.channel.Channel, j.lastMember, planPage)
+	if err != nil || len(page) == 0 {
+		return false, err
+	}
+	others := slices.DeleteFunc(slices.Clone(page), func(u topology.UserID) bool {
+		_, named := slices.BinarySearch(j.named, u)
+		return named || u == j.Author
+	})
+	if err := e.planUsers(ctx, j, others, true); err != nil {
+		return false, err
+	}
+	j.lastMember = page[len(page)-1]
+	j.planned = max(j.planned, len(page))
+	return len(page) == planPage, nil
+}
+
+// planUsers creates the deliveries for users, or none if it fails. members is true if all of them
+// are known to be members of the channel.
+func (e *engine) planUsers(ctx context.Context, j *job, us []topology.UserID, members bool) error {
+	rs, err := e.loadRecipients(ctx, j.channel, us)
+	if err != nil {
+		return err
+	}
+	rs = slices.DeleteFunc(rs, func(r *recipient) bool { return len(r.Devices) == 0 && !r.wantsEmail() })
+	if !members {
+		memberships, err := e.dir.Memberships(ctx, j.channel, idsOf(rs))
+		if err != nil {
+			return err
+		}
+		rs = slices.DeleteFunc(rs, func(r *recipient) bool { return !wasMember(memberships, r.id, &j.post) })
+	}
+	if len(rs) > 0 {
+		replies, err := e.replyStates(ctx, &j.post, idsOf(rs))
+		if err != nil {
+			return err
+		}
+		logs, err := e.loadLogs(ctx, j.channel, idsOf(rs))
+		if err != nil {
+			return err
+		}
+		e.schedule(j, rs, replies, logs)
+	}
+	j.planned += len(us)
+	return nil
+}
+
+// schedule queues the pushes and digest entries that the delivery logs do not show as finished (N3).
+func (e *engine) schedule(j *job, rs []*recipient, replies map[topology.UserID]inbox.ReplyState, logs map[topology.UserID]*deliveryLog) {
+	due, c := j.time(), j.class()
+	if !j.incident {
+		due = due.Add(e.cfg.PushDelay)
+	}
+	var ds []*delivery
+	for _, r := range rs {
+		t := j.triggerFor(r, replies[r.id].Follows)
+		if t == triggerNone {
+			continue
+		}
+		n := notice{job: j, user: r.id, trigger: t}
+		for _, d := range r.devicesAt(j.TS) {
+			if !logs[r.id].finished(j.Rev, d.ID) {
+				slot := ticket{place: j.channel.Place, provider: d.provider(), incident: j.incident, due: due}
+				ds = append(ds, &delivery{notice: n, ticket: slot, device: d.ID, class: c})
+			}
+		}
+		if r.wantsEmail() && t.emailed() && !logs[r.id].finished(j.Rev, kindEmail) {
+			e.addToDigest(n, c)
+		}
+	}
+	e.startPushes(time.Until(due), ds)
+}
+
+func idsOf(rs []*recipient) []topology.UserID {
+	us := make([]topology.UserID, len(rs))
+	for i, r := range rs {
+		us[i] = r.id
+	}
+	return us
+}
+
+// wasMember reports whether a user has been a member since before a post.
+func wasMember(memberships map[topology.UserID]directory.Membership, u topology.UserID, p *post) bool {
+	m, ok := memberships[u]
+	return ok && (m.Direct || m.JoinedRev < p.Rev)
+}

@@ -1,0 +1,132 @@
+package notify
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"parley/cell/change"
+	"parley/cell/channel"
+	"parley/cell/inbox"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+const (
+	// scanPage limits the changes that a round reads from one channel.
+	scanPage = 1000
+	// probeSize is the number of changes that one step of skipOld reads.
+	probeSize = 16
+)
+
+// scan creates jobs for the next page of a channel's unscanned posts. It reads nothing if none of
+// them can notify a user.
+func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) error {
+	row, err := s.dir.Channel(ctx, ws.place, ch.ref.Channel)
+	if problem.Is(err, problem.NotFound) {
+		s.advance(ch, ch.unscanned.last)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.updateWatchers(ctx, ws.snapshot, ch); err != nil {
+		return err
+	}
+	if row.Importing || !ch.unscanned.mentions && !row.IsDirect() && len(ch.watchers) == 0 && ws.snapshot.keywords.empty() {
+		s.advance(ch, ch.unscanned.last)
+		return nil
+	}
+	horizon := max(ws.snapshot.state.Since, time.Now().Add(-s.cfg.MaxAge).UnixMicro())
+	if err := s.skipOld(ctx, ch, horizon); err != nil || ch.unscanned.empty() {
+		return err
+	}
+	posts, upTo, err := s.readPosts(ctx, ch, ch.unscanned.first, scanPage)
+	if err != nil {
+		return err
+	}
+	posts = slices.DeleteFunc(posts, func(c *change.Change) bool { return isOld(c, horizon) || isBroadcastCopy(c) })
+	if err := s.trackThreads(ctx, ch.ref, posts); err != nil {
+		return err
+	}
+	var jobs []*job
+	for _, c := range posts {
+		if j := newJob(ws, ch, row, c); j != nil {
+			jobs = append(jobs, j)
+		}
+	}
+	s.advance(ch, upTo, jobs...)
+	for _, j := range jobs {
+		s.startPlanning(j)
+	}
+	return nil
+}
+
+// updateWatchers finds the channel's members whose level may be "all". The result may include former
+// members.
+func (s *scanner) updateWatchers(ctx context.Context, snap *snapshot, ch *channelState) error {
+	if ch.watchedBy == snap {
+		return nil
+	}
+	members, err := s.dir.Memberships(ctx, ch.ref, slices.Concat(snap.levelAll[""], snap.levelAll[ch.ref.Channel]))
+	if err == nil {
+		ch.watchers, ch.watchedBy = slices.Collect(maps.Keys(members)), snap
+	}
+	return err
+}
+
+// isOld reports whether a post was imported or precedes the horizon.
+func isOld(c *change.Change, horizon int64) bool { return c.TS < horizon || !channel.Posted(c) }
+
+// skipOld skips the old posts at the start of a long range, such as that of an import or a move, with
+// a binary search.
+func (s *scanner) skipOld(ctx context.Context, ch *channelState, horizon int64) error {
+	limit := ch.unscanned.last + 1 // no old post was found from here on
+	for step := 0; limit > ch.unscanned.first+2*probeSize; step++ {
+		at := (ch.unscanned.first + limit) / 2
+		switch step { // usually all posts are old, or none
+		case 0:
+			at = ch.unscanned.last
+		case 1:
+			at = ch.unscanned.first
+		}
+		posts, _, err := s.readPosts(ctx, ch, at, probeSize)
+		if err != nil {
+			return err
+		}
+		if len(posts) > 0 && isOld(posts[0], horizon) {
+			s.advance(ch, posts[0].Rev)
+		} else {
+			limit = at
+		}
+	}
+	return nil
+}
+
+// readPosts returns the unscanned posts among up to limit changes, and the last rev that it read.
+func (s *scanner) readPosts(ctx context.Context, ch *channelState, from, limit topology.Rev) (posts []*change.Change, upTo topology.Rev, err error) {
+	last := ch.unscanned.last
+	events, err := s.deps.Changes.Changes(ctx, ch.ref, from-1, int(min(limit, last-from+1))) //nolint:gosec // at most limit
+	switch {
+	case problem.Is(err, problem.Conflict): // the log was trimmed or purged
+		return nil, last, nil
+	case err != nil:
+		return nil, 0, err
+	case len(events) == 0:
+		return nil, 0, problem.New(problem.Unavailable, "rev %d is not readable from the channel log yet", from)
+	}
+	for i := range events {
+		if c := &events[i].Change; c.Kind.IsPost() && c.Rev <= last {
+			posts = append(posts, c)
+		}
+	}
+	return posts, min(last, events[len(events)-1].Change.Rev), nil
+}
+
+// trackThreads stores who takes part in the threads of the given posts. The mentions worker writes
+// the same records, but it may be behind.
+func (s *scanner) trackThreads(ctx context.Context, ch topology.ChannelRef, posts []*change.Change) error {
+	replies := slices.DeleteFunc(slices.Clone(posts), func(c *change.Change) bool { return c.Kind != change.Reply })
+	return inbox.Derive(ch, replies).Apply(ctx, s.deps.ReadState, nil)
+}

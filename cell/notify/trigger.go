@@ -1,0 +1,112 @@
+package notify
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"parley/cell/change"
+	"parley/cell/inbox"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+// trigger is the property of a message that notifies a user. The values are stored.
+type trigger string
+
+const (
+	triggerNone    trigger = ""
+	triggerDirect  trigger = "direct_message"
+	triggerMention trigger = "mention"
+	triggerKeyword trigger = "keyword"
+	triggerThread  trigger = "thread"
+	triggerChannel trigger = "channel_mention"
+	triggerAll     trigger = "all_messages"
+	triggerHere    trigger = "here" // like triggerChannel, but only for connected users
+)
+
+// emailed reports whether the trigger puts a message into the digest.
+func (t trigger) emailed() bool { return t != triggerAll && t != triggerHere }
+
+// post describes a message without its text, which is read again just before sending.
+type post struct {
+	change.Target
+
+	channel  topology.ChannelRef
+	direct   bool
+	mentions []topology.UserID        // without change.MentionAll
+	everyone trigger                  // triggerChannel, triggerHere or triggerNone
+	keywords map[topology.UserID]bool // the users with a keyword in the text
+}
+
+func newPost(ch topology.ChannelRef, direct bool, c *change.Change, keywords *keywordIndex) post {
+	p := post{Target: *c.AsTarget(), channel: ch, direct: direct}
+	for _, u := range c.Mentions {
+		if u == change.MentionAll {
+			p.everyone = everyoneTrigger(c.Text)
+		} else {
+			p.mentions = append(p.mentions, u)
+		}
+	}
+	if !direct {
+		p.keywords = keywords.match(c.Text)
+	}
+	return p
+}
+
+// everyoneTrigger distinguishes @here from @channel and @everyone, which the log stores alike.
+func everyoneTrigger(text string) trigger {
+	found := triggerChannel
+	for s := range markup.Spans(text) {
+		word := s.ID
+		if i := slices.IndexFunc(s.Names, markup.IsEveryone); s.Kind == markup.Name && i >= 0 {
+			word = s.Names[i]
+		} else if s.Kind != markup.Everyone {
+			continue
+		}
+		if !strings.EqualFold(word, "here") {
+			return triggerChannel
+		}
+		found = triggerHere
+	}
+	return found
+}
+
+func (p *post) time() time.Time { return time.UnixMicro(p.TS) }
+
+// inChannel reports whether the message is shown in the channel and not only in a thread.
+func (p *post) inChannel() bool { return p.Root == "" || p.Flags&change.Broadcast != 0 }
+
+// triggerFor returns the most specific trigger for a member who did not write the message.
+func (p *post) triggerFor(r *recipient, follows bool) trigger {
+	level, since := r.level()
+	switch {
+	case p.direct:
+		return triggerDirect
+	case slices.Contains(p.mentions, r.id):
+		return triggerMention
+	case p.keywords[r.id] && r.Since <= p.TS:
+		return triggerKeyword
+	case follows && !r.NoThreads:
+		return triggerThread
+	case p.everyone == triggerChannel:
+		return triggerChannel
+	case level == chat.NotifyAll && since <= p.TS && p.inChannel():
+		return triggerAll
+	default:
+		return p.everyone
+	}
+}
+
+// replyStates returns the users' states in the post's thread, or nothing for a top-level message.
+func (s *Service) replyStates(ctx context.Context, p *post, us []topology.UserID) (map[topology.UserID]inbox.ReplyState, error) {
+	if p.Root == "" {
+		return map[topology.UserID]inbox.ReplyState{}, nil
+	}
+	return inbox.ReplyStates(ctx, s.deps.ReadState, p.channel.Place, p.Root, p.Seq, us)
+}
+
+// isBroadcastCopy reports whether c shows a reply in the channel. The reply itself notifies.
+func isBroadcastCopy(c *change.Change) bool { return c.Kind == change.Message && c.Target != nil }
