@@ -258,6 +258,8 @@ func (g *good) make() []history.Record {
 	g.add(history.Record{Kind: history.Placed, Workspace: there, Cell: "us-1", Epoch: 1})
 	g.talk(60)
 	g.leave()
+	expired := g.channels[0] // drills set no retention period, but the event takes a rev like any change
+	g.tell(expired, chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: expired.id, Rev: topology.Rev(len(expired.events) + 1)}, nil)
 	g.add(history.Record{Kind: history.Fault, Name: "f", State: history.Begin})
 	g.talk(60)
 	for _, r := range g.channels {
