@@ -16,3 +16,11 @@ gateways:
 # Elasticsearch, see /usr/share/doc/parley/operations/engines.md.
 # stores:
 #   postgres: {url: "postgres://parley@10.0.6.1:5432/parley", password_file: /etc/parley/postgres-password}
+
+# Web Push works without settings. For email, APNs and FCM, see
+# /usr/share/doc/parley/operations/notifications.md.
+# notifications:
+#   public_url: https://chat.example.com
+#   email:
+#     from: Parley <parley@example.com>
+#     smtp: {address: "smtp.example.com:587", username: parley, password_file: /etc/parley/smtp-password}
