@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"parley/app/engineset"
-	"parley/app/roles"
 	"parley/internal/sleep"
 )
 
@@ -16,9 +15,12 @@ import (
 // be running and empty.
 var engineSets = [...]string{"cell-1", "cell-2"} //nolint:gochecknoglobals // a constant table
 
-// engines returns the store configuration for a set of engines.
-func (l *layout) engines(ctx context.Context, script, set string) (roles.Engines, error) {
-	return engineset.Set{Script: script, Name: set}.Stores(ctx, l.Dir)
+// useEngines configures a cell to keep its data and files in a set of engines.
+func (l *layout) useEngines(ctx context.Context, c *cell, set engineset.Set) (err error) {
+	if c.stores, err = set.Stores(ctx, l.Dir); err == nil {
+		c.s3, err = set.S3(ctx, l.Dir)
+	}
+	return err
 }
 
 // outageLength returns the effective length of an engine outage whose default length is d.

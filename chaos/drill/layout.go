@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"parley/app/engineset"
 	"parley/app/roles"
+	"parley/cell/blob/s3"
 	"parley/internal/detour"
 	"parley/internal/pki"
 	"parley/internal/rig"
@@ -41,6 +43,7 @@ type cell struct {
 	id        topology.CellID
 	processes []cellProcess
 	stores    roles.Engines
+	s3        s3.Config // unset on embedded stores
 	proxies   []engineProxy // one per engine node
 	gateways  []gateway
 	servers   []topology.ServerID
@@ -120,7 +123,7 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 		if engines == "" {
 			continue
 		}
-		if l.regions[i].cell.stores, err = l.engines(ctx, engines, engineSets[i]); err != nil {
+		if err := l.useEngines(ctx, &l.regions[i].cell, engineset.Set{Script: engines, Name: engineSets[i]}); err != nil {
 			return nil, err
 		}
 	}
@@ -202,7 +205,7 @@ func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
 	c.Process = l.process(u.name, certs, u.admin)
 	c.WorkspacePostsPerS = int(l.quota)
 	c.ID, c.Region, c.Etcd, c.Servers, c.Workers = in.id, r.id, r.etcdClients(), u.servers, u.workers
-	c.ProcessID, c.ServerAddr, c.Stores = u.name, u.serverAddr, in.stores
+	c.ProcessID, c.ServerAddr, c.Stores, c.Files.S3 = u.name, u.serverAddr, in.stores, in.s3
 	l.mail.configure(&c.Notifications, l.regions[0].edge.url())
 	for _, g := range u.gateways {
 		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
