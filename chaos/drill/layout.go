@@ -43,7 +43,7 @@ type cell struct {
 	id        topology.CellID
 	processes []cellProcess
 	stores    roles.Engines
-	s3        s3.Config // unset on embedded stores
+	s3        s3.Config     // unset on embedded stores
 	proxies   []engineProxy // one per engine node
 	gateways  []gateway
 	servers   []topology.ServerID

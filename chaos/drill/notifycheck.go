@@ -20,10 +20,12 @@ type deliveries map[string]delivered
 type delivered struct {
 	pushIDs  []string // the payload's ID and the Topic header of every attempt
 	accepted bool     // whether the push service accepted an attempt
-	mailIDs  []string // the Message-ID of every email
-	// mailDates reveals a repeat in the mail folder, where it replaces the earlier copy.
-	mailDates []string
+	digests  []digest // every email that contains the mention
 }
+
+// digest identifies one email. The date reveals a repeat in the mail folder, where it replaces the
+// earlier copy.
+type digest struct{ messageID, markers, date string }
 
 // notifications returns all pushes and emails so far.
 func (c *conversation) notifications(ctx context.Context) (deliveries, error) {
@@ -51,11 +53,16 @@ func (c *conversation) notifications(ctx context.Context) (deliveries, error) {
 	}
 	emails, err := c.cluster.mail.received(ctx)
 	for _, e := range emails {
+		var markers []string
 		for _, m := range c.mentions {
-			if d := all[m.marker]; e.To.Address == c.address() && strings.Contains(e.Text, m.marker) {
-				d.mailIDs, d.mailDates = append(d.mailIDs, e.Header.Get("Message-ID")), append(d.mailDates, e.Header.Get("Date"))
-				all[m.marker] = d
+			if e.To.Address == c.address() && strings.Contains(e.Text, m.marker) {
+				markers = append(markers, m.marker)
 			}
+		}
+		for _, marker := range markers {
+			d := all[marker]
+			d.digests = append(d.digests, digest{e.Header.Get("Message-ID"), strings.Join(markers, " "), e.Header.Get("Date")})
+			all[marker] = d
 		}
 	}
 	return all, err
@@ -68,7 +75,7 @@ func (c *conversation) waitForNotifications(ctx context.Context) (deliveries, er
 		if err != nil {
 			return nil, err
 		}
-		missing := slices.IndexFunc(c.mentions, func(m mention) bool { return !all[m.marker].accepted || len(all[m.marker].mailIDs) == 0 })
+		missing := slices.IndexFunc(c.mentions, func(m mention) bool { return !all[m.marker].accepted || len(all[m.marker].digests) == 0 })
 		if missing < 0 {
 			return all, nil
 		}
@@ -93,20 +100,27 @@ func (c *conversation) describeLoss(ctx context.Context, kind string, m mention)
 }
 
 // checkIDs verifies that all copies of a notification have one ID, so that they collapse, and that
-// pushes for different messages have different IDs, so that they do not.
+// different notifications have different IDs, so that they do not. A digest that is sent again with
+// more messages is a different notification.
 func (all deliveries) checkIDs() error {
-	markers := map[string]string{}
+	idOf, contentOf := map[string]string{}, map[string]string{}
 	for marker, d := range all {
-		for _, ids := range [][]string{d.pushIDs, d.mailIDs} {
-			if slices.ContainsFunc(ids, func(id string) bool { return id != ids[0] }) {
-				return fmt.Errorf("the repeats of %s have different IDs: %q", marker, ids)
-			}
-		}
+		var copies [][2]string // content and ID
 		for _, id := range d.pushIDs {
-			if other, ok := markers[id]; ok && other != marker {
-				return fmt.Errorf("the pushes for %s and %s have the same ID %q", marker, other, id)
+			copies = append(copies, [2]string{"the push for " + marker, id})
+		}
+		for _, e := range d.digests {
+			copies = append(copies, [2]string{"the email for " + e.markers, e.messageID})
+		}
+		for _, c := range copies {
+			content, id := c[0], c[1]
+			if other, ok := idOf[content]; ok && other != id {
+				return fmt.Errorf("%s was repeated with another ID: %q and %q", content, other, id)
 			}
-			markers[id] = marker
+			if other, ok := contentOf[id]; ok && other != content {
+				return fmt.Errorf("%s and %s have the same ID %q", content, other, id)
+			}
+			idOf[content], contentOf[id] = id, content
 		}
 	}
 	return nil
@@ -119,7 +133,7 @@ func (all deliveries) checkNotRepeated(earlier deliveries) error {
 		if len(now.pushIDs) != len(old.pushIDs) {
 			return fmt.Errorf("the old message %s was pushed again", marker)
 		}
-		if !slices.Equal(now.mailDates, old.mailDates) {
+		if !slices.Equal(now.digests, old.digests) {
 			return fmt.Errorf("the old message %s was emailed again", marker)
 		}
 	}
