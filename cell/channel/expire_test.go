@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -318,4 +320,48 @@ func TestExpire_WaitsForTheUpgradeAndStopsAtTheFence(t *testing.T) {
 	c.dir.close(place)
 	_, err = c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: m.TS + 1})
 	wantKind(t, err, problem.Moved)
+}
+
+// Replies race with two callers that expire everything up to the newest root. A reply
+// is either rejected or stays visible until the bound passes it.
+func TestExpire_RacesWithReplies(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	c.start("cs-1")
+	ref := c.channel(1, "U1")
+	var (
+		newest   atomic.Int64
+		expirers sync.WaitGroup
+		done     atomic.Bool
+	)
+	for range 2 {
+		expirers.Go(func() {
+			for !done.Load() {
+				if _, err := c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: newest.Load() + 1}); err != nil {
+					t.Error(err)
+					return
+				}
+				runtime.Gosched()
+			}
+		})
+	}
+	defer expirers.Wait()
+	defer done.Store(true)
+	for range 5 {
+		root := c.post(ref, "U1", "secret", "")
+		for newest.Store(root.TS); c.head(ref).Expired.Rev < root.Rev && !t.Failed(); {
+			reply, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "secret", Root: root.ID})
+			if problem.Is(err, problem.Invalid) {
+				break
+			}
+			if got, threadErr := c.cluster.Thread(c.ctx(), ref, root.ID, reply.Seq-1, 1); err != nil || len(got) != 1 {
+				t.Fatalf("reply %d: %v; reading it: %v", reply.Seq, err, threadErr)
+			}
+		}
+	}
+	for c.expire(ref, c.head(ref).TS+1).More {
+	}
+	if c.derived(ref); c.historyContains(ref, "secret") {
+		t.Error("a reply was never erased")
+	}
 }

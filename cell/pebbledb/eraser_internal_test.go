@@ -15,10 +15,10 @@ import (
 	"parley/internal/topology"
 )
 
-// The text of a deleted message and its edit leaves every file on schedule, whether it was in an
-// sstable or in a WAL that awaits reuse, and also if the process restarts first.
+// The text of a deleted or expired message and its edit leaves every file on schedule, whether it was
+// in an sstable or in a WAL that awaits reuse, and also if the process restarts first.
 func TestEraser_RemovesTextFromAllFiles(t *testing.T) {
-	for _, name := range []string{"in the WAL", "flushed", "compacted", "restarted"} {
+	for _, name := range []string{"in the WAL", "flushed", "compacted", "restarted", "expired"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) { testErasure(t, dir, name) })
@@ -68,10 +68,14 @@ func testErasure(t *testing.T, dir, name string) {
 	switch name {
 	case "flushed":
 		must(db.pebble.Flush())
-	case "compacted", "restarted":
+	case "compacted", "restarted", "expired":
 		must(db.pebble.Compact(ctx, []byte{0}, []byte{255}, false))
 	}
-	write(change.Change{Rev: 4, Kind: change.MessageDeleted, Target: m.AsTarget()})
+	removal := change.Change{Rev: 4, Kind: change.MessageDeleted, Target: m.AsTarget()}
+	if name == "expired" {
+		removal.Kind, removal.Expiry = change.Expired, &change.Expiry{From: change.Bound{Rev: 1, Seq: 1}}
+	}
+	write(removal)
 	delay := eraseDelay
 	if name == "restarted" {
 		must(db.Close())
