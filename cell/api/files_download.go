@@ -92,7 +92,10 @@ func setContentHeaders(h http.Header, name, mediaType string, download bool) {
 	base, _, _ := strings.Cut(mediaType, ";")
 	disposition := "attachment"
 	switch {
-	case media.InlineImage(base), base == "text/plain", strings.HasPrefix(base, "audio/"), strings.HasPrefix(base, "video/"):
+	case base == "text/plain":
+		mediaType = "text/plain; charset=utf-8"
+		fallthrough
+	case media.InlineImage(base), strings.HasPrefix(base, "audio/"), strings.HasPrefix(base, "video/"):
 		if !download {
 			disposition = "inline"
 		}

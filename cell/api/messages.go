@@ -192,6 +192,9 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 			lo = mid + 1
 		}
 	}
+	if lo == 0 && root.ExpiredReplies > 0 { // the reply is older than all remaining ones
+		return 0, nil
+	}
 	return 0, bad
 }
 

@@ -60,6 +60,15 @@ func (s *Service) Import(ctx context.Context, im channel.Import, by topology.Use
 	if err != nil {
 		return 0, err
 	}
+	// A batch has no idempotency key, so only the log shows whether an earlier attempt used the files.
+	posts, err := s.findPosts(ctx, im.Channel, held)
+	if i := slices.IndexFunc(held, func(f directory.File) bool { return posts[f.ID] != nil }); i >= 0 {
+		err = errImported(held[i].ID)
+	}
+	if err != nil {
+		s.settleAfter(ctx, im.Channel, held, err)
+		return 0, err
+	}
 	rest := held
 	for i := range im.Messages {
 		im.Messages[i].Files, rest = attachments(rest[:len(ids[i])]), rest[len(ids[i]):]
@@ -121,7 +130,7 @@ func (s *Service) checkClaim(f *directory.File, id topology.FileID, user topolog
 	imported := f.PostKey == importKey && f.State != directory.FileClaimed
 	switch {
 	case retry && imported:
-		return problem.New(problem.Conflict, "file %s has already been imported", id)
+		return errImported(id)
 	case f.ID != "" && f.Owner == user && retry && (f.State == directory.FileClaimed || f.Message != "" && f.TS > s.after(-retryWindow)):
 		return nil
 	case f.ID == "" || f.Owner != user || f.Gone():
@@ -135,6 +144,10 @@ func (s *Service) checkClaim(f *directory.File, id topology.FileID, user topolog
 	default:
 		return nil
 	}
+}
+
+func errImported(id topology.FileID) error {
+	return problem.New(problem.Conflict, "file %s has already been imported", id)
 }
 
 // head returns a channel's confirmed head, or NotFound if the channel has been deleted.

@@ -54,6 +54,7 @@ type cell struct {
 	roster        *roster.Roster
 	there         presence.Store
 	orders        *replica.Orders
+	source        *replica.Source
 	addr          string
 	oldest        atomic.Uint64 // oldest log rev visible to the target cell
 	lost          atomic.Uint64 // seq of messages that history lacks
@@ -101,6 +102,7 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID, alter ...func(
 	mux := http.NewServeMux()
 	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
 	source.Register(mux)
+	c.source = source
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/"+cellapi.CopyLog) {
 			c.asked.Add(1)

@@ -95,6 +95,8 @@ func Run(t *testing.T, h Harness) {
 		{"C21_LinksAreUsedOnce", linksAreUsedOnce},
 		{"C21_SignInRevocation", signInRevocation},
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
+		{"C22_Files", files},
+		{"C19_C22_FilesAreCopied", filesAreCopied},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })
 	}
