@@ -69,7 +69,7 @@ func disturbanceRow(name string, busy, quiet []runResult, limit float64) Row {
 	r := Row{Workload: name, Measure: "post to delivery p99, ms", Against: "quiet", Targets: atMost(limit)}
 	r.compare([][]runResult{busy, quiet}, func(m runResult) float64 { return ms(m.Delivery.P99) })
 	describe := func(runs []runResult) string {
-		return fmt.Sprintf("%.0f posts per run, delivery p50 %s, maximum %s, ack p99 %s", median(runs, func(m runResult) float64 { return float64(m.Posts) }),
+		return fmt.Sprintf("%.0f posts per run, delivery p50 %s, maximum %s, ack p99 %s", median(runs, func(m runResult) float64 { return m.PostsPerS * m.Took.Seconds() }),
 			formatMedian(runs, func(m runResult) time.Duration { return m.Delivery.P50 }),
 			formatMedian(runs, func(m runResult) time.Duration { return m.Delivery.Max }),
 			formatMedian(runs, func(m runResult) time.Duration { return m.Ack.P99 }))
