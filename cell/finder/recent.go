@@ -56,9 +56,10 @@ func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 
 // channelHead is a channel with the rev and timestamp of its last change.
 type channelHead struct {
-	ref topology.ChannelRef
-	rev topology.Rev
-	ts  int64
+	ref     topology.ChannelRef
+	rev     topology.Rev
+	ts      int64
+	expired topology.Rev // changes up to this rev cannot be read
 }
 
 // recentlyActive returns the most recently active of the query's channels or, if it has no channel
@@ -88,7 +89,7 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) []channelHead {
 			mu.Lock()
 			defer mu.Unlock()
 			for i, h := range heads {
-				found = append(found, channelHead{refs[i], h.Rev, h.TS})
+				found = append(found, channelHead{refs[i], h.Rev, h.TS, h.Expired.Rev})
 			}
 			return nil
 		})
@@ -100,7 +101,7 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) []channelHead {
 
 // lastChanges returns a channel's most recent changes in ascending order.
 func (f *Finder) lastChanges(ctx context.Context, ch channelHead) (out []change.Change) {
-	after := ch.rev - min(ch.rev, recentChanges)
+	after := max(ch.rev-min(ch.rev, recentChanges), ch.expired)
 	for after < ch.rev {
 		es, err := f.Messages.Changes(ctx, ch.ref, after, int(ch.rev-after)) //nolint:gosec // at most recentChanges
 		if err != nil || len(es) == 0 {
@@ -139,7 +140,7 @@ func (w *recentCollector) add(ch channelHead, cs []change.Change) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hits = append(w.hits, hits...)
-	if len(cs) > 0 && cs[0].Rev > 1 {
+	if len(cs) > 0 && cs[0].Rev > ch.expired+1 {
 		w.from = max(w.from, cs[0].TS)
 	}
 }

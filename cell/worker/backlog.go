@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"parley/cell/change"
 	"parley/cell/eventlog"
 	"parley/internal/topology"
 )
@@ -27,6 +28,19 @@ type span struct {
 	first, last topology.Rev
 	shard       topology.Shard
 	after       eventlog.Position // event log position that precedes all of the span's events
+	// expiry marks a span that consists of one Expired change. Other spans ignore such changes.
+	expiry bool
+}
+
+// expiryDocs is the approximate number of messages that one Expired change removes.
+const expiryDocs = 500
+
+// cost returns the approximate number of documents that s produces.
+func (s *span) cost() int {
+	if s.expiry {
+		return expiryDocs
+	}
+	return s.size()
 }
 
 func (s *span) size() int { return int(s.last - s.first + 1) } //nolint:gosec // far below 2^63
@@ -53,13 +67,16 @@ func newBacklog() *backlog {
 	return b
 }
 
-// enqueue queues the posts and amendments among events, which follow position after in partition p.
+// enqueue queues the posts, amendments and expiries among events, which follow position after in partition p.
 func (b *backlog) enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range events {
-		if e := &events[i]; e.Kind.IsPost() || e.Kind.Amends() {
+		switch e := &events[i]; {
+		case e.Kind.IsPost() || e.Kind.Amends():
 			b.add(liveLane, span{ch: e.Channel, first: e.Rev, last: e.Rev, shard: p, after: after})
+		case e.Kind == change.Expired:
+			b.push(bulkLane, &span{ch: e.Channel, first: e.Rev, last: e.Rev, shard: p, after: after, expiry: true})
 		}
 	}
 }
@@ -73,8 +90,13 @@ func (b *backlog) add(l lane, s span) {
 		return
 	}
 	b.open[l][s.ch] = &s
-	b.pending[s.shard][&s] = struct{}{}
-	b.queues[l] = append(b.queues[l], &s)
+	b.push(l, &s)
+}
+
+// push queues a span. The caller must hold mu.
+func (b *backlog) push(l lane, s *span) {
+	b.pending[s.shard][s] = struct{}{}
+	b.queues[l] = append(b.queues[l], s)
 	b.notify(l)
 }
 
@@ -85,7 +107,7 @@ func (b *backlog) notify(l lane) {
 	}
 }
 
-// next dequeues spans with up to limit changes in total. more reports whether the lane still has
+// next dequeues spans that produce about limit documents in total. more reports whether the lane still has
 // queued spans.
 func (b *backlog) next(l lane, limit int) (out []*span, size int, more bool) {
 	b.mu.Lock()
@@ -102,7 +124,7 @@ func (b *backlog) next(l lane, limit int) (out []*span, size int, more bool) {
 		} else {
 			b.pop(l, s)
 		}
-		out, size = append(out, s), size+s.size()
+		out, size = append(out, s), size+s.cost()
 	}
 	if more = len(b.queues[l]) > 0; more {
 		b.notify(l)

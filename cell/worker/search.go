@@ -80,7 +80,7 @@ type changeKey struct {
 type SearchDeps struct {
 	Events    eventlog.Log
 	Changes   Changes
-	History   history.Store // if nil, reactions and pins are not indexed
+	History   history.Store // if nil, reactions and pins are not indexed, and expired messages are not removed
 	Directory Directory
 	Index     search.Index
 	Pacer     *pace.Pacer  // gives priority to user requests; nil means no throttling

@@ -22,8 +22,11 @@ type documents struct {
 	versions map[topology.MessageID]topology.Rev
 }
 
-// add adds the document that results from c, if there is one.
+// add adds the documents that result from c, if there are any.
 func (d *documents) add(ctx context.Context, c *change.Change) error {
+	if d.expiry {
+		return d.addExpired(ctx, c)
+	}
 	if c.Kind.Amends() && c.Kind != change.MessageDeleted && d.history != nil {
 		err := d.addCurrent(ctx, c)
 		// A missing message usually means that its channel was purged. Attempts count per span, so
@@ -36,6 +39,28 @@ func (d *documents) add(ctx context.Context, c *change.Change) error {
 	}
 	if c.Kind.IsPost() || c.Kind == change.Edited || c.Kind == change.MessageDeleted {
 		d.docs = append(d.docs, search.DocOf(d.ch, c, d.isPrivate))
+	}
+	return nil
+}
+
+// addExpired adds a tombstone for each message that c removes. Its version is higher than that of any
+// post or amendment of the message, so a replay or a delayed write cannot restore the document.
+func (d *documents) addExpired(ctx context.Context, c *change.Change) error {
+	if d.history == nil {
+		return nil
+	}
+	ms, err := history.ExpiredBy(ctx, d.history, d.ch, c)
+	if err != nil {
+		if permanent := problem.Is(err, problem.NotFound) || unreadable(err); !permanent || !d.giveUp(changeKey{d.ch, c.Rev}) {
+			return err
+		}
+		d.log.Warn("cannot read expired messages; a search index rebuild removes them if they were indexed", "channel", d.ch.Channel, "rev", c.Rev, "err", err)
+		return nil
+	}
+	for i := range ms {
+		doc := search.Build(d.ch, &ms[i], d.isPrivate)
+		doc.Version = c.Rev
+		d.docs = append(d.docs, doc)
 	}
 	return nil
 }
