@@ -35,6 +35,9 @@ func (im *Importer) convertReactions(m *slack.Message) (out []chat.ImportReactio
 // countDifferences counts the ways in which a message that was imported earlier differs from the
 // export. An import never changes such a message, because users may have amended it in Parley.
 func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Message) {
+	if stored.expired {
+		c.expired++
+	}
 	if stored.hidden {
 		return
 	}
@@ -54,6 +57,7 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 // warnDifferences reports the counts of countDifferences.
 func (im *Importer) warnDifferences(c *channel) {
 	im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
+	im.warn(warnExpired, c.expired, c.Channel, c.primary().Name)
 	im.warn(warnFileLate, c.unattached, c.Channel, c.primary().Name)
 	im.warn(warnAmended, c.incomplete, c.Channel, c.primary().Name)
 }

@@ -108,11 +108,12 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 	}
 	text, same := got.matchText(want)
 	switch {
+	case got.expired:
 	case got.author != hashString(string(im.users[want.User])):
 		return mismatchf("channel %s: author of message at %s differs from the export (%s)", p.Name, want.TS, want.User)
 	case strict && !got.textReplaced(want) && (!same || got.text != hashString(im.rewriteMentions(text))):
 		return mismatchf("channel %s: text of message at %s differs from the export", p.Name, want.TS)
-	case (got.root == 0) != (root == 0), root != 0 && topology.Seq(got.root) != p.seq(root):
+	case (got.root == 0) != (root == 0), root != 0 && !p.expired(root) && topology.Seq(got.root) != p.seq(root):
 		return mismatchf("channel %s: thread of message at %s differs from the export", p.Name, want.TS)
 	}
 	return nil

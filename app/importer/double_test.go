@@ -321,7 +321,7 @@ func (w *workspace) Import(ctx context.Context, ch topology.ChannelID, b chat.Im
 			if _, ok := w.byID(m.UserID); !ok || m.Text == "" && len(m.FileIDs) == 0 {
 				return problem.Field(fmt.Sprintf("messages[%d]", i), "has no author or no text")
 			}
-			in := chat.Message{MessageID: topology.MessageID(fmt.Sprintf("%s-%09d", ch, len(said)+1)), ChannelID: ch, TS: m.TS, UserID: m.UserID, Text: m.Text}
+			in := chat.Message{MessageID: topology.MessageID(fmt.Sprintf("%s-%019d", ch, m.TS)), ChannelID: ch, TS: m.TS, UserID: m.UserID, Text: m.Text}
 			for _, id := range m.FileIDs {
 				f := w.files[id]
 				if f == nil || f.attached {

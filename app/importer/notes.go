@@ -30,6 +30,7 @@ var (
 	warnFileFailed        = warning{"file-failed", true, "files whose transfer failed, imported as links"}
 	warnFileUnsupported   = warning{"file-unsupported", true, "files imported as links because the workspace's cell does not store files; upgrade it first"}
 	warnFileQuota         = warning{"file-quota", true, "import that would stop at the workspace's storage quota; raise the quota first"}
+	warnExpired           = warning{"expired", true, "messages from a period that retention has removed from their channel"}
 	warnPinLimit          = warning{"pin-limit", true, "pins in channels that already have 100; the messages are imported unpinned"}
 	warnUnverified        = warning{"direct-unverified", true, "direct messages that were not compared, because admins cannot read them"}
 	warnDirectAgain       = warning{"direct-beside", false, "direct conversations that were imported before; new messages go to a separate, read-only conversation"}

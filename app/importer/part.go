@@ -27,8 +27,10 @@ type part struct {
 	// from and until are the period, inclusive, that a published direct conversation covers.
 	from, until chat.Timestamp
 	// topLevel holds the timestamps of the top-level messages in ascending order, starting at seq
-	// 1.
+	// 1. The entry of an expired message repeats the one before it.
 	topLevel []chat.Timestamp
+	// missing is the number of expired top-level messages that the history omits.
+	missing int
 	// existing holds the previously imported messages, ordered by time.
 	existing []fingerprint
 	// retimed maps original to stored timestamps for copied thread roots and shifted messages.
@@ -77,6 +79,7 @@ type fingerprint struct {
 	files             uint8 // number of attached files
 	pinned, broadcast bool
 	hidden            bool // the content is unknown, because the message was deleted or not read
+	expired           bool // retention has removed the message, or would have; implies hidden
 }
 
 //nolint:gosec // a channel's message and reaction counts fit in 32 bits
@@ -204,11 +207,17 @@ func (p *part) seq(original chat.Timestamp) topology.Seq {
 	return 0
 }
 
-// last returns the timestamp of the newest message.
+// expired reports whether retention has removed the part's messages at ts.
+func (p *part) expired(ts chat.Timestamp) bool { return p.ExpiredTS != nil && ts <= *p.ExpiredTS }
+
+// last returns the timestamp of the newest message, which may have expired.
 func (p *part) last() chat.Timestamp {
 	var ts chat.Timestamp
+	if p.ExpiredTS != nil {
+		ts = *p.ExpiredTS
+	}
 	if n := len(p.topLevel); n > 0 {
-		ts = p.topLevel[n-1]
+		ts = max(ts, p.topLevel[n-1])
 	}
 	if n := len(p.existing); n > 0 {
 		ts = max(ts, p.existing[n-1].ts)
@@ -272,6 +281,9 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 		p.existing = append(p.existing, slices.Concat(threads...)...)
 		more = page.HasMore
 	}
+	if p.ExpiredTS != nil && !p.Posted {
+		p.skipExpired(p.Seq)
+	}
 	slices.SortFunc(p.existing, func(a, b fingerprint) int { return cmp.Compare(a.ts, b.ts) })
 	return p, nil
 }
@@ -279,11 +291,25 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 // addTopLevel records a stored top-level message. Copies of thread roots and of broadcast replies
 // take a seq but are not messages of the export.
 func (p *part) addTopLevel(m *chat.Message) {
+	if m.Seq > 0 {
+		p.skipExpired(m.Seq - 1)
+	}
 	p.topLevel = append(p.topLevel, m.TS)
 	if own, ok := parseOriginalTime(m.Text); ok {
 		p.retimed[own] = m.TS
 	} else if m.BroadcastOf == nil {
 		p.existing = append(p.existing, fingerprintOf(m, 0))
+	}
+}
+
+// skipExpired extends topLevel to the given seq, so that later messages keep their positions.
+func (p *part) skipExpired(seq topology.Seq) {
+	for ; topology.Seq(len(p.topLevel)) < seq; p.missing++ {
+		var previous chat.Timestamp
+		if n := len(p.topLevel); n > 0 {
+			previous = p.topLevel[n-1]
+		}
+		p.topLevel = append(p.topLevel, previous)
 	}
 }
 
@@ -309,14 +335,14 @@ func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int)
 // rootCacheSize is the capacity of part.rootCache, in messages.
 const rootCacheSize = 8 * chat.PageMax
 
-// fetchTopLevel returns the top-level message with the given seq.
+// fetchTopLevel returns the top-level message with the given seq, which must not have expired.
 func (im *Importer) fetchTopLevel(ctx context.Context, p *part, seq topology.Seq) (chat.Message, error) {
 	wanted := func(m chat.Message) bool { return m.Seq == seq }
 	if i := slices.IndexFunc(p.rootCache, wanted); i >= 0 {
 		return p.rootCache[i], nil
 	}
-	at := int(seq-1) / chat.PageMax //nolint:gosec // below len(topLevel)
-	for len(p.pages) <= at {        // pages written by this run have no cursor yet
+	at := (int(seq-1) - p.missing) / chat.PageMax //nolint:gosec // below len(topLevel)
+	for len(p.pages) <= at {                      // pages written by this run have no cursor yet
 		after := topology.MessageID("0")
 		if n := len(p.pages); n > 0 {
 			page, err := im.api.After(ctx, p.ID, p.pages[n-1], chat.PageMax)

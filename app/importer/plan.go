@@ -36,6 +36,7 @@ type channel struct {
 	edits  int                        // imported messages whose text differs from the export
 
 	incomplete int // imported messages that lack an amendment of the export
+	expired    int // exported messages that retention has removed
 	unattached int // files of the export that their imported messages lack
 }
 
@@ -145,6 +146,11 @@ func (c *channel) findExisting(m *slack.Message) (*part, fingerprint, bool) {
 		}
 		if s, ok := p.find(m); ok {
 			return p, s, true
+		}
+	}
+	for _, p := range c.parts {
+		if p.expired(m.TS) {
+			return p, fingerprint{hidden: true, expired: true}, true
 		}
 	}
 	return nil, fingerprint{}, false

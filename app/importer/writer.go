@@ -205,7 +205,11 @@ func (w *writer) ensureRoot(ctx context.Context, m *slack.Message) (chat.Timesta
 		return 0, err
 	}
 	if root.Text == "" {
-		if !lacking {
+		switch {
+		case lacking:
+		case slices.ContainsFunc(w.c.parts, func(p *part) bool { return p.expired(original) }):
+			first = slack.Message{User: m.User, Text: expiredPlaceholder}
+		default:
 			first = slack.Message{User: m.User, Text: rootPlaceholder}
 		}
 		root = chat.ImportMessage{UserID: w.im.users[first.User], Text: w.im.rewriteMentions(first.Text)}
@@ -219,6 +223,9 @@ func (w *writer) ensureRoot(ctx context.Context, m *slack.Message) (chat.Timesta
 // channel.
 const rootPlaceholder = "(the first message of this thread is in another channel)"
 
+// expiredPlaceholder replaces the text of a thread root that retention has removed.
+const expiredPlaceholder = "(the first message of this thread has expired)"
+
 // storedTime maps a top-level message's original timestamp to its timestamp in the target part, or
 // to 0 if it is not there.
 func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
@@ -226,7 +233,7 @@ func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
 	if !moved {
 		at = original
 	}
-	if w.to.seq(original) != 0 {
+	if w.to.seq(original) != 0 && !w.to.expired(at) {
 		return at
 	}
 	if i, ok := slices.BinarySearchFunc(w.out, at, func(l pendingMessage, ts chat.Timestamp) int { return cmp.Compare(l.TS, ts) }); ok && w.out[i].root == 0 {
@@ -240,7 +247,7 @@ func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
 func (w *writer) findRoot(ctx context.Context, original chat.Timestamp) (chat.ImportMessage, error) {
 	for _, p := range w.c.all() {
 		seq := p.seq(original)
-		if p == w.to || seq == 0 || (p.Private && !w.to.Private) {
+		if p == w.to || seq == 0 || p.expired(p.topLevel[seq-1]) || (p.Private && !w.to.Private) {
 			continue
 		}
 		m, err := w.im.fetchTopLevel(ctx, p, seq)

@@ -213,6 +213,9 @@ func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Chan
 			out[i] = chat.AdminChannel{
 				Channel: ch, Importing: row.Importing, ImportDigest: row.ImportDigest, Origin: row.Origin, Rev: heads[i].Rev, Seq: heads[i].Seq,
 			}
+			if bound := heads[i].Expired; bound.Rev != 0 {
+				out[i].ExpiredTS = new(chat.Timestamp(bound.TS))
+			}
 			if row.Importing {
 				out[i].Imported, err = channel.CountImported(ctx, a.channels, refs[i], heads[i].Rev)
 				return err

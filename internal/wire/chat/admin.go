@@ -127,6 +127,8 @@ type AdminChannel struct {
 	Rev    topology.Rev `json:"rev" doc:"the channel's current revision"`
 	Seq    topology.Seq `json:"seq" doc:"number of top-level messages"`
 	Posted bool         `json:"posted" doc:"whether the channel has any messages that were not imported"`
+
+	ExpiredTS *Timestamp `json:"expired_ts,omitempty" format:"date-time" doc:"time of the newest message that retention has removed; an import cannot add messages up to this time"`
 }
 
 // ImportsPage is a page of imported channels, sorted by name.
