@@ -116,8 +116,11 @@ func (d *document) wrong(s schema, v any, at string) string {
 		}
 		for name, value := range v {
 			p, known := s.Properties[name]
-			if extra, ok := s.Additional.(map[string]any); !known && ok && len(extra) == 0 {
-				continue
+			if extra, ok := s.Additional.(map[string]any); !known && ok { // a map
+				if len(extra) == 0 {
+					continue
+				}
+				p, known = schema{Type: extra["type"]}, true
 			}
 			if !known {
 				return at + " has " + name

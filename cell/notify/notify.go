@@ -83,13 +83,15 @@ type Service struct {
 	dnd   dnd.Evaluator
 	keys  keyCache
 	tests testLimiter
+
+	saveInterval time.Duration
 }
 
 // New returns a Service. It starts no goroutines.
 func New(cfg Config, deps Deps) *Service {
 	cfg.PublicURL = strings.TrimRight(cfg.PublicURL, "/")
 	deps.Log = cmp.Or(deps.Log, slog.New(slog.DiscardHandler))
-	return &Service{cfg: cfg, deps: deps, dir: deps.Directory}
+	return &Service{cfg: cfg, deps: deps, dir: deps.Directory, saveInterval: defaultSaveInterval}
 }
 
 // storeTimeout limits the store calls of one step of the worker.

@@ -27,9 +27,9 @@ const (
 	unplannedMax = 10_000
 	// startGrace is how far a workspace's first notifications can reach back.
 	startGrace = time.Minute
-	// saveInterval is how often a workspace's cursors are stored. The target of a move scans the
+	// defaultSaveInterval is how often a workspace's cursors are stored. The target of a move scans the
 	// posts after them.
-	saveInterval = time.Minute
+	defaultSaveInterval = time.Minute
 	// cursorsPerSave keeps a directory transaction short. Each round runs at most one.
 	cursorsPerSave = 100
 	// workspaceTTL is how long the scanner caches the settings of an idle workspace.
@@ -119,7 +119,7 @@ func (s *scanner) arrive(ref topology.ChannelRef, now time.Time) *channelState {
 	ws := s.workspaces[ref.Place]
 	if ws == nil {
 		ws = &workspace{
-			place: ref.Place, channels: map[topology.ChannelID]*channelState{}, pending: map[*channelState]struct{}{}, saveAt: now.Add(saveInterval),
+			place: ref.Place, channels: map[topology.ChannelID]*channelState{}, pending: map[*channelState]struct{}{}, saveAt: now.Add(s.saveInterval),
 		}
 		s.workspaces[ref.Place] = ws
 	}
@@ -137,7 +137,7 @@ func (s *scanner) arrive(ref topology.ChannelRef, now time.Time) *channelState {
 func (s *scanner) due(now time.Time) (due []*workspace, saving *workspace) {
 	for _, ws := range s.workspaces {
 		if saving == nil && now.After(ws.saveAt) {
-			saving, ws.saveAt = ws, now.Add(saveInterval)
+			saving, ws.saveAt = ws, now.Add(s.saveInterval)
 		}
 		if ws == saving || len(ws.pending) > 0 {
 			due = append(due, ws)
@@ -260,7 +260,7 @@ func (s *scanner) saveCursors(ctx context.Context, ws *workspace) error {
 		case ch.dropped.Load() || idle && finished <= ws.cursors[id]:
 			s.drop(ch)
 			delete(ws.channels, id)
-		case finished <= ws.cursors[id] || ch.savedAt.After(time.Now().Add(-saveInterval/2)):
+		case finished <= ws.cursors[id] || ch.savedAt.After(time.Now().Add(-s.saveInterval/2)):
 		case len(changed) < cursorsPerSave:
 			changed[directory.SettingKey{Name: settingCursor, Channel: id}], ch.savedAt = finished, time.Now()
 		default:
