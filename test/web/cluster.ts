@@ -28,9 +28,9 @@ export class Cluster {
   readonly #started: ChildProcess[] = []
   info: DevInfo = { edges: [], workspaces: [] }
 
-  async start(): Promise<this> {
+  async start(...flags: string[]): Promise<this> {
     const base = String(await freePorts(60))
-    const dev = this.#run('dev', ['dev', '--data', this.dir, '--port-base', base])
+    const dev = this.#run('dev', ['dev', '--data', this.dir, '--port-base', base, ...flags])
     const file = join(this.dir, 'dev.json')
     const up = () => existsSync(file) && readFileSync(join(this.dir, 'dev.log'), 'utf8').includes('Parley is up')
     await until('the cluster is up', startTimeoutMs, () => {
@@ -87,10 +87,24 @@ export class Cluster {
     return at ? at + url.slice(url.indexOf('/#in=')) : url
   }
 
+  user(name: string): { id: string; token: string } {
+    const found = this.info.workspaces[0]?.users.find((u) => u.name === name)
+    if (!found) throw new Error(`no user is named ${name}`)
+    return found
+  }
+
+  /** Reads a path under /api/v1 as a user. */
+  async get<T>(name: string, path: string): Promise<T> {
+    const headers = { Authorization: `Bearer ${this.user(name).token}` }
+    const res = await fetch(`${this.edge('eu')}/api/v1/${path}`, { headers })
+    if (!res.ok) throw new Error(`GET ${path}: ${await res.text()}`)
+    return (await res.json()) as T
+  }
+
   /** Posts messages as a user through the HTTP API. */
   async post(name: string, channel: string, texts: readonly string[], root?: string): Promise<string[]> {
     const ws = this.info.workspaces[0]
-    const token = ws?.users.find((u) => u.name === name)?.token
+    const { token } = this.user(name)
     const id = ws?.channels.find((c) => c.name === channel)?.id
     const ids: string[] = []
     for (const text of texts) {
@@ -198,6 +212,9 @@ function isFree(port: number): Promise<boolean> {
 export class FaultProxy {
   readonly #sockets = new Set<Socket>()
   #cut = false
+  #cutAt = Infinity
+  /** The number of bytes that the browser has sent. */
+  sent = 0
   readonly #server = createServer((near) => {
     if (this.#cut) return void near.destroy()
     const far = connect(Number(new URL(this.edge).port), '127.0.0.1')
@@ -213,6 +230,7 @@ export class FaultProxy {
       })
       a.pipe(b)
     }
+    near.on('data', (data) => (this.sent += data.length) > this.#cutAt && this.cut())
   })
   url = ''
 
@@ -229,6 +247,11 @@ export class FaultProxy {
     for (const s of this.#sockets) s.destroy()
   }
 
+  /** Cuts the line once the browser has sent this many more bytes. */
+  cutAfter(bytes: number): void {
+    this.#cutAt = this.sent + bytes
+  }
+
   /** Stalls existing connections without closing them, as after system sleep. New connections still work. */
   stall(): void {
     for (const s of this.#sockets) s.unpipe().pause()
@@ -236,6 +259,7 @@ export class FaultProxy {
 
   restore(): void {
     this.#cut = false
+    this.#cutAt = Infinity
   }
 
   close(): void {

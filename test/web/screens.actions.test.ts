@@ -352,3 +352,45 @@ test('status, snooze, schedule and theme are saved to the account', async () => 
     theme: 'dark',
   })
 })
+
+test('files can be pasted and dropped, but a picture that comes with copied text is ignored', async () => {
+  await open()
+  const transfer = (type: 'paste' | 'drop', name: string, text = '') =>
+    composer().evaluate(
+      (field, { type, name, text }) => {
+        const data = new DataTransfer()
+        data.items.add(new File(['x'], name))
+        if (text) for (const format of ['text/plain', 'text/html']) data.setData(format, text)
+        const init = { clipboardData: data, dataTransfer: data, bubbles: true }
+        field.dispatchEvent(type === 'paste' ? new ClipboardEvent(type, init) : new DragEvent(type, init))
+      },
+      { type, name, text },
+    )
+  await transfer('paste', 'pasted.pdf')
+  await transfer('paste', 'cells.png', 'Q1')
+  await transfer('drop', 'dropped.pdf')
+  await button('Send').click()
+  expect(await row('pasted.pdf').locator('.file bdi').allInnerTexts()).toEqual(['pasted.pdf', 'dropped.pdf'])
+})
+
+test('@channel and a retention period that deletes messages need confirmation', async () => {
+  await open()
+  await post('@channel lunch is here')
+  await button('Cancel', dialog()).click()
+  expect([await composer().inputValue(), await row('lunch is here').count()]).toEqual(['@channel lunch is here', 0])
+  await composer().press('Enter')
+  await dialog().getByText('up to 14 people').waitFor()
+  await press('Enter')
+  await row('lunch is here').waitFor()
+  await focused(composer())
+
+  await page.getByTitle('Channel details').click()
+  await button('Change retention').click()
+  await dialog().getByLabel('Keep messages').selectOption('days')
+  await dialog().getByLabel('Days', { exact: true }).fill('30')
+  await press('Enter')
+  await dialog().getByText('deletes 12,480 messages').waitFor()
+  await press('Enter')
+  await button('Save and delete').click()
+  await page.getByRole('main').getByText('deleted after 30 days').waitFor()
+})

@@ -53,9 +53,23 @@ const inOrder =
 
 const check = (name: string) => (page: Page) => page.getByRole('checkbox', { name }).check()
 
+/** Attaches files. The demo rejects a name that starts with "fail", and never finishes one that starts with "slow". */
+const attach =
+  (...names: string[]) =>
+  (page: Page) =>
+    page
+      .locator('input[type=file]')
+      .setInputFiles(
+        names.map((name) => ({ name, mimeType: name.endsWith('.jpg') ? 'image/jpeg' : '', buffer: Buffer.from(name) })),
+      )
+
+const shows = (text: string) => (page: Page) => page.getByText(text).waitFor()
+
 const general = '/w/acme/C0000'
 /** A short channel that ends with a message in each state. */
 const samples = '/w/acme/C0001?messages=1&people=16&channels=7'
+/** A short channel with files and a retention period. */
+const files = '/w/acme/C0002?messages=1&people=16&channels=7'
 
 /** Every screen of the chat. On a phone, a URL with a channel ID shows the channel instead of the list. */
 export const screens: readonly Screen[] = [
@@ -107,6 +121,55 @@ export const screens: readonly Screen[] = [
   { name: 'message-delete', phoneOnly: true, path: samples, steps: messageMenu('Who can review', 'Delete message') },
   { name: 'reactions', phoneOnly: true, path: samples, steps: messageMenu('The release checklist', 'View reactions') },
   { name: 'non-member', phoneOnly: true, path: samples, steps: inOrder(write('@priya hi'), button(/^Send$/)) },
+  { name: 'files', path: files },
+  { name: 'files-list', phoneOnly: true, path: `${files}&files=` },
+  { name: 'files-empty', phoneOnly: true, path: `${samples}&files=` },
+  { name: 'files-search', phoneOnly: true, path: `${files}&search=offsite`, steps: shows('#deploys') },
+  { name: 'viewer', path: files, steps: button('View lake.jpg') },
+  { name: 'uploads', path: samples, steps: attach('lake.jpg', 'slow-backup.tar', 'fail.iso') },
+  { name: 'uploads-german', phoneOnly: true, german: true, path: samples, steps: attach('slow.tar', 'notes.pdf') },
+  {
+    name: 'drop',
+    phoneOnly: true,
+    path: samples,
+    steps: (page) =>
+      page.locator('.composer').evaluate((composer) => {
+        const dataTransfer = new DataTransfer()
+        dataTransfer.items.add(new File([], 'notes.txt'))
+        composer.dispatchEvent(new DragEvent('dragover', { dataTransfer, bubbles: true }))
+      }),
+  },
+  { name: 'notify-everyone', phoneOnly: true, path: samples, steps: inOrder(write('@here hi'), button(/^Send$/)) },
+  {
+    name: 'why-notified',
+    phoneOnly: true,
+    path: samples,
+    steps: inOrder(messageMenu('Thanks @', 'Why was I'), shows('You were notified')),
+  },
+  {
+    name: 'notifications',
+    path: '/w/acme?messages=1',
+    steps: inOrder(menu('Notifications'), button('Send test notification'), shows('did not respond')),
+  },
+  {
+    name: 'notifications-german',
+    phoneOnly: true,
+    german: true,
+    path: '/w/acme?messages=1',
+    steps: inOrder(button('Menü'), (page) => page.getByRole('menuitem', { name: 'Benachr' }).click(), shows('Safari')),
+  },
+  {
+    name: 'workspace-settings',
+    phoneOnly: true,
+    path: '/w/acme?messages=1',
+    steps: inOrder(menu('Workspace settings'), shows('GB used')),
+  },
+  {
+    name: 'retention',
+    phoneOnly: true,
+    path: `${files}&about=`,
+    steps: inOrder(button('Change retention'), button(/^Review$/), shows('permanently deletes')),
+  },
   { name: 'pins', phoneOnly: true, path: `${samples}&pins=` },
   { name: 'threads', path: `${samples}&view=threads` },
   { name: 'mentions', phoneOnly: true, path: `${samples}&view=mentions` },

@@ -1,8 +1,9 @@
 <script lang="ts">
+  import Picture from './files/Picture.svelte'
   import type { User } from './model/types'
   import { t } from './t'
 
-  /** Shows a user's initials on one of eight colors, derived from the user ID. `presence` adds a status dot. */
+  /** Shows a user's picture, or their initials on a color derived from the user ID. `presence` adds a status dot. */
   let { user, size = 36, presence = false }: { user: User; size?: number; presence?: boolean } = $props()
 
   const initials = $derived.by(() => {
@@ -18,9 +19,12 @@
   class={['avatar', `hue${hue}`, { small: size < 30, large: size > 40 }]}
   style:width="{size}px"
   style:height="{size}px"
-  data-initials={initials}
+  data-initials={user.avatar ? undefined : initials}
   aria-hidden="true"
 >
+  {#if user.avatar}
+    <Picture fileId={user.avatar}>{#snippet fallback()}<span data-initials={initials}></span>{/snippet}</Picture>
+  {/if}
   {#if presence && user.presence !== 'unknown' && user.presence !== 'offline'}<i
       class={user.presence}
       title={t.presence[user.presence]}
@@ -44,7 +48,7 @@
   }
 
   /* Initials are decoration, so they are not part of the text of a surrounding control. */
-  .avatar::before {
+  [data-initials]::before {
     content: attr(data-initials);
   }
 

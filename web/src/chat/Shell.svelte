@@ -6,8 +6,10 @@
   import { getNavigation } from './navigation.svelte'
   import Dialogs from './dialogs/Dialogs.svelte'
   import ViewPage from './feeds/ViewPage.svelte'
-  import { watchNotifications } from './notifications'
+  import { guardFileDrop } from './files/drag'
+  import { maintainPush, watchNotifications } from './notifications'
   import About from './panes/About.svelte'
+  import Files from './panes/Files.svelte'
   import Pins from './panes/Pins.svelte'
   import Search from './panes/Search.svelte'
   import Thread from './panes/Thread.svelte'
@@ -35,6 +37,7 @@
 
   $effect(() => showBadge(mentions, unread))
   $effect(() => watchNotifications(nav))
+  $effect(() => nav.app.workspaces.forEach(maintainPush))
   $effect(() => {
     if (ws) toastOnError(applyPreferences(ws.account.preferences))
   })
@@ -51,6 +54,7 @@
   const shown = $derived(nav.phone ? (pane ? 'pane' : nav.channelId || view ? 'channel' : 'list') : 'all')
 </script>
 
+<svelte:document ondragover={guardFileDrop} ondrop={guardFileDrop} />
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 
 {#if ws}
@@ -80,10 +84,8 @@
       {#key ws.id}<Search workspace={ws} query={pane.query} />{/key}
     {:else if pane && nav.channel}
       {#key `${ws.id} ${nav.channelId}`}
-        {#if pane.kind === 'pins'}<Pins workspace={ws} channel={nav.channel} />{:else}<About
-            workspace={ws}
-            channel={nav.channel}
-          />{/if}
+        {const Current = $derived({ about: About, pins: Pins, files: Files }[pane.kind])}
+        <Current workspace={ws} channel={nav.channel} />
       {/key}
     {/if}
   </div>
@@ -130,6 +132,7 @@
   }
 
   #messages {
+    position: relative;
     display: flex;
     flex-direction: column;
     min-width: 0;

@@ -13,7 +13,7 @@
   const waiting = $derived(workspace.unsent.length)
 
   function notify(on: boolean) {
-    if (on && nav.missed) toastOnError(enableNotifications(nav.missed.account))
+    if (on && nav.missed) toastOnError(enableNotifications(nav.missed))
     else declineNotifications()
     nav.missed = undefined
   }

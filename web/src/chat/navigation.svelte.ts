@@ -1,11 +1,24 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
-import { currentRoute, emptyRoute, formatRoute, type Pane, type Route, type View } from './route'
+import { currentRoute, emptyRoute, formatRoute, linkedAccount, type Pane, type Route, type View } from './route'
 import type { EditSession } from './messages/edit.svelte'
+import type { StoredFile } from './model/file-types'
+import type { RetentionPeriod } from './model/policy-types'
 import type { App, Channel, Message, User, Workspace } from './model/types'
 
 export type DialogName =
-  'switcher' | 'browse' | 'create' | 'preferences' | 'keys' | 'direct' | 'settings' | 'profile' | 'status' | 'dnd'
+  | 'switcher'
+  | 'browse'
+  | 'create'
+  | 'preferences'
+  | 'keys'
+  | 'direct'
+  | 'settings'
+  | 'profile'
+  | 'status'
+  | 'dnd'
+  | 'notifications'
+  | 'workspace'
 
 /** A destructive action that waits for the user's confirmation. */
 export interface Confirmation {
@@ -21,7 +34,9 @@ export interface Confirmation {
 /** A dialog or popover about a specific object. */
 export type Overlay =
   | ({ readonly kind: 'confirm' } & Confirmation)
-  | { readonly kind: 'reactions'; readonly message: Message }
+  | { readonly kind: 'reactions' | 'why'; readonly message: Message }
+  | { readonly kind: 'viewer'; readonly fileId: string; readonly files: () => readonly StoredFile[] }
+  | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
 
 const lastWorkspace = 'parley.workspace'
@@ -54,7 +69,7 @@ export class Navigation {
 
   readonly workspace: Workspace | undefined = $derived.by(() => {
     const { workspaces } = this.app
-    const fits = workspaces.filter((w) => !this.route.slug || w.slug === this.route.slug)
+    const fits = workspaces.filter((w) => !this.route.slug || isNamed(w, this.route.slug))
     return fits.find((w) => w.id === this.#workspaceId) ?? fits[0] ?? workspaces[0]
   })
 
@@ -62,7 +77,7 @@ export class Navigation {
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
     if (!ws || this.route.view) return ''
-    if (this.route.channelId && ws.slug === this.route.slug) return this.route.channelId
+    if (this.route.channelId && isNamed(ws, this.route.slug)) return this.route.channelId
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
     const listed = [...ws.channels, ...ws.directs]
@@ -84,7 +99,7 @@ export class Navigation {
 
   #syncFromUrl() {
     const state = history.state as { workspaceId?: string } | null
-    this.#workspaceId = state?.workspaceId ?? localStorage.getItem(lastWorkspace) ?? ''
+    this.#workspaceId = state?.workspaceId ?? linkedAccount() ?? localStorage.getItem(lastWorkspace) ?? ''
     this.route = currentRoute()
     this.dialog = this.overlay = undefined
     this.visit++
@@ -107,14 +122,15 @@ export class Navigation {
   /** Puts the default channel in the URL, so that changes to the channel list do not replace it while it is open. */
   keepChannel() {
     if (!this.workspace || !this.channelId || this.route.channelId) return
-    if (this.route.slug && this.route.slug !== this.workspace.slug) return
+    if (this.route.slug && !isNamed(this.workspace, this.route.slug)) return
     this.#go(this.workspace, { ...this.route, channelId: this.channelId }, true)
   }
 
-  /** Opens a channel. The search or pins pane stays open if there is room for it. */
+  /** Opens a channel. The search, pins or files pane stays open if there is room for it. */
   openChannel(channelId: string, messageId = '', workspace = this.workspace) {
     if (!workspace) return
-    const keep = this.pane?.kind === 'search' || (this.pane?.kind === 'pins' && channelId === this.channelId)
+    const kind = this.pane?.kind
+    const keep = kind === 'search' || ((kind === 'pins' || kind === 'files') && channelId === this.channelId)
     this.#go(workspace, { channelId, messageId, pane: keep && this.#wide.current ? this.pane : undefined })
   }
 
@@ -169,7 +185,7 @@ export class Navigation {
     if (this.workspace) this.#setPane({ kind: 'search', query }, replace)
   }
 
-  togglePane(kind: 'about' | 'pins') {
+  togglePane(kind: 'about' | 'pins' | 'files') {
     this.#setPane(this.pane?.kind === kind ? undefined : { kind })
   }
 
@@ -195,6 +211,10 @@ export class Navigation {
       : { slug, channelId, messageId: id }
     return location.origin + formatRoute(route)
   }
+}
+
+function isNamed(workspace: Workspace, slugOrId: string): boolean {
+  return workspace.slug === slugOrId || workspace.id.split('.')[0] === slugOrId
 }
 
 export const [getNavigation, setNavigation] = createContext<Navigation>()

@@ -41,6 +41,11 @@ test.each<[string, (workspace: Workspace) => Promise<void>]>([
   expect(await deliver(prepare)).toEqual({ shown: [], prompted: false })
 })
 
+test('a workspace can hide the text', async () => {
+  const { shown } = await deliver((workspace) => workspace.notifications.setHideText(true))
+  expect(shown).toEqual(['Bob sent you a message: New message'])
+})
+
 test('a new browser asks for permission although the account has notifications turned on', async () => {
   expect(await deliver(undefined, 'default')).toEqual({ shown: [], prompted: true })
 })

@@ -2,7 +2,7 @@
 export type Pane =
   | { readonly kind: 'thread'; readonly rootId: string; readonly replyId?: string }
   | { readonly kind: 'search'; readonly query: string }
-  | { readonly kind: 'about' | 'pins' }
+  | { readonly kind: 'about' | 'pins' | 'files' }
 
 /** The lists that replace the channel in the main area. */
 export const views = ['threads', 'mentions', 'saved'] as const
@@ -10,6 +10,7 @@ export type View = (typeof views)[number]
 
 /** The navigation state encoded in the URL, used for links and browser history. */
 export interface Route {
+  /** The workspace's slug. A link in a notification can have its ID instead. */
   readonly slug: string
   readonly channelId: string
   /** The message to scroll to and highlight. */
@@ -24,6 +25,11 @@ export const emptyRoute: Route = { slug: '', channelId: '', messageId: '' }
 /** Returns the route for the current URL. */
 export function currentRoute(): Route {
   return parseRoute(new URL(location.href))
+}
+
+/** Returns the `Workspace.id` in the URL of a page that a notification has opened. */
+export function linkedAccount(): string | null {
+  return new URLSearchParams(location.search).get('account')
 }
 
 /**
@@ -43,6 +49,7 @@ function paneOf(query: URLSearchParams): Pane | undefined {
   const search = query.get('search')
   if (search !== null) return { kind: 'search', query: search }
   if (query.has('pins')) return { kind: 'pins' }
+  if (query.has('files')) return { kind: 'files' }
   return query.has('about') ? { kind: 'about' } : undefined
 }
 
@@ -56,7 +63,7 @@ export function formatRoute({ slug, channelId, messageId, view, pane }: Route): 
     if (pane.replyId) query.set('reply', pane.replyId)
   }
   if (pane?.kind === 'search') query.set('search', pane.query)
-  if (pane?.kind === 'about' || pane?.kind === 'pins') query.set(pane.kind, '')
+  if (pane?.kind === 'about' || pane?.kind === 'pins' || pane?.kind === 'files') query.set(pane.kind, '')
   return `/${path}${query.size ? `?${query}` : ''}`
 }
 

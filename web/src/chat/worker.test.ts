@@ -36,3 +36,22 @@ test.each([
 test('API documents bypass the worker', () => {
   expect(navigate('/api/v1/openapi.json')).toBeUndefined()
 })
+
+/** Delivers a push message, and returns the notification that the worker shows. */
+function push(body: string): [string, NotificationOptions] {
+  const showNotification = vi.fn()
+  vi.stubGlobal('registration', { showNotification })
+  self.dispatchEvent(Object.assign(new Event('push'), { data: { json: () => JSON.parse(body) }, waitUntil() {} }))
+  return showNotification.mock.lastCall as [string, NotificationOptions]
+}
+
+test('a push message shows a notification that opens the message in its account', () => {
+  const ids = { id: 'M1', workspace_id: 'W1', user_id: 'U1', channel_id: 'C1', message_id: 'M1' }
+  const [title, { body, tag, data }] = push(JSON.stringify({ ...ids, title: 'Bob', body: 'hi', path: '/w/W1/C1/M1' }))
+  expect([title, body, tag, data.url]).toEqual(['Bob', 'hi', 'M1', `${location.origin}/w/W1/C1/M1?account=W1.U1`])
+})
+
+test.each(['not JSON', 'null', '{"path":"//other.test/"}'])('the push message %s opens the start page', (body) => {
+  const [title, { data }] = push(body)
+  expect([title, data.url]).toEqual(['Parley', `${location.origin}/`])
+})

@@ -1,7 +1,8 @@
 /**
  * The service worker, which lets the client start offline. Assets have content hashes in their names and are served
  * cache-first. The HTML page is served network-first. Messages are cached by the page, not here. The worker also shows
- * notifications and opens the message when one is clicked.
+ * push messages as notifications and opens the message when one is clicked. For push messages, each account registers
+ * this script again under its own scope (see push.ts).
  */
 import type { NotificationTarget } from './notifications'
 
@@ -18,6 +19,28 @@ interface Clicked extends Extended {
   readonly notification: Notification
 }
 
+interface Pushed extends Extended {
+  readonly data: { json(): unknown } | null
+}
+
+interface SubscriptionChanged extends Extended {
+  readonly oldSubscription?: PushSubscription | null
+  readonly newSubscription?: PushSubscription | null
+}
+
+/** The body of a push message. See docs/api/notifications.md. */
+interface Payload {
+  id?: string
+  workspace_id?: string
+  user_id?: string
+  channel_id?: string
+  message_id?: string
+  thread_root?: string
+  title?: string
+  body?: string
+  path?: string
+}
+
 interface Page {
   focus(): Promise<unknown>
   postMessage(target: NotificationTarget): void
@@ -26,12 +49,14 @@ interface Page {
 const cacheName = 'parley-1'
 const page = '/'
 const networkTimeoutMs = 2_000
+const registerTimeoutMs = 20_000
 /** Enough for the assets of several client versions. */
 const filesMax = 150
 
 const scope = self as unknown as {
   addEventListener(type: string, listen: (e: never) => void): void
   skipWaiting(): Promise<void>
+  registration: ServiceWorkerRegistration
   clients: {
     claim(): Promise<void>
     /** Returns the most recently focused windows first. */
@@ -40,7 +65,10 @@ const scope = self as unknown as {
   }
 }
 
-scope.addEventListener('install', (e: Extended) => e.waitUntil(install()))
+/** Set only in an account's registration, which controls no page and needs no cache. */
+const session = new URLSearchParams(location.search).get('session')
+
+scope.addEventListener('install', (e: Extended) => e.waitUntil(session ? scope.skipWaiting() : install()))
 scope.addEventListener('activate', (e: Extended) => e.waitUntil(scope.clients.claim()))
 scope.addEventListener('fetch', (e: Fetched) => {
   const url = new URL(e.request.url)
@@ -49,6 +77,49 @@ scope.addEventListener('fetch', (e: Fetched) => {
   else if (url.pathname.startsWith('/assets/')) e.respondWith(file(e.request))
 })
 scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(openNotification(e.notification)))
+scope.addEventListener('push', (e: Pushed) => e.waitUntil(showPush(payloadOf(e))))
+scope.addEventListener('pushsubscriptionchange', (e: SubscriptionChanged) => e.waitUntil(resubscribe(e)))
+
+function payloadOf({ data }: Pushed): Payload {
+  try {
+    return data?.json() ?? {}
+  } catch {
+    return {}
+  }
+}
+
+/** Shows a notification even for an unreadable payload, because browsers end a subscription that shows none. */
+function showPush(p: Payload): Promise<void> {
+  const workspaceId = `${p.workspace_id}.${p.user_id}`
+  const given = new URL(p.path ?? page, location.origin)
+  const url = given.origin === location.origin ? given : new URL(page, location.origin)
+  // The path is ambiguous if two users are signed in to the same workspace.
+  if (p.user_id) url.searchParams.set('account', workspaceId)
+  const { message_id: id, channel_id: channelId, thread_root: threadRoot = '' } = p
+  const message = id && channelId ? { id, channelId, threadRoot } : undefined
+  const data: NotificationTarget = { workspaceId, message, url: url.href }
+  return scope.registration.showNotification(p.title || 'Parley', {
+    body: p.body,
+    // A message's notification has the message's ID, as does the one that an open page shows.
+    tag: p.id,
+    icon: '/icon-192.png',
+    data,
+  })
+}
+
+/** Registers the subscription that replaces an expired one. If this fails, the next page load subscribes again. */
+async function resubscribe({ oldSubscription, newSubscription }: SubscriptionChanged): Promise<void> {
+  const subscription =
+    newSubscription ?? (oldSubscription && (await scope.registration.pushManager.subscribe(oldSubscription.options)))
+  if (!subscription || !session) return
+  const { endpoint, keys } = subscription.toJSON()
+  await fetch('/api/v1/devices', {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json', 'Parley-Session': session },
+    body: JSON.stringify({ kind: 'webpush', endpoint, keys }),
+    signal: AbortSignal.timeout(registerTimeoutMs),
+  })
+}
 
 async function openNotification(notification: Notification): Promise<void> {
   notification.close()

@@ -36,6 +36,7 @@
     border: 1px solid var(--edge);
     border-radius: var(--round);
     background: var(--page);
+    text-overflow: ellipsis;
   }
 
   p {

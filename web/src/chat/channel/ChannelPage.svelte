@@ -44,10 +44,17 @@
     if (room && messageId) untrack(() => toastOnError(jump({ messageId })))
   })
 
+  const retentionDays = $derived(workspace.retention.get(channelId)?.days ?? 0)
   const introduction = $derived.by(() => {
+    if (retentionDays > 0) return t.retainedFor(retentionDays)
     if (!channel?.direct) return t.channelStart(channelLabel(channel))
     return channel.users[0]?.id === workspace.me.id ? t.notesStart : t.directStart(channel.name)
   })
+
+  /** Loads the retention period when the start of the history is displayed. */
+  function loadRetention() {
+    if (workspace.status === 'online') void untrack(() => workspace.retention.load(channelId)).catch(() => undefined)
+  }
 
   // Mentions that remain after the user has read the channel are in threads. The count is kept while a new message is
   // unread, so that the banner does not flicker.
@@ -91,7 +98,7 @@
     onleave={() => composer?.focus()}
   >
     {#snippet start()}
-      <div class="start">
+      <div class="start" {@attach loadRetention}>
         <h2><ChannelIcon {channel} size={26} /><bdi>{channel?.name}</bdi></h2>
         <p>{introduction}</p>
       </div>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { ArrowLeft, BellOff, Pin, Search, Users } from 'lucide'
+  import { ArrowLeft, BellOff, Files, Pin, Search, Users } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
@@ -50,6 +50,13 @@
     label={t.pinnedMessages}
     aria-pressed={nav.pane?.kind === 'pins'}
     onclick={() => nav.togglePane('pins')}
+  />
+  <Button
+    kind="plain"
+    icon={Files}
+    label={t.files}
+    aria-pressed={nav.pane?.kind === 'files'}
+    onclick={() => nav.togglePane('files')}
   />
   <DateJump {onjump} />
   <Button
@@ -107,6 +114,10 @@
   }
 
   @media (max-width: 47.99rem) {
+    header {
+      gap: 0;
+    }
+
     .about {
       flex-direction: column;
       align-items: stretch;

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Viewer from '../files/Viewer.svelte'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import ProfileCard from '../people/ProfileCard.svelte'
@@ -34,6 +35,10 @@
 
 {#if nav.dialog === 'preferences'}
   {#await import('./Preferences.svelte') then { default: Preferences }}<Preferences {workspace} {onclose} />{/await}
+{:else if nav.dialog === 'notifications'}
+  {#await import('./NotificationSettings.svelte') then { default: Settings }}<Settings {workspace} {onclose} />{/await}
+{:else if nav.dialog === 'workspace'}
+  {#await import('./WorkspaceSettings.svelte') then { default: Settings }}<Settings {workspace} {onclose} />{/await}
 {:else if nav.dialog === 'keys'}
   {#await import('./Keys.svelte') then { default: Keys }}<Keys {onclose} />{/await}
 {:else if nav.dialog === 'settings'}
@@ -49,7 +54,17 @@
     <Confirm confirmation={overlay} onclose={closeOverlay} />
   {:else if overlay?.kind === 'reactions'}
     <ReactionList {workspace} message={overlay.message} onclose={closeOverlay} />
-  {:else if overlay}
+  {:else if overlay?.kind === 'viewer'}
+    <Viewer {workspace} files={overlay.files()} fileId={overlay.fileId} onclose={closeOverlay} />
+  {:else if overlay?.kind === 'why'}
+    {#await import('./WhyNotified.svelte') then { default: WhyNotified }}
+      <WhyNotified {workspace} message={overlay.message} onclose={closeOverlay} />
+    {/await}
+  {:else if overlay?.kind === 'retention'}
+    {#await import('./Retention.svelte') then { default: Retention }}
+      <Retention {workspace} channelId={overlay.channelId} period={overlay.period} onclose={closeOverlay} />
+    {/await}
+  {:else if overlay?.kind === 'user'}
     <ProfileCard user={overlay.user} anchor={overlay.anchor} onclose={closeOverlay} />
   {/if}
 {/key}

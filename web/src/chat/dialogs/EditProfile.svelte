@@ -4,6 +4,7 @@
   import FormDialog from '../../ui/FormDialog.svelte'
   import Select from '../../ui/Select.svelte'
   import type { Workspace } from '../model/types'
+  import PictureEditor from '../people/PictureEditor.svelte'
   import { t } from '../t'
   import { browserTimeZone } from '../time'
   import { changedFields } from './changes'
@@ -26,6 +27,7 @@
 </script>
 
 <FormDialog title={t.editProfile} action={t.save} onsubmit={save} {onclose}>
+  <PictureEditor {workspace} />
   <Field
     label={t.displayName}
     autofocus

@@ -34,6 +34,7 @@
         [`${command} I`, t.italic],
         [`${command} Shift X`, t.struck],
         [`${command} Shift C`, t.code],
+        [`${command} U`, t.attachFiles],
         [`${command} Shift V`, t.keyPastePlain],
         ['↑', t.keyEditLast],
         ['Shift ↑', t.toMessages],

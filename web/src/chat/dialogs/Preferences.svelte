@@ -5,12 +5,14 @@
   import { appearance, type Theme } from '../../ui/appearance.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
+  import Switch from '../../ui/Switch.svelte'
   import type { Device, Preferences, Problem, Workspace } from '../model/types'
-  import { enableNotifications } from '../notifications'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { formatShort } from '../time'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
+  const nav = getNavigation()
 
   const themes = $derived<[Theme, string][]>([
     ['system', t.themeSystem],
@@ -18,11 +20,7 @@
     ['dark', t.themeDark],
   ])
 
-  const supported = 'Notification' in window
-  let permission = $state(supported ? Notification.permission : 'denied')
-
   const { preferences } = $derived(workspace.account)
-  const notifying = $derived(preferences.notices === 'mentions' && permission === 'granted')
 
   let problem = $state('')
   const report = (err: Problem) => void (problem = err.message)
@@ -30,12 +28,6 @@
   function set(change: Partial<Preferences>) {
     problem = ''
     return workspace.account.setPreferences(change).catch(report)
-  }
-
-  async function notify(input: HTMLInputElement) {
-    await (input.checked ? enableNotifications(workspace.account).catch(report) : set({ notices: 'none' }))
-    permission = Notification.permission
-    input.checked = notifying
   }
 
   let attempt = $state(0)
@@ -79,25 +71,18 @@
   </section>
 
   <section>
-    <label class="line">
-      <span>{t.enterSends}<small>{t.enterSendsHint}</small></span>
-      <input
-        type="checkbox"
-        role="switch"
-        bind:checked={() => preferences.enterSends, (enterSends) => set({ enterSends })}
-      />
-    </label>
-    <label class="line">
+    <Switch
+      label={t.enterSends}
+      hint={t.enterSendsHint}
+      checked={preferences.enterSends}
+      onchange={(enterSends) => set({ enterSends })}
+    />
+    <div class="line">
       <span>{t.notify}<small>{t.notifyHint}</small></span>
-      <input
-        type="checkbox"
-        role="switch"
-        disabled={permission === 'denied'}
-        checked={notifying}
-        onchange={(event) => notify(event.currentTarget)}
-      />
-    </label>
-    {#if permission === 'denied'}<Notice kind="warn">{supported ? t.notifyDenied : t.notifyMissing}</Notice>{/if}
+      <Button small aria-label={t.notificationSettings} onclick={() => (nav.dialog = 'notifications')}>
+        {t.settings}
+      </Button>
+    </div>
   </section>
 
   <section>
@@ -185,7 +170,6 @@
     justify-content: space-between;
     gap: var(--s4);
     min-height: var(--control);
-    cursor: pointer;
   }
 
   select {
@@ -194,43 +178,6 @@
     border: 1px solid var(--edge);
     border-radius: var(--round);
     background: var(--page);
-  }
-
-  [role='switch'] {
-    position: relative;
-    flex: none;
-    width: 2.5rem;
-    height: 1.4rem;
-    margin: 0;
-    border-radius: 1em;
-    background: var(--edge);
-    appearance: none;
-    cursor: pointer;
-    transition: background var(--quick);
-  }
-
-  [role='switch']::after {
-    position: absolute;
-    inset-block-start: 0.2rem;
-    inset-inline-start: 0.2rem;
-    width: 1rem;
-    height: 1rem;
-    border-radius: 50%;
-    background: var(--page);
-    transition: inset-inline-start var(--quick);
-    content: '';
-  }
-
-  [role='switch']:checked {
-    background: var(--accent);
-  }
-
-  [role='switch']:checked::after {
-    inset-inline-start: 1.3rem;
-  }
-
-  [role='switch']:disabled {
-    opacity: 0.5;
   }
 
   ul {

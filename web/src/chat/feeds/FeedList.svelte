@@ -1,4 +1,4 @@
-<script lang="ts" generics="E extends Entry">
+<script lang="ts" generics="E">
   import type { IconNode } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
@@ -6,11 +6,12 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
-  import type { Entry, Feed } from '../model/types'
+  import type { Feed } from '../model/types'
   import { t } from '../t'
 
   interface Props {
     feed: Feed<E>
+    key: (entry: E) => string
     /** The icon, title and hint of the empty state. */
     icon: IconNode
     empty: string
@@ -18,7 +19,7 @@
     row: Snippet<[E]>
   }
 
-  let { feed, icon, empty, hint, row }: Props = $props()
+  let { feed, key, icon, empty, hint, row }: Props = $props()
 
   let busy = $state(false)
 
@@ -36,7 +37,7 @@
     </Notice>
   {/if}
   <ul>
-    {#each feed.items as entry (entry.message.id)}{@render row(entry)}{/each}
+    {#each feed.items as entry (key(entry))}{@render row(entry)}{/each}
   </ul>
   {#if feed.loading}
     <Progress label={t.loading} />

@@ -2,6 +2,7 @@
   import type { Snippet } from 'svelte'
   import Avatar from '../Avatar.svelte'
   import { channelLabel } from '../channels'
+  import MessageFiles from '../files/MessageFiles.svelte'
   import Body from '../messages/Body.svelte'
   import Replies from '../messages/Replies.svelte'
   import type { Block, Entry, Message } from '../model/types'
@@ -61,6 +62,7 @@
           edited={message.edited}
         />{/if}
     </div>
+    {#if message.files.length > 0}<MessageFiles {message} compact />{/if}
     {#each thread ?? [] as reply (reply.id)}
       <p class="reply">
         <Avatar user={reply.author} size={20} />

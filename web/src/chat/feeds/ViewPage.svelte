@@ -31,7 +31,13 @@
 </header>
 <Status {workspace} />
 {#if view === 'threads'}
-  <FeedList feed={workspace.threadList} {icon} empty={t.noThreads} hint={t.noThreadsHint}>
+  <FeedList
+    key={(entry) => entry.message.id}
+    feed={workspace.threadList}
+    {icon}
+    empty={t.noThreads}
+    hint={t.noThreadsHint}
+  >
     {#snippet row(entry)}
       <Result {entry} thread={entry.latest} unread={entry.message.newReplies > 0}>
         {#if entry.message.following}
@@ -47,11 +53,17 @@
     {/snippet}
   </FeedList>
 {:else if view === 'mentions'}
-  <FeedList feed={workspace.mentionList} {icon} empty={t.noMentions} hint={t.noMentionsHint}>
+  <FeedList
+    key={(entry) => entry.message.id}
+    feed={workspace.mentionList}
+    {icon}
+    empty={t.noMentions}
+    hint={t.noMentionsHint}
+  >
     {#snippet row(entry)}<Result {entry} unread={entry.unread} />{/snippet}
   </FeedList>
 {:else}
-  <FeedList feed={workspace.savedList} {icon} empty={t.noSaved} hint={t.noSavedHint}>
+  <FeedList key={(entry) => entry.message.id} feed={workspace.savedList} {icon} empty={t.noSaved} hint={t.noSavedHint}>
     {#snippet row(entry)}
       <Result {entry}>
         <Button

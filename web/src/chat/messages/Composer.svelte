@@ -3,10 +3,17 @@
   import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
+  import { toast } from '../../ui/toasts.svelte'
+  import { channelLabel } from '../channels'
+  import DropTarget from '../files/DropTarget.svelte'
+  import Uploads from '../files/Uploads.svelte'
+  import { filesPerMessage } from '../model/file-types'
   import type { Timeline, Workspace } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { maxLength, toMessageText } from './edit.svelte'
   import Editor from './Editor.svelte'
+  import { everyoneMention } from './mentions'
   import NonMembers from './NonMembers.svelte'
 
   interface Props {
@@ -23,10 +30,17 @@
   }
 
   let { workspace, channelId, timeline, label, broadcastLabel, onpost, onup }: Props = $props()
+  const nav = getNavigation()
+
+  /** The member count above which a mention of everyone needs confirmation. */
+  const manyRecipients = 5
 
   let editor = $state<Editor>()
   let broadcast = $state(false)
-  const sendable = $derived(timeline.draft.trim() !== '' && timeline.draft.length <= maxLength)
+  const { attachments } = $derived(timeline)
+  const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
+  const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
+  const sendable = $derived(!empty && !blocked && !attachments.waiting && timeline.draft.length <= maxLength)
 
   export function focus() {
     editor?.focus()
@@ -36,13 +50,37 @@
     if (!matchMedia('(pointer: coarse)').matches) focus()
   })
 
-  function post() {
-    if (!sendable) return
-    timeline.post(toMessageText(timeline.draft, workspace), { broadcast: broadcast && !!broadcastLabel })
-    timeline.draft = ''
-    broadcast = false
+  function attach(files: File[]) {
+    if (attachments.add(files) > 0) toast(t.tooManyFiles(filesPerMessage), { bad: true })
     focus()
-    onpost()
+  }
+
+  function submit() {
+    if (!sendable) return
+    const channel = workspace.channel(channelId)
+    const mention = everyoneMention(timeline.draft)
+    if (!mention || !channel || channel.direct || channel.memberCount <= manyRecipients) return post()
+    const text = t.confirmEveryone(mention, channel.memberCount - 1, channelLabel(channel))
+    nav.confirm({ title: t.notifyEveryone, text, action: t.send, run: async () => post() })
+  }
+
+  function post() {
+    // Uploads can finish after this component is gone, so the callback must not read its props.
+    const [target, done] = [timeline, onpost]
+    const text = toMessageText(target.draft, workspace)
+    const options = { broadcast: broadcast && !!broadcastLabel }
+    attachments.sendWhenReady((files) => {
+      target.post(text, { ...options, files })
+      target.draft = ''
+      broadcast = false
+      if (editor) done()
+    })
+    focus()
+  }
+
+  function onInput() {
+    attachments.stopWaiting()
+    timeline.typing()
   }
 
   function onKeydown(event: KeyboardEvent) {
@@ -52,6 +90,8 @@
   }
 
   const note = $derived.by(() => {
+    if (attachments.waiting) return t.sendsAfterUpload
+    if (blocked) return t.uploadBlocksSending
     if (timeline.typists.length > 0) return t.typing(timeline.typists.map((user) => user.label))
     const [user, ...others] = workspace.channel(channelId)?.users ?? []
     return others.length === 0 && user?.presence === 'dnd' && user.id !== workspace.me.id ? t.hasPaused(user.label) : ''
@@ -66,11 +106,13 @@
     {workspace}
     {channelId}
     {label}
-    onsubmit={post}
-    oninput={() => timeline.typing()}
+    onsubmit={submit}
+    oninput={onInput}
+    onfiles={attach}
     onkeydown={onKeydown}
   >
     {#snippet options()}
+      {#if attachments.items.length > 0}<Uploads uploads={attachments.items} onaction={focus} />{/if}
       {#if broadcastLabel}<div class="broadcast"><Checkbox label={broadcastLabel} bind:checked={broadcast} /></div>{/if}
     {/snippet}
     <Button
@@ -79,10 +121,11 @@
       icon={SendHorizontal}
       label={t.send}
       disabled={!sendable}
-      onclick={post}
+      onclick={submit}
     />
   </Editor>
   <p class="typing cut" aria-live="off">{note}</p>
+  <DropTarget ondrop={attach} />
 </div>
 
 <style>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { AtSign, Bold, Code, Italic, List, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
+  import { AtSign, Bold, Code, Italic, List, Paperclip, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { isComposing, shortcutKey } from '../keyboard'
@@ -21,6 +21,8 @@
     label: string
     onsubmit: () => void
     oninput?: () => void
+    /** Called with files that the user picks or pastes. Without it, the editor accepts only text. */
+    onfiles?: (files: File[]) => void
     /** Called for keys that the editor does not handle. */
     onkeydown: (event: KeyboardEvent) => void
     /** Options shown between the input and the toolbar. */
@@ -37,6 +39,7 @@
     label,
     onsubmit,
     oninput,
+    onfiles,
     onkeydown,
     options,
     children,
@@ -46,6 +49,7 @@
 
   let field = $state<HTMLTextAreaElement>()
   let emojiButton = $state<HTMLButtonElement>()
+  let picker = $state<HTMLInputElement>()
   let picking = $state(false)
   let trigger = $state.raw<Trigger>()
   let suggestions = $state.raw<readonly Suggestion[]>([])
@@ -137,6 +141,7 @@
     const key = shortcutKey(event)
     if (key === 'b') toggleFormat('*')
     else if (key === 'i') toggleFormat('_')
+    else if (key === 'u' && picker) picker.click()
     else if (event.shiftKey && key === 'x') toggleFormat('~')
     else if (event.shiftKey && key === 'c') toggleFormat('`')
     else return false
@@ -164,6 +169,12 @@
 
   function paste(event: ClipboardEvent) {
     const data = event.clipboardData
+    // Office programs copy a picture of the selection along with its text.
+    const isText = data?.types.includes('text/html') && data.getData('text/plain').trim() !== ''
+    if (onfiles && data?.files.length && !isText) {
+      event.preventDefault()
+      return onfiles([...data.files])
+    }
     if (!data || plainPaste || inCode()) return
     const text = formatPaste({
       text: data.getData('text/plain'),
@@ -175,6 +186,12 @@
     if (!text.startsWith('```')) return insert(text)
     const before = beforeCaret()
     insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
+  }
+
+  function picked({ currentTarget: input }: { currentTarget: HTMLInputElement }) {
+    onfiles?.([...(input.files ?? [])])
+    // Otherwise, picking the same file again would not be reported.
+    input.value = ''
   }
 </script>
 
@@ -209,6 +226,10 @@
     </div>
     {@render options?.()}
     <div class="tools" role="toolbar" aria-label={t.formatting}>
+      {#if onfiles}
+        <Button kind="plain" small icon={Paperclip} label={t.attachFiles} onclick={() => picker?.click()} />
+        <input bind:this={picker} type="file" multiple hidden onchange={picked} />
+      {/if}
       <div class="marks">
         <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
         <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
@@ -322,7 +343,7 @@
     font-size: var(--small);
   }
 
-  @container (max-width: 20rem) {
+  @container (max-width: 22rem) {
     .marks {
       display: none;
     }

@@ -4,6 +4,7 @@
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import MessageFiles from '../files/MessageFiles.svelte'
   import { shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Message } from '../model/types'
@@ -123,6 +124,7 @@
     {:else}
       <Body body={message.body} edited={message.edited} />
     {/if}
+    {#if message.files.length > 0}<MessageFiles {message} />{/if}
     {#if message.state === 'sending'}
       <p class="state">{t.sending}</p>
     {:else if message.state === 'failed'}

@@ -36,7 +36,7 @@
   async function save() {
     if (busy || session.text.length > maxLength) return
     if (session.text === session.original) return close()
-    if (!session.text.trim()) return confirmDelete(nav, message)
+    if (!session.text.trim() && message.files.length === 0) return confirmDelete(nav, message)
     busy = true
     problem = ''
     try {

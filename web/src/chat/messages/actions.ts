@@ -3,6 +3,7 @@ import {
   BellOff,
   Bookmark,
   BookmarkX,
+  CircleHelp,
   Copy,
   Link,
   MessageSquareDot,
@@ -68,7 +69,13 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
         onselect: () => (nav.overlay = { kind: 'reactions', message }),
       },
       { label: t.copyLink, icon: Link, shortcut: 'L', onselect: () => run(copy(nav.linkTo(message)), t.linkCopied) },
-      !deleted && copyText,
+      !!message.text && copyText,
+      !deleted &&
+        !message.mine && {
+          label: t.whyNotified,
+          icon: CircleHelp,
+          onselect: () => (nav.overlay = { kind: 'why', message }),
+        },
     ],
     [
       message.canEdit && {

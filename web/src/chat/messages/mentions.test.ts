@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { restoreMentions, showMentions } from './mentions'
+import { everyoneMention, restoreMentions, showMentions } from './mentions'
 
 const show = (text: string) => showMentions(text, (id) => ({ U1: 'ann', U2: 'bob', U3: 'here' })[id] ?? id)
 
@@ -17,4 +17,12 @@ test.each([
 test('a changed name no longer mentions the original user', () => {
   const typed = '@anna @ann.lee @bob me@ann.org'
   expect(restoreMentions(typed, show('<@U1>').mentions)).toBe(typed)
+})
+
+test.each([
+  ['@here and @Channel.', '@channel'],
+  ['<!here> look', '@here'],
+  ['`@channel` @here-and-now me@everyone.org', ''],
+])('%j mentions everyone with %j', (text, expected) => {
+  expect(everyoneMention(text)).toBe(expected)
 })

@@ -30,3 +30,13 @@ export function restoreMentions(text: string, mentions: Mentions): string {
     })
     .join('')
 }
+
+/** Returns the text's widest mention of a whole channel, such as `@channel`, or ''. Mentions in code do not count. */
+export function everyoneMention(text: string): string {
+  const words = spans(text).flatMap((span) => {
+    if (span.kind === 'everyone') return span.id.toLowerCase()
+    return (span.kind === 'name' && span.names.find(isEveryone)?.toLowerCase()) || []
+  })
+  const word = words.find((w) => w !== 'here') ?? words[0]
+  return word ? `@${word}` : ''
+}

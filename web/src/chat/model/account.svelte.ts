@@ -1,9 +1,12 @@
 import { Journal } from './journal'
+import { toApiError } from './problem'
+import { discard, upload } from './transfer'
 import type * as T from './types'
 import type { PresenceSettings, WireDnd, WireUser } from './wire'
 import type { WorkspaceModel } from './workspace.svelte'
 
 const path = '/api/v1/users/me'
+const avatarTimeoutMs = 10 * 60_000
 
 export function browserTimeZone(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone
@@ -27,6 +30,18 @@ export class AccountModel implements T.Account {
 
   updateProfile({ displayName, title, timeZone }: Partial<T.Profile>): Promise<void> {
     return this.#patch({ display_name: displayName, title, time_zone: timeZone })
+  }
+
+  async setAvatar(picture: File | undefined): Promise<void> {
+    const { api, userCache } = this.ws
+    const file = picture && (await upload(api, picture, { id: '', sent: 0 }, AbortSignal.timeout(avatarTimeoutMs)))
+    try {
+      const body = file && { file_id: file.id }
+      userCache.update([await api.call<WireUser>(file ? 'PUT' : 'DELETE', `${path}/avatar`, { body })])
+    } catch (err) {
+      if (file && !toApiError(err).outcomeUnknown) discard(api, file.id, true)
+      throw err
+    }
   }
 
   setStatus(status: T.UserStatus | undefined): Promise<void> {

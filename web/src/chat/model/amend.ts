@@ -27,8 +27,8 @@ export function applyChange(m: WireMessage, e: MessageChange, me: string): WireM
 function amended(m: WireMessage, e: Amendment, me: string): WireMessage {
   switch (e.type) {
     case 'message_edited':
-      // Catch-up omits the text if the message was deleted later.
-      return e.text ? { ...m, text: e.text, version: e.rev, edited_ts: e.ts } : tombstone(m)
+      // Catch-up omits the text if the message was deleted later. Only a message with files can be edited to no text.
+      return e.text || m.files?.length ? { ...m, text: e.text ?? '', version: e.rev, edited_ts: e.ts } : tombstone(m)
     case 'message_deleted':
       return tombstone(m)
     case 'reaction_added':
@@ -50,7 +50,8 @@ function reacted(reactions: readonly WireReaction[], e: Amendment, me: string): 
 }
 
 export function tombstone(m: WireMessage): WireMessage {
-  return { ...m, deleted: true, text: '', edited_ts: undefined, reactions: undefined, pinned_by: undefined }
+  const removed = { files: undefined, edited_ts: undefined, reactions: undefined, pinned_by: undefined }
+  return { ...m, ...removed, deleted: true, text: '' }
 }
 
 /** Combines two copies of a message. A deletion is final; otherwise the higher rev wins, and `received` wins a tie. */

@@ -63,6 +63,8 @@ export class Edges {
 /** The timeout per request, and the maximum number of attempts across all edges. */
 const requestTimeoutMs = 8_000
 const maxAttempts = 6
+/** The time limit for the body of a file, which can be very large. */
+const downloadTimeoutMs = 2 * 3_600_000
 
 export interface RequestOptions {
   query?: Record<string, string | number | boolean | undefined>
@@ -71,6 +73,10 @@ export interface RequestOptions {
   idempotent?: boolean
   signal?: AbortSignal
   headers?: Record<string, string>
+  /** Replaces the default timeout. */
+  timeoutMs?: number
+  /** Returns the response as a Blob instead of parsing it as JSON. */
+  blob?: boolean
 }
 
 /** The HTTP API for one session. */
@@ -174,27 +180,35 @@ export async function request<T>(
 ): Promise<T> {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(call.query ?? {})) if (value !== undefined) query.set(name, String(value))
-  const limit = AbortSignal.timeout(requestTimeoutMs)
-  let res: Response
+  const limit = new AbortController()
+  let timer = setTimeout(() => limit.abort(), call.timeoutMs ?? requestTimeoutMs)
+  let problem: ApiError
   try {
-    res = await transport.fetch(edge + path + (query.size ? `?${query}` : ''), {
+    const res = await transport.fetch(edge + path + (query.size ? `?${query}` : ''), {
       method,
       headers: { ...call.headers, ...(call.body === undefined ? {} : { 'Content-Type': 'application/json' }) },
       body: call.body === undefined ? undefined : JSON.stringify(call.body),
       credentials: edge === transport.origin ? 'same-origin' : 'omit',
       cache: 'no-store',
-      signal: call.signal ? AbortSignal.any([call.signal, limit]) : limit,
+      signal: call.signal ? AbortSignal.any([call.signal, limit.signal]) : limit.signal,
     })
+    if (res.ok && call.blob) {
+      clearTimeout(timer)
+      timer = setTimeout(() => limit.abort(), downloadTimeoutMs)
+      return (await res.blob()) as T
+    }
     if (res.ok) return (res.status === 204 ? undefined : await res.json()) as T
+    problem = await responseError(res)
   } catch {
-    const t = new ApiError('offline', 'cannot reach the server; check your connection')
-    t.outcomeUnknown = true
-    throw t
+    problem = new ApiError('offline', 'cannot reach the server; check your connection')
+    problem.outcomeUnknown = true
+  } finally {
+    clearTimeout(timer)
   }
-  throw await responseError(res)
+  throw problem
 }
 
-async function responseError(res: Response): Promise<ApiError> {
+export async function responseError(res: Response): Promise<ApiError> {
   const d = (await res.json().catch(() => ({}))) as { kind?: string; detail?: string; field?: string; outcome?: string }
   const t = new ApiError(
     d.kind ?? kinds[res.status] ?? (res.status >= 500 ? 'unavailable' : 'invalid'),
@@ -211,7 +225,10 @@ const kinds: Record<number, string> = {
   403: 'denied',
   404: 'not_found',
   409: 'conflict',
+  413: 'too_large',
+  421: 'moved',
   429: 'exhausted',
+  507: 'full',
 }
 
 /** Returns a header that lets the server recognize the retries of one request. */

@@ -1,4 +1,6 @@
+import { Activity } from './activity'
 import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
+import { deviceName } from './device'
 import { EmojiModel } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
@@ -24,8 +26,6 @@ const browserEnvironment: Environment = {
 
 const listKey = 'parley:sessions'
 const retryIntervalMs = 5_000
-/** The user's presence changes to away after the page has been hidden for this long. */
-const awayTimeoutMs = 5 * 60_000
 const maxAttempts = 5
 const workerDelayMs = 1_000
 
@@ -43,7 +43,7 @@ export class AppModel implements T.App {
   readonly #edges: Edges
   readonly #publicApi: PublicApi
   #closed = false
-  #awayTimer?: ReturnType<typeof setTimeout>
+  readonly #activity = new Activity((active) => this.workspaces.forEach((w) => w.stream.setActive(active)))
 
   constructor(readonly env: Environment) {
     this.#edges = new Edges(env.transport)
@@ -55,6 +55,7 @@ export class AppModel implements T.App {
     globalThis.addEventListener?.('offline', this.#onNetworkChange)
     globalThis.addEventListener?.('pageshow', this.#wake)
     globalThis.document?.addEventListener('visibilitychange', this.#onVisibilityChange)
+    this.#activity.start()
     await Promise.all(savedSessions().map((f) => this.#openWorkspace(f)))
     if (this.workspaces.length > 0) this.ready = true
     while (!this.#closed) {
@@ -77,10 +78,11 @@ export class AppModel implements T.App {
   async #prepareFailover(): Promise<void> {
     await this.#publicApi.discoverEdges().catch(() => undefined)
     await sleep(workerDelayMs)
-    // Without a service worker (in a private window or in development), the client cannot start offline.
-    if (import.meta.env?.PROD && 'serviceWorker' in navigator) {
-      await navigator.serviceWorker.register('/worker.js').catch(() => undefined)
-    }
+    if (!import.meta.env?.PROD) return
+    // Scripts load only from the page's own edge, and uploads must also work after it has failed.
+    await import('tus-js-client').catch(() => undefined)
+    // Without a service worker, as in a private window, the client cannot start offline.
+    if ('serviceWorker' in navigator) await navigator.serviceWorker.register('/worker.js').catch(() => undefined)
   }
 
   /** Syncs the workspaces with the server's session list. Returns true if a new session's cell was unavailable. */
@@ -105,6 +107,7 @@ export class AppModel implements T.App {
     const old = this.workspaces.find((o) => o.id === w.id)
     if (old) await old.stop()
     await w.start()
+    w.stream.setActive(this.#activity.active)
     const others = this.workspaces.filter((o) => o.id !== w.id)
     this.workspaces = [...others, w].sort((a, b) => a.name.localeCompare(b.name) || a.me.name.localeCompare(b.me.name))
     this.#saveSessions()
@@ -138,7 +141,7 @@ export class AppModel implements T.App {
     // The link is single-use. If the response is lost, a retry with the same key returns the same session.
     const key = idempotencyKey()
     const s = await this.#withRetry(() =>
-      this.#publicApi.post<WireSession>('/api/v1/sessions', { link, device: device() }, key),
+      this.#publicApi.post<WireSession>('/api/v1/sessions', { link, device: deviceName() }, key),
     )
     const w = await this.#openWorkspace(sessionInfoOf(s))
     this.ready = true
@@ -171,6 +174,7 @@ export class AppModel implements T.App {
     this.#saveSessions()
     await w.stop()
     w.drafts.clear()
+    w.uploads.clear()
     await this.env.deleteStore(nameOf(w.sessionInfo))
   }
 
@@ -184,20 +188,14 @@ export class AppModel implements T.App {
   }
 
   #onVisibilityChange = (): void => {
-    const visible = document.visibilityState === 'visible'
-    clearTimeout(this.#awayTimer)
-    if (visible) this.#wake()
-    else this.#awayTimer = setTimeout(() => this.#setActive(false), awayTimeoutMs)
-    if (visible) this.#setActive(true)
-  }
-
-  #setActive(active: boolean): void {
-    for (const w of this.workspaces) w.stream.active = active
+    if (document.visibilityState !== 'visible') return
+    this.#activity.onInput()
+    this.#wake()
   }
 
   close(): void {
     this.#closed = true
-    clearTimeout(this.#awayTimer)
+    this.#activity.stop()
     globalThis.removeEventListener?.('online', this.#onNetworkChange)
     globalThis.removeEventListener?.('offline', this.#onNetworkChange)
     globalThis.removeEventListener?.('pageshow', this.#wake)
@@ -220,25 +218,4 @@ function savedSessions(): SessionInfo[] {
   } catch {
     return []
   }
-}
-
-/** Returns a readable name for this browser and operating system. */
-function device(): string {
-  const agent = navigator.userAgent
-  const found = (names: [RegExp, string][]) => names.find(([is]) => is.test(agent))?.[1] ?? ''
-  const name = found([
-    [/Firefox/, 'Firefox'],
-    [/Edg\//, 'Edge'],
-    [/OPR\//, 'Opera'],
-    [/Chrome|Chromium/, 'Chrome'],
-    [/Safari/, 'Safari'],
-  ])
-  const system = found([
-    [/Android/, 'Android'],
-    [/iPhone|iPad/, 'iOS'],
-    [/Windows/, 'Windows'],
-    [/Mac OS/, 'macOS'],
-    [/Linux/, 'Linux'],
-  ])
-  return [name || 'Browser', system].filter(Boolean).join(', ')
 }

@@ -8,6 +8,7 @@ export class FakeUser implements T.User {
   displayName = $state('')
   title = $state('')
   timeZone = $state('')
+  avatar = $state('')
   admin = false
   inactive = false
   known = true
@@ -72,6 +73,7 @@ export class FakeChannel implements T.Channel {
 export class FakeMessage implements T.Message {
   id = $state('')
   text = $state('')
+  files = $state.raw<T.Message['files']>([])
   state = $state<T.MessageState>('sent')
   problem = $state<string>()
   replyCount = $state(0)
@@ -120,7 +122,7 @@ export class FakeMessage implements T.Message {
     Object.assign(this, { text, edited: Date.now(), version: this.version + 1 })
   }
   async delete() {
-    Object.assign(this, { text: '', deleted: true, reactions: [], pinnedBy: undefined, saved: false })
+    Object.assign(this, { text: '', files: [], deleted: true, reactions: [], pinnedBy: undefined, saved: false })
   }
   async react(name: string, on: boolean) {
     const me = this.channel.me.id
@@ -153,6 +155,9 @@ export class FakeAccount implements T.Account {
   }
   async updateProfile(change: Partial<T.Profile>) {
     Object.assign(this.me, change)
+  }
+  async setAvatar(picture: File | undefined) {
+    this.me.avatar = picture ? 'F1' : ''
   }
   async setStatus(status: T.UserStatus | undefined) {
     this.me.status = status

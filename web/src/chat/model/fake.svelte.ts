@@ -1,6 +1,7 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { parseBody } from './body'
 import { FakeAccount, FakeChannel, fakeFeed, FakeMessage, FakeUser } from './fake-entities.svelte'
+import { FakeAttachments, FakeFiles, FakeNotifications, FakeRetention, sampleFiles } from './fake-settings.svelte'
 import { ApiError } from './problem'
 import type * as T from './types'
 
@@ -47,6 +48,7 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
   typists = $state<T.User[]>([])
   nonMembers = $state.raw<readonly T.User[]>([])
   #draft = $state('')
+  attachments = new FakeAttachments()
   version = $state(0)
   firstUnread = ''
   constructor(
@@ -108,9 +110,10 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
     if (this.root) this.root.replyCount++
   }
   /** Posts a message. Text that starts with "fail" is rejected, to demonstrate the error state. */
-  post(text: string, { broadcast = false } = {}) {
+  post(text: string, { broadcast = false, files = [] }: T.PostOptions = {}) {
     const ws = this.workspace
     const m = ws.message(this.channel, ws.me, text, this.root?.id ?? '', Date.now())
+    m.files = files
     if (broadcast) ws.open(this.channel.id).add(ws.broadcast(m))
     // Priya is treated as a non-member of every channel.
     this.nonMembers = text.includes('@priya') ? [ws.user('U0015')] : []
@@ -160,6 +163,14 @@ class FakeWorkspace implements T.Workspace {
   count = 0
   me: FakeUser
   account: FakeAccount
+  session = 'S1'
+  notifications = new FakeNotifications()
+  retention = new FakeRetention()
+  files = new FakeFiles((channelId) =>
+    this.entries((m) => m.channelId === channelId).flatMap(({ message }) =>
+      message.files.map((file) => ({ file, author: message.author, time: message.time, message })),
+    ),
+  )
   constructor(
     readonly id: string,
     readonly slug: string,
@@ -210,6 +221,15 @@ class FakeWorkspace implements T.Workspace {
       this.all.push(c)
     }
     if (size.messages > 0 && size.channels > 1) this.addSamples(this.all[1]!)
+    if (size.messages > 0 && size.channels > 2) this.addFiles(this.all[2]!)
+  }
+  addFiles(c: FakeChannel) {
+    const { photo, tall, report, long } = sampleFiles
+    const add = (author: string, text: string, files: T.Message['files']) =>
+      c.all.push(Object.assign(this.message(c, this.user(author), text, '', Date.now() - minute), { files }))
+    this.userCache.get('U0002')!.avatar = tall.id
+    add('U0002', '', [{ ...photo, id: 'F5', name: 'view.jpg' }])
+    add('U0001', 'Photos and notes from the offsite', [photo, tall, report, long])
   }
   /** Adds direct conversations, and a message in each state to the given channel. */
   addSamples(c: FakeChannel) {

@@ -1,6 +1,6 @@
 import { createSubscriber } from 'svelte/reactivity'
 import { toApiError } from './problem'
-import type { Entry, Feed, Page } from './types'
+import type { Feed, Page } from './types'
 
 const refreshDelayMs = 300
 /** The maximum number of pages in memory, and of consecutive empty pages to skip. */
@@ -14,7 +14,7 @@ interface State<E> {
 }
 
 /** A paginated list that is loaded and refreshed only while a component displays it. */
-export class FeedModel<E extends Entry> implements Feed<E> {
+export class FeedModel<E> implements Feed<E> {
   #state = $state.raw<State<E>>({ entries: [], pages: 0 })
   /** Set while the feed is displayed. */
   #notify?: () => void
@@ -34,6 +34,7 @@ export class FeedModel<E extends Entry> implements Feed<E> {
   constructor(
     readonly fetchPage: (cursor?: string) => Promise<Page<E>>,
     readonly select: (entries: readonly E[]) => readonly E[],
+    readonly keyOf: (entry: E) => string,
   ) {}
 
   get #displayed(): State<E> {
@@ -80,10 +81,10 @@ export class FeedModel<E extends Entry> implements Feed<E> {
 
   /** Extends a state to the given number of pages, and further until it has a new entry. */
   async #load({ entries, pages, next }: State<E>, wanted: number): Promise<void> {
-    const all = new Map(entries.map((e) => [e.message.id, e]))
+    const all = new Map(entries.map((e) => [this.keyOf(e), e]))
     do {
       const page = await this.fetchPage(next)
-      for (const e of page.items) all.set(e.message.id, e)
+      for (const e of page.items) all.set(this.keyOf(e), e)
       next = page.next
       pages++
     } while (next && pages < pagesMax && (pages < wanted || all.size === entries.length))

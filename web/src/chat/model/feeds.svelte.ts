@@ -24,20 +24,25 @@ interface WireList {
 const pinListsMax = 12
 const recentMentionsMax = 20
 
+const messageId = (item: Item) => item.message.id
+
 /** The lists of threads, mentions, saved messages and pins. */
 export class Feeds {
   readonly threads = new FeedModel<Item>(
     (after) => this.#page('/api/v1/threads', after),
     (items) =>
       items.filter((e) => e.channel.isMember).map((e) => ({ ...e, latest: e.latest.filter((m) => !m.deleted) })),
+    messageId,
   )
   readonly mentions = new FeedModel<Item>(
     (after) => this.#page('/api/v1/mentions', after),
     (items) => this.#withRecent(items).filter((e) => e.channel.isMember && !e.message.deleted),
+    messageId,
   )
   readonly saved = new FeedModel<Item>(
     (after) => this.#savedPage(after),
     (items) => items.filter((e) => e.message.saved && !e.message.deleted),
+    messageId,
   )
   readonly #pins = new Map<string, FeedModel<Item>>()
   /** Mentions in top-level messages from the stream. No event reports when the server has indexed them. */
@@ -51,6 +56,7 @@ export class Feeds {
       new FeedModel<Item>(
         () => this.#page(`${channelPath(channelId)}/pins`),
         (items) => items.filter((e) => e.message.wire.pinned_by),
+        messageId,
       )
     this.#pins.delete(channelId)
     this.#pins.set(channelId, feed)

@@ -9,6 +9,8 @@ import type { Block, Message, MessageState, Reaction } from './types'
 import type { Posted, WireMessage } from './wire'
 import type { WorkspaceModel } from './workspace.svelte'
 
+const noFiles: Message['files'] = []
+
 export class MessageModel implements Message {
   readonly key: string
   readonly channelId: string
@@ -51,6 +53,9 @@ export class MessageModel implements Message {
   }
   get text() {
     return this.wire.text
+  }
+  get files() {
+    return this.wire.files ?? noFiles
   }
   get version() {
     return this.wire.version ?? 0

@@ -90,6 +90,15 @@ export class Messages {
     this.#byChannel.delete(channelId)
   }
 
+  /** Erases a channel's messages from before a time, including those that a component still holds. */
+  expire(channelId: string, before: number): void {
+    for (const m of this.#of(channelId)) {
+      if (m.time >= before) continue
+      m.wire = { ...tombstone(m.wire), reply_count: 0, deleted_reply_count: 0 }
+      this.#byChannel.get(channelId)?.delete(m.id)
+    }
+  }
+
   #of(channelId: string): MessageModel[] {
     return [...(this.#byChannel.get(channelId)?.values() ?? [])].flatMap((ref) => ref.deref() ?? [])
   }

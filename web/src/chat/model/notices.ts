@@ -1,4 +1,6 @@
+import { hasKeyword } from './keywords'
 import type { MessageModel } from './message.svelte'
+import { settingsMaxAgeMs } from './notifications.svelte'
 import type { Notice } from './types'
 import type { WorkspaceModel } from './workspace.svelte'
 
@@ -24,6 +26,7 @@ export class Notices {
     const channel = await this.ws.channelList.getOrFetch(m.channelId).catch(() => undefined)
     if (channel?.direct && (!m.threadRoot || m.broadcast || m.mentionsMe)) return this.#notify('direct', m)
     if (m.mentionsMe) return this.#notify('mention', m)
+    if (this.#isSelected('message', m)) return this.#notify('message', m)
     if (!m.threadRoot) return
     this.#waiting = [...this.#waiting.slice(1 - waitingMax), m]
     this.onThreadState(m.threadRoot)
@@ -37,8 +40,23 @@ export class Notices {
     this.#waiting = this.#waiting.filter((m) => m.threadRoot !== rootId)
   }
 
+  /** Applies the user's notification settings, or the server's defaults until they have loaded. */
+  #isSelected(kind: Notice['kind'], m: MessageModel): boolean {
+    const { settings } = this.ws.notifications
+    const level = settings?.channels[m.channelId] ?? settings?.level ?? 'mentions'
+    if (level === 'none') return false
+    if (kind === 'reply') return settings?.threads ?? true
+    if (kind !== 'message') return true
+    return (level === 'all' && (!m.threadRoot || m.broadcast)) || hasKeyword(m.text, settings?.keywords ?? [])
+  }
+
   async #notify(kind: Notice['kind'], message: MessageModel): Promise<void> {
-    const [paused] = await Promise.all([this.ws.account.isPaused(), this.ws.userCache.getOrFetch(message.author.id)])
+    const [paused] = await Promise.all([
+      this.ws.account.isPaused(),
+      this.ws.userCache.getOrFetch(message.author.id),
+      this.ws.notifications.load(settingsMaxAgeMs).catch(() => undefined),
+    ])
+    if (!this.#isSelected(kind, message)) return
     const channel = this.ws.channel(message.channelId)
     if (paused || !channel || channel.muted || message.deleted || Date.now() - message.time > maxAgeMs) return
     for (const listener of this.#listeners) listener({ kind, message, channel })

@@ -3,6 +3,7 @@ import { MessageModel } from './message.svelte'
 import { channelPath } from './paths'
 import { toApiError, ApiError } from './problem'
 import { Queue, type QueuedMessage } from './queue'
+import type { PostOptions } from './types'
 import type { Posted, WireMessage } from './wire'
 import type { WorkspaceModel } from './workspace.svelte'
 
@@ -62,6 +63,7 @@ export class Outbox {
       last_reply_ts: null,
       client_msg_id: r.id,
       broadcast: r.broadcast,
+      files: r.files,
     })
     m.state = r.problem ? 'failed' : 'sending'
     m.problem = r.problem
@@ -77,11 +79,11 @@ export class Outbox {
     this.#notifyTabs()
   }
 
-  add(channel: string, root: string, text: string, broadcast: boolean): MessageModel {
+  add(channel: string, root: string, text: string, { broadcast, files }: PostOptions): MessageModel {
     const now = Date.now()
     const random = crypto.getRandomValues(new Uint32Array(2)).join('-')
     const id = `${String(now).padStart(15, '0')}-${String(this.#count++).padStart(6, '0')}-${random}`
-    const row: QueuedMessage = { id, channel, root, text, broadcast, time: now }
+    const row: QueuedMessage = { id, channel, root, text, broadcast, files, time: now }
     const m = this.#toModel(row)
     this.items = [...this.items, m]
     void this.#queue
@@ -142,9 +144,11 @@ export class Outbox {
 
   #post(r: QueuedMessage): Promise<Posted> {
     const body = { text: r.text, client_msg_id: r.id, thread_root: r.root || undefined }
-    // Only the HTTP API supports broadcast replies.
-    if (r.broadcast) return this.ws.api.post(`${channelPath(r.channel)}/messages`, { ...body, broadcast: true })
-    return this.ws.stream.request({ type: 'post', channel_id: r.channel, ...body })
+    const file_ids = r.files?.length ? r.files.map((f) => f.id) : undefined
+    if (!r.broadcast && !file_ids) return this.ws.stream.request({ type: 'post', channel_id: r.channel, ...body })
+    // Only the HTTP API supports broadcast replies and files.
+    const path = `${channelPath(r.channel)}/messages`
+    return this.ws.api.post(path, { ...body, broadcast: r.broadcast || undefined, file_ids })
   }
 
   async #send(r: QueuedMessage): Promise<void> {

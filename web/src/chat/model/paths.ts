@@ -5,3 +5,13 @@ export function channelPath(channelId: string): string {
 export function messagePath(channelId: string, messageId: string): string {
   return `${channelPath(channelId)}/messages/${encodeURIComponent(messageId)}`
 }
+
+export function filePath(fileId: string): string {
+  return `/api/v1/files/${encodeURIComponent(fileId)}`
+}
+
+export const uploadsPath = '/api/v1/uploads'
+
+export function uploadPath(id: string): string {
+  return `${uploadsPath}/${encodeURIComponent(id)}`
+}

@@ -1,3 +1,4 @@
+import type { StoredFile } from './file-types'
 import type { Row, Store, Table } from './store'
 
 /** A queued message. Its ID is both its sort key and its idempotency key. */
@@ -6,6 +7,7 @@ export interface QueuedMessage extends Row {
   root: string
   text: string
   broadcast?: boolean
+  files?: readonly StoredFile[]
   time: number
   /** The time of the first send attempt. Retries are safe only while the server retains the idempotency key. */
   tried?: number

@@ -54,7 +54,7 @@ export class Stream {
   #failures = 0
   #retryTimer?: ReturnType<typeof setTimeout>
   #sessionCheck?: Promise<undefined>
-  active = true
+  #active = true
 
   constructor(
     readonly api: Api,
@@ -99,10 +99,16 @@ export class Stream {
       return
     }
     const lastReceivedAt = conn.lastReceivedAt
-    conn.ping(this.active)
+    conn.ping(this.#active)
     setTimeout(() => {
       if (this.#conn === conn && conn.lastReceivedAt === lastReceivedAt) this.#dial(true)
     }, probeTimeoutMs)
+  }
+
+  /** Reports to the server whether the user is active. */
+  setActive(active: boolean): void {
+    if (active !== this.#active) this.#conn?.ping(active)
+    this.#active = active
   }
 
   /** Sends a frame that needs no response. The frame is dropped while disconnected. */
@@ -145,7 +151,7 @@ export class Stream {
     else if (slept) this.wake()
     else if (conn?.isUnresponsive(now)) {
       this.#drop(conn)
-    } else if (conn && now - conn.lastPingAt >= pingIntervalMs) conn.ping(this.active)
+    } else if (conn && now - conn.lastPingAt >= pingIntervalMs) conn.ping(this.#active)
   }
 
   /** Dials the edges for a new connection. The current one stays in use until the new one receives hello. */

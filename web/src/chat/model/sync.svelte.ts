@@ -1,3 +1,4 @@
+import { settingsMaxAgeMs } from './notifications.svelte'
 import type { Listener } from './stream'
 import type { Status } from './types'
 import { isMessageChange, userCursor, type Change, type ChannelChange, type Hello, type MessageChange } from './wire'
@@ -10,6 +11,8 @@ const maxReplayPerChannel = 500
 const maxReplayTotal = 5_000
 /** How often to check whether the failover key needs renewal. */
 const keyCheckIntervalMs = 5 * 60_000
+/** A new retention period causes a burst of events, which share one reload per this interval. */
+const expiryBatchMs = 500
 
 /** Runs a workspace's stream, tracks its status and routes its events to the other parts of the model. */
 export class Sync implements Listener {
@@ -18,6 +21,8 @@ export class Sync implements Listener {
   browserOffline = $state(false)
   #disconnectTimer?: ReturnType<typeof setTimeout>
   #keyTimer?: ReturnType<typeof setInterval>
+  /** The latest retention cutoff of each channel that waits for its reload. */
+  readonly #expiring = new Map<string, number>()
 
   constructor(readonly ws: WorkspaceModel) {}
 
@@ -99,6 +104,8 @@ export class Sync implements Listener {
     void ws.userCache.refresh(ws.me.id)
     ws.threads.invalidate()
     ws.feeds.invalidate()
+    ws.files.invalidate()
+    void ws.notifications.load(settingsMaxAgeMs).catch(() => undefined)
     void ws.inbox.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
     for (const t of ws.timelines.all) t.retry()
@@ -107,6 +114,7 @@ export class Sync implements Listener {
   change(e: Change, replayed: boolean): void {
     const { ws } = this
     ws.feeds.onEvent(e)
+    ws.files.onEvent(e)
     if (isMessageChange(e)) return this.#message(e, replayed)
     switch (e.type) {
       case 'channel':
@@ -128,10 +136,13 @@ export class Sync implements Listener {
         return ws.account.apply(e)
       case 'user_updated':
         return void ws.userCache.update([e.user])
+      case 'messages_expired':
+        return this.#scheduleExpiry(e.channel_id, Date.parse(e.before_ts))
       case 'reset':
         ws.cache.drop(e.channel_id)
         this.#reload(e.channel_id)
         ws.feeds.invalidate()
+        ws.files.invalidate()
         return void ws.channelList.load().catch(() => undefined)
       default: {
         // Never store a cursor past a change that only a later client can apply.
@@ -172,6 +183,28 @@ export class Sync implements Listener {
     this.#reload(e.channel_id)
     ws.feeds.invalidate()
     ws.readState.scheduleRefetch()
+  }
+
+  #scheduleExpiry(channelId: string, before: number): void {
+    this.ws.cache.drop(channelId)
+    if (!this.#expiring.has(channelId)) setTimeout(() => this.#expire(channelId), expiryBatchMs)
+    this.#expiring.set(channelId, before)
+  }
+
+  /** Discards the messages that the retention period has removed, and reloads the others. */
+  #expire(channelId: string): void {
+    const { ws } = this
+    const before = this.#expiring.get(channelId) ?? 0
+    this.#expiring.delete(channelId)
+    ws.cache.drop(channelId)
+    ws.messages.expire(channelId, before)
+    ws.messages.invalidate(channelId)
+    for (const t of ws.timelines.of(channelId)) t.expire(before)
+    ws.feeds.invalidate()
+    ws.files.invalidate()
+    ws.readState.scheduleRefetch()
+    if (ws.threads.unread.some((t) => t.channel_id === channelId)) void ws.inbox.load().catch(() => undefined)
+    if (ws.retention.get(channelId)) void ws.retention.load(channelId).catch(() => undefined)
   }
 
   /** Removes a channel's messages from memory and from the cache. */

@@ -1,8 +1,9 @@
 import type { ChannelModel } from './channel.svelte'
+import type { Attachments } from './file-types'
 import type { MessageModel } from './message.svelte'
 import type { UserModel } from './user.svelte'
 import { toApiError } from './problem'
-import type { Message, ChannelTimeline, Thread, User } from './types'
+import type { Message, ChannelTimeline, PostOptions, Thread, User } from './types'
 
 /** A contiguous range of messages, oldest first, and whether more exist before and after it. */
 export interface MessageRange<M = MessageModel> {
@@ -30,7 +31,7 @@ export interface Source {
   /** Returns the seq of a thread's last read reply, or undefined if it has no unread replies. */
   lastReadReply(t: TimelineModel): number | undefined
   pending(t: TimelineModel): readonly MessageModel[]
-  send(t: TimelineModel, text: string, broadcast: boolean): void
+  send(t: TimelineModel, text: string, options: PostOptions): void
   sendTyping(t: TimelineModel): void
   typists(t: TimelineModel): readonly UserModel[]
   mark(t: TimelineModel, messageId: string): void
@@ -84,6 +85,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     readonly channel: ChannelModel,
     readonly rootId: string,
     draft: string,
+    readonly attachments: Attachments,
   ) {
     this.#draft = draft
   }
@@ -161,7 +163,8 @@ export class TimelineModel implements ChannelTimeline, Thread {
   async #toUnread(): Promise<boolean> {
     const { unread, lastRead } = this.channel
     if (this.rootId || unread === 0) return false
-    return (lastRead ? this.around(lastRead) : this.#countBack(unread)).then(
+    const expired = (err: unknown) => (isNotFound(err) ? this.#countBack(unread) : Promise.reject(err))
+    return (lastRead ? this.around(lastRead).catch(expired) : this.#countBack(unread)).then(
       () => true,
       () => false,
     )
@@ -285,7 +288,8 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const page = s.messages
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
     const touches = join && this.#sent.some((m) => m.seq === from - 1) // the window adjoins or overlaps the page
-    const before = touches ? this.#sent.filter((m) => m.seq < from) : []
+    // If the history starts with this page, earlier messages in the window have expired.
+    const before = touches && s.before ? this.#sent.filter((m) => m.seq < from) : []
     const all = [...before, ...page, ...(touches ? this.#sent.filter((m) => m.seq > to) : [])]
     this.#sent = all.slice(-capacity(all))
     this.atStart = all.length <= capacity(all) && (before.length > 0 ? this.atStart : !s.before)
@@ -358,9 +362,40 @@ export class TimelineModel implements ChannelTimeline, Thread {
       const at = this.#sent.findLastIndex((m) => m.stale)
       const [m, next] = [this.#sent[at], this.#sent[at + 1]]
       if (this.atEnd && (n === 0 || (m && !next))) await this.#refreshEnd()
-      else if (m) await this.source.load(this, next ? { before: next.id } : { around: m.id }, pageMax)
+      else if (m) await this.#refreshUpTo(m, next)
       else return void (this.stale = false)
     }
+  }
+
+  /** Reloads the page that ends with `m`, and drops the messages that expired while the stream skipped changes. */
+  async #refreshUpTo(m: MessageModel, next: MessageModel | undefined): Promise<void> {
+    try {
+      const page = await this.source.load(this, next ? { before: next.id } : { around: m.id }, pageMax)
+      const oldest = page.messages[0] ?? next
+      if (page.before || !oldest || !this.#sent.some((s) => s.seq < oldest.seq)) return
+      this.#sent = this.#sent.filter((s) => s.seq >= oldest.seq)
+      this.atStart = true
+    } catch (err) {
+      if (!isNotFound(err)) throw err
+      this.#restart()
+    }
+  }
+
+  /** Handles the removal of all messages from before a time. */
+  expire(before: number): void {
+    if (this.#sent.some((m) => m.time >= before) && !(this.root && this.root.time < before)) {
+      // The history can now start with the tombstones of threads that have newer replies.
+      if (this.#sent.some((m) => m.time < before)) this.atStart = false
+      this.#sent = this.#sent.filter((m) => m.time >= before)
+      this.invalidate()
+      this.#fill()
+    } else if (this.#loaded) this.#restart()
+  }
+
+  /** Replaces the window with the newest messages. */
+  #restart(): void {
+    this.clear()
+    this.retry()
   }
 
   async #refreshEnd(): Promise<void> {
@@ -370,7 +405,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     else this.atEnd = false
   }
 
-  /** Empties the timeline, because the user has lost access to the channel. */
+  /** Empties the timeline, because its messages have expired or the user has lost access to the channel. */
   clear(): void {
     this.#generation++
     this.#sent = []
@@ -387,9 +422,9 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#findUnread()
   }
 
-  post(text: string, { broadcast = false } = {}): void {
+  post(text: string, { broadcast = false, files }: PostOptions = {}): void {
     this.keepUnread = false
-    this.source.send(this, text, broadcast && this.rootId !== '')
+    this.source.send(this, text, { broadcast: broadcast && this.rootId !== '', files })
     void this.toEnd().catch(() => undefined)
   }
 
@@ -400,6 +435,10 @@ export class TimelineModel implements ChannelTimeline, Thread {
   markRead(messageId: string): void {
     if (messageId && !this.keepUnread) this.source.mark(this, messageId)
   }
+}
+
+function isNotFound(err: unknown): boolean {
+  return toApiError(err).kind === 'not_found'
 }
 
 function capacity(messages: readonly MessageModel[]): number {

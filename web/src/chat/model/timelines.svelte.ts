@@ -2,6 +2,7 @@ import { tailId } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import { loadHistory, loadReplies, type Position } from './history'
 import type { MessageModel } from './message.svelte'
+import type { PostOptions } from './types'
 import type { UserModel } from './user.svelte'
 import { TimelineModel, type Source, type MessageRange } from './timeline.svelte'
 import type { WorkspaceModel } from './workspace.svelte'
@@ -27,7 +28,8 @@ export class Timelines implements Source {
   /** Returns a timeline, creating it if necessary, and marks it as recently used. */
   getOrCreate(channel: ChannelModel, rootId = ''): TimelineModel {
     const id = tailId(channel.id, rootId)
-    const room = this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this.ws.drafts.get(id))
+    const room =
+      this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this.ws.drafts.get(id), this.ws.uploads.of(id))
     this.#open.delete(id)
     this.#open.set(id, room)
     if (this.#open.size > maxTimelines) this.#open.delete(this.#open.keys().next().value ?? '')
@@ -70,8 +72,8 @@ export class Timelines implements Source {
     return this.ws.outbox.items.filter((m) => m.channelId === t.channel.id && m.threadRoot === t.rootId)
   }
 
-  send(t: TimelineModel, text: string, broadcast: boolean): void {
-    this.ws.outbox.add(t.channel.id, t.rootId, text, broadcast)
+  send(t: TimelineModel, text: string, options: PostOptions): void {
+    this.ws.outbox.add(t.channel.id, t.rootId, text, options)
     this.#typingSentAt = 0
     t.nonMembers = []
     if (t.channel.direct || !text.includes('@')) return
@@ -161,6 +163,8 @@ export class Timelines implements Source {
 
   draft(t: TimelineModel, text: string): void {
     this.ws.drafts.set(tailId(t.channel.id, t.rootId), text)
+    // A message that waited for uploads can clear the draft of a timeline that has been evicted and reopened since.
+    this.get(t.channel.id, t.rootId)?.applyRemoteDraft(text)
     if (!t.rootId) t.channel.hasDraft = text.trim() !== ''
   }
 }

@@ -6,6 +6,8 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
+import type { Attachments, Files, StoredFile } from './file-types'
+import type { Notifications, Retention } from './policy-types'
 
 /** The root of the model, with one workspace per session in this browser. */
 export interface App {
@@ -57,6 +59,8 @@ export type Status = 'starting' | 'online' | 'reconnecting' | 'offline' | 'signe
 export interface Workspace {
   /** Combines the workspace and user IDs, because two users can sign in to one workspace in the same browser. */
   readonly id: string
+  /** The ID of this browser's session. */
+  readonly session: string
   readonly slug: string
   readonly name: string
   readonly me: User
@@ -75,6 +79,9 @@ export interface Workspace {
   /** Unsent and rejected messages in all channels. */
   readonly unsent: readonly Message[]
   readonly account: Account
+  readonly files: Files
+  readonly notifications: Notifications
+  readonly retention: Retention
 
   /** The followed threads, with the latest reply first. */
   readonly threadList: Feed<ThreadEntry>
@@ -127,7 +134,7 @@ export interface Workspace {
   revokeSession(id: string): Promise<void>
 
   /**
-   * Subscribes to mentions, direct messages and replies in followed threads, except during do not disturb. Returns a
+   * Subscribes to the messages that the user's notification settings select, except during do not disturb. Returns a
    * function that unsubscribes.
    */
   onNotice(listener: (notice: Notice) => void): () => void
@@ -174,6 +181,8 @@ export interface Account {
   /** Applies the change immediately, and reverts it if the request fails. */
   setPreferences(change: Partial<Preferences>): Promise<void>
   updateProfile(change: Partial<Profile>): Promise<void>
+  /** Uploads a profile picture, or removes it if the argument is undefined. */
+  setAvatar(picture: File | undefined): Promise<void>
   /** Sets the status, or clears it if the argument is undefined. */
   setStatus(status: UserStatus | undefined): Promise<void>
   /** True if the user has chosen to appear away. */
@@ -189,8 +198,9 @@ export interface Account {
 export interface Preferences {
   /** If false, Ctrl+Enter sends and Enter inserts a newline. */
   readonly enterSends: boolean
-  /** This and the following preferences are undefined until the user makes a choice. */
+  /** Set by earlier clients. It applies to browsers in which the user has not turned notifications on or off. */
   readonly notices?: 'mentions' | 'none'
+  /** This and the following preference are undefined until the user makes a choice. */
   readonly theme?: string
   readonly language?: string
 }
@@ -238,6 +248,8 @@ export interface User extends Profile {
   readonly presence: Presence
   /** Undefined if the user has no status or it has expired. */
   readonly status: UserStatus | undefined
+  /** The file ID of the profile picture, or ''. */
+  readonly avatar: string
   readonly admin: boolean
   readonly inactive: boolean
   /** False while the name is being loaded. */
@@ -302,6 +314,8 @@ export interface Message {
   readonly text: string
   /** The parsed text (see `Block`), computed on first access. */
   readonly body: readonly Block[]
+  /** A message with files can have empty text. */
+  readonly files: readonly StoredFile[]
   readonly state: MessageState
   /** The error message if sending failed. */
   readonly problem?: string
@@ -322,7 +336,7 @@ export interface Message {
   readonly edited: number
   /** Changes with every edit. */
   readonly version: number
-  /** A deleted message has no text. Timelines omit it unless it has replies, and feeds unless it is a thread's root. */
+  /** A deleted message is empty. Timelines omit it unless it has replies, and feeds unless it is a thread's root. */
   readonly deleted: boolean
   readonly reactions: readonly Reaction[]
   readonly pinnedBy: User | undefined
@@ -377,7 +391,7 @@ export interface Timeline {
   atBottom: boolean
 
   /** Queues a message and shows it immediately as `sending`. `broadcast` also sends a reply to the channel. */
-  post(text: string, options?: { broadcast?: boolean }): void
+  post(text: string, options?: PostOptions): void
   /** The users whom the last post mentioned but who are not in the channel. Assign `[]` to dismiss the hint. */
   nonMembers: readonly User[]
   /** Sends a rate-limited typing indicator. Call it on every keystroke. */
@@ -385,8 +399,14 @@ export interface Timeline {
   readonly typists: readonly User[]
   /** The unsent text. It persists across reloads. */
   draft: string
+  readonly attachments: Attachments
   /** Marks everything up to this message as read. The read position only moves forward. */
   markRead(messageId: string): void
+}
+
+export interface PostOptions {
+  readonly broadcast?: boolean
+  readonly files?: readonly StoredFile[]
 }
 
 export interface ChannelTimeline extends Timeline {
@@ -462,7 +482,7 @@ export interface Device {
 }
 
 export interface Notice {
-  readonly kind: 'mention' | 'reply' | 'direct'
+  readonly kind: 'mention' | 'reply' | 'direct' | 'message'
   readonly message: Message
   readonly channel: Channel
 }

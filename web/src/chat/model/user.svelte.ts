@@ -64,6 +64,9 @@ export class UserModel implements User {
   get timeZone() {
     return this.state.profile?.time_zone ?? ''
   }
+  get avatar() {
+    return this.state.profile?.avatar_file_id ?? ''
+  }
   get admin() {
     return this.state.profile?.admin ?? false
   }

@@ -1,4 +1,6 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
+import type { StoredFile } from './file-types'
+import type { NotificationLevel, RetentionPeriod } from './policy-types'
 import type { ChannelSettings, Presence, Schedule } from './types'
 
 export interface WireMessage {
@@ -23,6 +25,35 @@ export interface WireMessage {
   pinned_by?: string
   broadcast?: boolean
   broadcast_of?: { message_id: string; thread_root: string }
+  files?: readonly StoredFile[]
+}
+
+export interface WireFileInfo extends StoredFile {
+  user_id: string
+  ts: string
+  message_id?: string
+  thread_root?: string
+}
+
+export interface WireNotificationSettings {
+  level: NotificationLevel
+  keywords?: string[]
+  threads: boolean
+  email: boolean
+  channels?: Record<string, NotificationLevel>
+  email_address?: string
+  email_available: boolean
+  vapid_public_key: string
+  hide_text: boolean
+}
+
+export interface WireRetentionResult extends RetentionPeriod {
+  channels?: number
+  messages?: number
+  files?: number
+  file_bytes?: number
+  at_least?: boolean
+  next?: string
 }
 
 export interface WireReaction {
@@ -56,6 +87,7 @@ export interface WireUser {
   status_text?: string
   status_emoji?: string
   status_expires_ts?: string
+  avatar_file_id?: string
   profile_version?: number
 }
 
@@ -212,6 +244,8 @@ export type Change =
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'typing'; channel_id: string; user_id: string }
   | { type: 'presence'; user_id?: string; status: 'online' | 'away' | 'offline' | 'unknown' }
+  /** The retention period has removed the channel's messages from before `before_ts`. */
+  | { type: 'messages_expired'; channel_id: string; rev: number; before_ts: string }
   /** The client missed more changes than the server will replay, so the channel's cache is stale. */
   | { type: 'reset'; channel_id: string; rev: number }
 

@@ -6,14 +6,17 @@ import type { ChannelModel } from './channel.svelte'
 import { Channels } from './channels.svelte'
 import { Drafts } from './drafts'
 import { Feeds } from './feeds.svelte'
+import { FilesModel } from './files'
 import { Inbox } from './inbox.svelte'
 import { Lookup } from './lookup'
 import { Messages } from './messages'
 import { Notices } from './notices'
+import { NotificationsModel } from './notifications.svelte'
 import { Outbox, type Lock } from './outbox.svelte'
 import { channelPath } from './paths'
 import { PresenceSubscription } from './presence'
 import { ReadState } from './readstate'
+import { RetentionModel } from './retention.svelte'
 import { search } from './search'
 import type { Store } from './store'
 import { Stream } from './stream'
@@ -22,6 +25,7 @@ import { Threads } from './threads.svelte'
 import type { TimelineModel } from './timeline.svelte'
 import { Timelines } from './timelines.svelte'
 import type * as T from './types'
+import { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
 import { UserCache } from './users.svelte'
 import type { WireChannel, WirePage, WireSession } from './wire'
@@ -44,15 +48,19 @@ export class WorkspaceModel implements T.Workspace {
   readonly account: AccountModel = new AccountModel(this)
   readonly channelList: Channels = new Channels(this)
   readonly feeds: Feeds = new Feeds(this)
+  readonly files: FilesModel = new FilesModel(this)
   readonly inbox: Inbox = new Inbox(this)
   readonly lookup: Lookup = new Lookup(this)
   readonly messages: Messages = new Messages(this)
   readonly notices: Notices = new Notices(this)
+  readonly notifications: NotificationsModel = new NotificationsModel(this)
   readonly presence: PresenceSubscription = new PresenceSubscription(this)
   readonly readState: ReadState = new ReadState(this)
+  readonly retention: RetentionModel = new RetentionModel(this)
   readonly sync: Sync = new Sync(this)
   readonly threads: Threads = new Threads(this)
   readonly timelines: Timelines = new Timelines(this)
+  readonly uploads: Uploads = new Uploads(this)
   readonly userCache: UserCache
   readonly me: UserModel
   readonly stream: Stream
@@ -89,6 +97,9 @@ export class WorkspaceModel implements T.Workspace {
   get id() {
     return idOf(this.sessionInfo)
   }
+  get session() {
+    return this.sessionInfo.session
+  }
   get slug() {
     return this.sessionInfo.workspace.slug
   }
@@ -124,6 +135,8 @@ export class WorkspaceModel implements T.Workspace {
     this.presence.stop()
     this.readState.stop()
     this.drafts.close()
+    this.uploads.stop()
+    this.files.close()
     await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
     this.tabs.close()
     this.store.close()

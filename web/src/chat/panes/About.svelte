@@ -5,6 +5,7 @@
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import RetentionNote from '../channel/RetentionNote.svelte'
   import { channelLabel } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Channel, User, Workspace } from '../model/types'
@@ -12,6 +13,7 @@
   import { t } from '../t'
   import { dayName } from '../time'
   import ChannelActions from './ChannelActions.svelte'
+  import ChannelNotifications from './ChannelNotifications.svelte'
   import Pane from './Pane.svelte'
 
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
@@ -77,7 +79,9 @@
       {#if channel.announcement}{t.announcementHint}{/if}
       {t.since(dayName(channel.created))}
     </p>
+    <RetentionNote {workspace} channelId={channel.id} editable={workspace.me.admin && !channel.direct} />
     <ChannelActions {workspace} {channel} />
+    {#if channel.isMember && !channel.archived}<ChannelNotifications {workspace} {channel} />{/if}
 
     {#if canManageMembers}
       <Field label={t.invite} placeholder={t.name} type="search" bind:value={inviteQuery} />
@@ -133,6 +137,7 @@
   .content {
     display: grid;
     grid-template-columns: minmax(0, 1fr);
+    grid-auto-rows: max-content;
     flex: 1;
     align-content: start;
     gap: var(--s3);

@@ -46,6 +46,7 @@
 
 <style>
   .pane {
+    position: relative;
     display: flex;
     flex-direction: column;
     min-width: 0;

@@ -17,7 +17,7 @@
 </script>
 
 <Pane title={t.pinnedMessages} about={channelLabel(channel)}>
-  <FeedList {feed} icon={Pin} empty={t.noPins} hint={t.noPinsHint}>
+  <FeedList {feed} key={(entry) => entry.message.id} icon={Pin} empty={t.noPins} hint={t.noPinsHint}>
     {#snippet row(entry)}
       <Result {entry}>
         {#if channel.canReply}

@@ -27,6 +27,8 @@
     item(t.inDirects, 'is:dm '),
     item(t.inThreads, 'is:thread '),
     'line' as const,
+    item(t.hasFile, 'has:file '),
+    item(t.hasImage, 'has:image '),
     item(t.hasLink, 'has:link '),
     item(t.hasReaction, 'has:reaction '),
     item(t.hasPin, 'has:pin '),

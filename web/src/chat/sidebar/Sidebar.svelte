@@ -7,6 +7,7 @@
   import { isUnread, markAllRead } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
+  import { unsubscribe } from '../push'
   import { views } from '../route'
   import Status from '../Status.svelte'
   import { t } from '../t'
@@ -26,8 +27,10 @@
   const counts = $derived({ threads: workspace.unreadThreads, mentions: workspace.unreadMentions, saved: 0 })
 
   function signOut() {
-    const { id, name } = workspace
-    nav.confirm({ title: t.signOut, text: t.confirmSignOut(name), action: t.signOut, run: () => nav.app.signOut(id) })
+    const ws = workspace
+    // Removing the device needs the session, so it comes first.
+    const run = () => unsubscribe(ws).finally(() => nav.app.signOut(ws.id))
+    nav.confirm({ title: t.signOut, text: t.confirmSignOut(ws.name), action: t.signOut, run })
   }
 </script>
 
@@ -44,6 +47,8 @@
         { label: t.markAllRead, onselect: () => markAllRead(nav) },
         'line',
         { label: t.preferences, onselect: () => (nav.dialog = 'preferences') },
+        { label: t.notify, onselect: () => (nav.dialog = 'notifications') },
+        ...(workspace.me.admin ? [{ label: t.workspaceSettings, onselect: () => (nav.dialog = 'workspace') }] : []),
         { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
         { label: t.keys, onselect: () => (nav.dialog = 'keys') },
         'line',

@@ -1,4 +1,4 @@
-import type { WireDnd, WireInbox, WireMessage, WireThreadState } from '../wire'
+import type { WireDnd, WireInbox, WireMessage, WireNotificationSettings, WireThreadState } from '../wire'
 import type { Server } from './server'
 
 /** One user's state on the fake server. See docs/api/read-state.md and docs/api/presence.md. */
@@ -10,6 +10,14 @@ export class Account {
   readonly preferences: Record<string, unknown> = {}
   readonly #threads = new Map<WireMessage, { following: boolean; read: number }>()
   dnd: WireDnd = { active: false }
+  readonly notifications: WireNotificationSettings = {
+    level: 'mentions',
+    threads: true,
+    email: false,
+    email_available: false,
+    vapid_public_key: '',
+    hide_text: false,
+  }
   urev = 1
 
   constructor(
@@ -90,6 +98,8 @@ export class Account {
     switch (path.at(-1)) {
       case 'inbox':
         return this.#inbox()
+      case 'settings':
+        return this.notifications
       case 'mute':
         return this.#toggle(this.muted, channelId, method)
       case 'save':

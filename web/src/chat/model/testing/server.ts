@@ -174,7 +174,14 @@ export class Server {
   }
 
   /** Posts a message and delivers it to subscribers. A repeated key returns the original message. */
-  post(channelId: string, userId: string, text: string, root = '', key = ''): WireMessage {
+  post(
+    channelId: string,
+    userId: string,
+    text: string,
+    root = '',
+    key = '',
+    files?: WireMessage['files'],
+  ): WireMessage {
     const room = this.room(channelId)
     const done = key && room.keys.get(`${userId}/${key}`)
     if (done) return done
@@ -188,6 +195,7 @@ export class Server {
       ts: this.#ts(),
       user_id: userId,
       text,
+      files,
       thread_root: root || null,
       reply_count: 0,
       last_reply_ts: null,
@@ -205,6 +213,13 @@ export class Server {
     const parent = this.messages.get(root)
     if (parent) for (const user of room.members) this.account(user).onReply(parent, m)
     return m
+  }
+
+  /** Removes a channel's messages from before a time, as a retention period does. */
+  expire(channelId: string, before: number): void {
+    for (const m of this.room(channelId).messages) if (Date.parse(m.ts) < before) this.messages.delete(m.message_id)
+    const before_ts = new Date(before).toISOString()
+    this.append(channelId, { type: 'messages_expired', channel_id: channelId, rev: 0, before_ts })
   }
 
   room(id: string): Room {
@@ -323,13 +338,26 @@ export class Server {
     if (part === 'members') return { user_ids: [...room.members] }
     if (part === 'close') return this.setClosed(id, userId, true)
     if (part === 'pins') return { messages: room.messages.filter((m) => m.pinned_by) }
-    if (!messageId) return page(room.messages, q)
+    // A deleted message keeps its files here, because the server removes them in the background.
+    if (part === 'files') return { files: room.messages.flatMap((m) => m.files?.map((f) => ({ ...m, ...f })) ?? []) }
+    if (!messageId && method === 'POST') return this.#postFiles(id, userId, body)
+    if (!messageId)
+      return page(
+        room.messages.filter((m) => this.messages.has(m.message_id)),
+        q,
+      )
     const m = this.messages.get(messageId)
     if (!m) return { kind: 'not_found', detail: 'message not found' }
     if (method === 'GET')
       return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
     if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
     return this.amend.handle(method, m, parts.slice(4), userId, body)
+  }
+
+  #postFiles(channelId: string, userId: string, body: Record<string, unknown>): object {
+    const files = (body.file_ids as string[]).map((id) => ({ id, name: id, type: 'text/plain', size: 1 }))
+    const m = this.post(channelId, userId, String(body.text), '', String(body.client_msg_id), files)
+    return { ...m, rev: m.version }
   }
 
   channelsOf(userId: string, closed = false): Room[] {

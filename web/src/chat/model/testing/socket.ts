@@ -11,6 +11,8 @@ export class Socket {
   readonly edge: string
   readonly session: string
   userId = ''
+  /** Whether the last ping reported the user as active. */
+  active = true
   subscribed: string[] = []
   /** The last rev delivered for each channel. Empty until the client resumes. */
   readonly cursors = new Map<string, number>()
@@ -85,6 +87,7 @@ export class Socket {
           })),
         })
       case 'ping':
+        this.active = !!f.active
         return this.emit({ type: 'pong', id })
       case 'typing_start':
         for (const s of this.server.sockets)

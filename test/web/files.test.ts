@@ -1,0 +1,135 @@
+import { createHash, randomBytes } from 'node:crypto'
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Browser, Locator } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { Cluster, FaultProxy } from './cluster'
+import { openBrowser, User } from './user'
+
+/** Ann, at a European edge, shares files with Bob, at the American edge. */
+const cluster = new Cluster()
+const timeout = 30_000
+let browser: Browser
+let ann: User
+let bob: User
+
+beforeAll(async () => {
+  await Promise.all([cluster.start(), openBrowser().then((b) => (browser = b))])
+  bob = await enter('bob', 'us')
+})
+
+afterEach(async () => {
+  await ann.close()
+  expect([...ann.errors, ...bob.errors.splice(0)]).toEqual([])
+})
+
+afterAll(async () => {
+  await browser?.close()
+  await cluster.stop()
+})
+
+async function enter(name: string, region = 'eu', at = '') {
+  const user = await User.createSignedIn(browser, await cluster.link(name, region, at))
+  await user.open('general')
+  return user
+}
+
+const journey = (name: string, steps: () => Promise<void>) => test(name, steps, 6 * timeout)
+const button = (u: User, name: string) => u.page.getByRole('button', { name, exact: true })
+const attach = (u: User, name: string, buffer: Buffer) =>
+  u.messages.locator('input[type=file]').setInputFiles({ name, mimeType: 'application/octet-stream', buffer })
+const hash = (data: Buffer) => createHash('sha256').update(data).digest('hex')
+
+/** Returns a JPEG of the given width. */
+const photo = (width: number) => bob.page.screenshot({ type: 'jpeg', clip: { x: 0, y: 0, width, height: 600 } })
+
+/** Polls the width of the last image in `scope`, which is 0 until the browser has decoded it. */
+function decodedWidth(scope: Locator) {
+  const image = scope.locator('img').last()
+  return expect.poll(() => image.evaluate((img: HTMLImageElement) => img.naturalWidth), { timeout })
+}
+
+/** Downloads a file, and returns its name and hash. */
+async function download(u: User, name: string) {
+  const [file] = await Promise.all([u.page.waitForEvent('download'), button(u, `Download ${name}`).click()])
+  return [file.suggestedFilename(), hash(readFileSync(await file.path()))]
+}
+
+journey('a photo posted in one region opens in the other, also after a move', async () => {
+  ann = await enter('ann')
+  const name = '<b>Grüße & "猫".jpg'
+  await attach(ann, name, await photo(1200))
+  await ann.composer.press('Enter')
+  await decodedWidth(button(bob, `View ${name}`)).toBeGreaterThan(0)
+
+  // One photo is posted before the move, and one is only uploaded.
+  await attach(ann, 'second.jpg', await photo(1000))
+  await button(ann, 'Remove second.jpg').waitFor()
+  await cluster.move(cluster.info.workspaces[0]?.cell === 'us-1' ? 'eu-1' : 'us-1')
+  await ann.post('one more')
+  await bob.sees('one more')
+  await button(bob, 'Files').click()
+  await bob.pane.getByTitle('second.jpg', { exact: true }).click()
+  const viewer = bob.page.getByRole('dialog')
+  await decodedWidth(viewer).toBe(1000)
+  await bob.page.keyboard.press('ArrowRight')
+  await viewer.getByRole('heading', { name }).waitFor()
+  await decodedWidth(viewer).toBe(1200)
+  await bob.page.keyboard.press('Escape')
+
+  const message = ann.messages.getByRole('article').filter({ hasText: 'one more' })
+  await message.focus()
+  await message.press('Delete')
+  await button(ann, 'Delete').click()
+  await bob.pane.getByTitle('second.jpg', { exact: true }).waitFor({ state: 'detached' })
+  await expect.poll(() => bob.storedData(), { timeout }).not.toContain('second.jpg')
+  await bob.pane.getByRole('button', { name: 'Close' }).click()
+
+  await ann.page.getByRole('button', { name: /^Your account/ }).click()
+  await ann.page.getByRole('menuitem', { name: 'Edit profile' }).click()
+  const picture = { name: 'me.jpg', mimeType: 'image/jpeg', buffer: await photo(600) }
+  await ann.page.getByRole('dialog').locator('input[type=file]').setInputFiles(picture)
+  await decodedWidth(bob.messages.locator('.avatar')).toBeGreaterThan(0)
+  await button(ann, 'Remove picture').click()
+  await bob.messages.locator('.avatar img').waitFor({ state: 'detached' })
+})
+
+journey('an interrupted upload resumes, and a refused one keeps the draft', async () => {
+  const line = await new FaultProxy(cluster.edge('eu')).open()
+  ann = await enter('ann', 'eu', line.url)
+  const data = randomBytes(36 * 2 ** 20)
+  const path = join(cluster.dir, 'backup.bin')
+  writeFileSync(path, data)
+  line.cutAfter(34 * 2 ** 20)
+  await ann.messages.locator('input[type=file]').setInputFiles(path)
+  await ann.post('the backup')
+  await ann.page.getByText('The connection was lost. Try again').waitFor()
+  expect(await ann.composer.inputValue()).toBe('the backup')
+  line.restore()
+  await button(ann, 'Retry upload of backup.bin').click()
+  await ann.composer.press('Enter')
+  expect(await download(bob, 'backup.bin')).toEqual(['backup.bin', hash(data)])
+  expect(line.sent).toBeLessThan(1.25 * data.length)
+
+  truncateSync(path, 2 ** 31) // a sparse file
+  await ann.composer.fill('a larger one')
+  await ann.messages.locator('input[type=file]').setInputFiles(path)
+  await ann.page.getByRole('alert').getByText(/limit/).waitFor()
+  expect([await ann.composer.inputValue(), await button(ann, 'Send').isDisabled()]).toEqual(['a larger one', true])
+  line.close()
+})
+
+journey('uploads, images and downloads work after failover to another edge', async () => {
+  const edge = await cluster.extraEdge()
+  ann = await enter('ann', 'eu', edge.url)
+  // The page registers the service worker after it has prepared for failover.
+  await ann.page.evaluate(() => navigator.serviceWorker.ready)
+  edge.kill()
+  const page = Buffer.from('<script>alert(1)</script>')
+  await attach(ann, 'page.html', page)
+  await attach(ann, 'third.jpg', await photo(800))
+  await ann.composer.press('Enter')
+  await decodedWidth(button(bob, 'View third.jpg')).toBeGreaterThan(0)
+  await decodedWidth(button(ann, 'View third.jpg')).toBeGreaterThan(0)
+  expect(await download(ann, 'page.html')).toEqual(['page.html', hash(page)])
+})
