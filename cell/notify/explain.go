@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"parley/cell/change"
 	"parley/cell/channel"
@@ -167,7 +168,7 @@ func (x *explanation) withoutDeliveries() (why reason, detail string) {
 		why = reasonNoTrigger
 	case len(x.unrecorded(logEntry{})) == 0:
 		why = reasonNoDevices
-	case x.post.TS < x.since || x.tooOld(&x.post):
+	case x.post.TS < cmp.Or(x.since, time.Now().Add(-startGrace).UnixMicro()) || x.tooOld(&x.post):
 		why = reasonTooOld
 	case x.scanned:
 		return reasonNoDevices, "When the message was posted, you had no device or email address for it, or your settings did not select it."
@@ -183,7 +184,7 @@ func (x *explanation) unrecorded(entry logEntry) []result {
 	for _, d := range x.recipient.devicesAt(x.post.TS) {
 		out = append(out, result{Target: d.ID, Kind: d.Kind, Reason: reasonPending})
 	}
-	if x.recipient.wantsEmail() && x.trigger.emailed() {
+	if x.recipient.emails(x.post.TS, x.trigger) {
 		out = append(out, result{Target: kindEmail, Kind: kindEmail, Reason: reasonPending})
 	}
 	return slices.DeleteFunc(out, func(r result) bool { return entry.indexOf(r.Target) >= 0 })

@@ -204,7 +204,7 @@ func (e *engine) schedule(j *job, rs []*recipient, replies map[topology.UserID]i
 				ds = append(ds, &delivery{notice: n, ticket: slot, device: d.ID, class: c})
 			}
 		}
-		if r.wantsEmail() && t.emailed() && !logs[r.id].finished(j.Rev, kindEmail) {
+		if r.emails(j.TS, t) && !logs[r.id].finished(j.Rev, kindEmail) {
 			e.addToDigest(n, c)
 		}
 	}

@@ -32,7 +32,7 @@ const (
 
 // workspaceState tells the scanner whether it has work in a workspace.
 type workspaceState struct {
-	Since   int64  `json:"since"`             // µs; earlier messages never notify
+	Since   int64  `json:"since"`             // µs; earlier messages never notify; 0 before the start
 	Devices bool   `json:"devices,omitempty"` // some user has registered a device
 	Version uint64 `json:"version,omitempty"` // counts changes to watchers and incident channels
 }
@@ -44,17 +44,34 @@ type preferences struct {
 	Keywords  []string               `json:"keywords,omitempty"`
 	NoThreads bool                   `json:"no_threads,omitempty"`
 	NoEmail   bool                   `json:"no_email,omitempty"`
-	// Since is when Level or Keywords last changed, in µs. Level "all" and keywords do not apply to
-	// earlier messages, which the worker can see again after a crash or a move.
-	Since int64 `json:"since,omitempty"`
+
+	// These times, in µs, keep a change from applying to earlier messages, which the worker can see
+	// again after a crash or a move.
+	Since        int64 `json:"since,omitempty"` // Level or Keywords changed
+	ThreadsSince int64 `json:"threads_since,omitempty"`
+	EmailSince   int64 `json:"email_since,omitempty"` // email was turned on, or the user got an address
 }
 
 // watcher returns the value of the prefixWatcher setting.
-func (p preferences) watcher() string {
+func (p *preferences) watcher() string {
 	if p.Level != chat.NotifyAll && len(p.Keywords) == 0 {
 		return ""
 	}
 	return encode(preferences{Level: p.Level, Keywords: p.Keywords})
+}
+
+// stampChanges records the time of the changes since before.
+func (p *preferences) stampChanges(before preferences) {
+	now := time.Now().UnixMicro()
+	if p.Level != before.Level || !slices.Equal(p.Keywords, before.Keywords) {
+		p.Since = now
+	}
+	if before.NoThreads && !p.NoThreads {
+		p.ThreadsSince = now
+	}
+	if before.NoEmail && !p.NoEmail {
+		p.EmailSince = now
+	}
 }
 
 // profile holds a user's preferences and devices.
@@ -82,6 +99,11 @@ func (r *recipient) level() (level chat.NotificationLevel, since int64) {
 }
 
 func (r *recipient) wantsEmail() bool { return r.address != "" && !r.NoEmail }
+
+// emails reports whether a message with a trigger belongs in the user's digest.
+func (r *recipient) emails(ts int64, t trigger) bool {
+	return r.wantsEmail() && r.EmailSince <= ts && t != triggerAll && t != triggerHere
+}
 
 // devicesAt returns the devices that were registered when a message was posted.
 func (r *recipient) devicesAt(ts int64) []device {
@@ -134,9 +156,7 @@ func (s *Service) editProfile(ctx context.Context, ch topology.ChannelRef, u top
 		if err := edit(&p); err != nil {
 			return err
 		}
-		if p.Level != before.Level || !slices.Equal(p.Keywords, before.Keywords) {
-			p.Since = time.Now().UnixMicro()
-		}
+		p.stampChanges(before)
 		if p.watcher() != values[watcher] {
 			state.Version++
 		}
@@ -149,13 +169,16 @@ func (s *Service) editProfile(ctx context.Context, ch topology.ChannelRef, u top
 	})
 }
 
-// editState atomically changes the workspace's state and other settings.
+// editState atomically changes the workspace's state and other settings. It starts the workspace's
+// notifications as soon as this cell could send any, so none is lost while the worker is down.
 func (s *Service) editState(ctx context.Context, p topology.Place, keys []directory.SettingKey, edit func(*workspaceState, map[directory.SettingKey]string) error) error {
 	key := directory.SettingKey{Name: settingState}
 	return s.dir.EditSettings(ctx, p, append(keys, key), func(values map[directory.SettingKey]string) error {
 		state := decode[workspaceState](values[key])
-		state.Since = cmp.Or(state.Since, time.Now().UnixMicro())
 		err := edit(&state, values)
+		if state.Since == 0 && (state.Devices || s.deps.Providers.Mail != nil) {
+			state.Since = time.Now().UnixMicro()
+		}
 		values[key] = encode(state)
 		return err
 	})

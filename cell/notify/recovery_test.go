@@ -104,6 +104,7 @@ func TestMove_N2(t *testing.T) {
 	sent := from.post(ch, "@channel sent")
 	from.expect("bob", sent, "sent", "channel_mention")
 	from.subscribe("late")
+	from.setAddress("late")
 	from.service.Respond(unavailable)
 	from.mail.down.Store(true)
 	failing := from.post(ch, "@bob failing")
@@ -170,6 +171,29 @@ func TestAbortedMove(t *testing.T) {
 	c.wantPushes("bob")
 	step(directory.StepReopen)
 	c.expect("bob", m, "sent", "mention")
+}
+
+// TestReplay_IgnoresLaterSettings lets the worker see messages only after a user has opted in to them.
+func TestReplay_IgnoresLaterSettings(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "bob")
+	ch := c.channel("general", "bob")
+	c.subscribe("bob")
+	c.update("bob", chat.NotificationSettingsRequest{Threads: new(false)})
+	root := c.send(ch, channel.Post{Author: "bob", Text: "question"})
+	c.send(ch, channel.Post{Author: "ann", Root: root.ID, Text: "answer"})
+	c.post(ch, "deploy")
+	mention := c.post(ch, "@bob old")
+	c.update("bob", chat.NotificationSettingsRequest{Threads: new(true), Level: new(chat.NotifyAll), Keywords: &[]string{"deploy"}})
+	c.setAddress("bob")
+	last := c.post(ch, "deploy again")
+	c.startWorker()
+	c.expect("bob", mention, "sent", "mention")
+	c.expect("bob", last, "sent", "keyword")
+	c.wantPushes("bob", mention, last)
+	if c.mail.count(mention.Text) != 0 || c.mail.count(last.Text) != 1 {
+		t.Errorf("emails = %+v", c.mail.messages())
+	}
 }
 
 // TestUpgrade starts the worker for the first time on a workspace whose users have imported addresses.

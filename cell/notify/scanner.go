@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -170,13 +171,15 @@ func (s *scanner) prepare(ctx context.Context, ws *workspace, status directory.W
 	return err == nil, err
 }
 
-// startEmail starts the notifications of a workspace in which no setting was changed, but users
-// have addresses. Messages from before this process started stay silent, because they may predate an
+// startEmail starts the notifications of a workspace whose users had addresses before this cell could
+// email them. Messages from before this process started stay silent, because they may predate an
 // upgrade or the configuration of email.
 func (s *scanner) startEmail(ctx context.Context, p topology.Place) error {
 	since := max(s.started.UnixMicro(), time.Now().Add(-startGrace).UnixMicro())
-	_, err := s.dir.InitSetting(ctx, p, directory.SettingKey{Name: settingState}, encode(workspaceState{Since: since}))
-	return err
+	return s.editState(ctx, p, nil, func(state *workspaceState, _ map[directory.SettingKey]string) error {
+		state.Since = cmp.Or(state.Since, since)
+		return nil
+	})
 }
 
 func (s *scanner) discard(ws *workspace) {

@@ -6,6 +6,7 @@ import (
 	netmail "net/mail"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -143,9 +144,18 @@ func (s *Service) SetEmailAddress(ctx context.Context, p topology.Place, u topol
 		}
 		address = parsed.Address
 	}
-	if err := s.dir.SetEmailAddress(ctx, p, u, address); err != nil {
+	if _, err := s.dir.User(ctx, p, u); err != nil {
 		return err
 	}
-	// Storing the state starts the workspace's notifications now, even if the worker is down.
-	return s.editState(ctx, p, nil, func(*workspaceState, map[directory.SettingKey]string) error { return nil })
+	previous, err := s.EmailAddress(ctx, p, u)
+	if err == nil && previous == "" {
+		err = s.editProfile(ctx, topology.ChannelRef{Place: p}, u, func(p *profile) error {
+			p.EmailSince = time.Now().UnixMicro()
+			return nil
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return s.dir.SetEmailAddress(ctx, p, u, address)
 }

@@ -27,9 +27,6 @@ const (
 	triggerHere    trigger = "here" // like triggerChannel, but only for connected users
 )
 
-// emailed reports whether the trigger puts a message into the digest.
-func (t trigger) emailed() bool { return t != triggerAll && t != triggerHere }
-
 // post describes a message without its text, which is read again just before sending.
 type post struct {
 	change.Target
@@ -89,7 +86,7 @@ func (p *post) triggerFor(r *recipient, follows bool) trigger {
 		return triggerMention
 	case p.keywords[r.id] && r.Since <= p.TS:
 		return triggerKeyword
-	case follows && !r.NoThreads:
+	case follows && !r.NoThreads && r.ThreadsSince <= p.TS:
 		return triggerThread
 	case p.everyone == triggerChannel:
 		return triggerChannel
