@@ -45,6 +45,8 @@ module "ap_1" {
   dir       = "ap-1"
   image     = "registry.example/parley:1"
   namespace = "parley"
+  secret    = "cell-passwords"
+  settings  = { notifications = { public_url = "https://chat.example" } }
 }
 
 output "manifests" { value = join("---\n", [module.control.manifests, module.ap.manifests, module.ap_1.manifests]) }
@@ -78,6 +80,11 @@ func TestKubernetes(t *testing.T) {
 	}
 	if err := json.Unmarshal(b, &plan); err != nil {
 		t.Fatal(err)
+	}
+	for _, want := range []string{"cell-passwords", "/etc/parley-secrets", "https://chat.example"} {
+		if !strings.Contains(plan.Values.Outputs["manifests"].Value, want) {
+			t.Errorf("the cell's manifests do not contain %s", want)
+		}
 	}
 	pods := map[string]int{}
 	for text := range strings.SplitSeq(plan.Values.Outputs["manifests"].Value, "---\n") {

@@ -30,7 +30,8 @@ module "process" {
   context   = var.context
   storage   = var.storage
   requests  = var.requests
-  config = yamlencode({
+  secret    = var.secret
+  config = yamlencode(merge(var.settings, {
     id       = var.name
     region   = var.region
     dir      = "/var/lib/parley/cell"
@@ -43,7 +44,7 @@ module "process" {
       link_addr = "${local.host}:8500", link_listen = "0.0.0.0:8500"
       api_addr  = "${local.host}:8501", api_listen = "0.0.0.0:8501"
     }]
-  })
+  }))
 }
 
 resource "parley_cell" "this" {

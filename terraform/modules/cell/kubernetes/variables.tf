@@ -68,3 +68,15 @@ variable "storage" {
   type        = string
   default     = "200Gi"
 }
+
+variable "settings" {
+  description = "Additional keys of the cell's config file, such as files and notifications. They cannot override the keys that this module sets."
+  type        = any
+  default     = {}
+}
+
+variable "secret" {
+  description = "Name of an existing Secret to mount at /etc/parley-secrets, for the password and key files that settings refers to."
+  type        = string
+  default     = ""
+}

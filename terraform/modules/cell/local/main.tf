@@ -12,7 +12,7 @@ terraform {
 
 locals {
   dir = abspath(var.dir)
-  config = yamlencode({
+  config = yamlencode(merge(var.settings, {
     id       = var.name
     region   = var.region
     dir      = "${local.dir}/data"
@@ -25,7 +25,7 @@ locals {
       link_addr = "${var.address}:${var.ports.link}"
       api_addr  = "${var.address}:${var.ports.api}"
     }]
-  })
+  }))
 }
 
 # A config change restarts the process and keeps its data.

@@ -45,3 +45,9 @@ variable "parley" {
   type        = string
   default     = "parley"
 }
+
+variable "settings" {
+  description = "Additional keys of the cell's config file, such as files and notifications. They cannot override the keys that this module sets."
+  type        = any
+  default     = {}
+}

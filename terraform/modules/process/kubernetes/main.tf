@@ -15,6 +15,9 @@ locals {
     tcpSocket = null, httpGet = { path = "/readyz", port = local.admin }
   }
 
+  secret_mounts  = var.secret == "" ? [] : [{ name = "secrets", mountPath = "/etc/parley-secrets" }]
+  secret_volumes = var.secret == "" ? [] : [{ name = "secrets", secret = { secretName = var.secret, defaultMode = 288 } }] # 0440
+
   config_map = { apiVersion = "v1", kind = "ConfigMap", metadata = local.about, data = { "${var.role}.yaml" = var.config } }
 
   # Publish the DNS name before the pod is ready, because it needs its peers to become ready.
@@ -60,7 +63,7 @@ locals {
               { name = "config", mountPath = "/etc/parley" },
               { name = "certs", mountPath = "/etc/parley-certs" },
               { name = "data", mountPath = "/var/lib/parley" },
-            ], var.tls_secret == "" ? [] : [{ name = "public", mountPath = "/etc/parley-public" }])
+            ], var.tls_secret == "" ? [] : [{ name = "public", mountPath = "/etc/parley-public" }], local.secret_mounts)
           }]
           volumes = concat([
             { name = "config", configMap = { name = var.name } },
@@ -68,7 +71,7 @@ locals {
             ], var.tls_secret == "" ? [] : [{
               name   = "public"
               secret = { secretName = var.tls_secret, items = [{ key = "tls.crt", path = "cert.pem" }, { key = "tls.key", path = "key.pem" }] }
-          }])
+          }], local.secret_volumes)
         }
       }
       volumeClaimTemplates = [{

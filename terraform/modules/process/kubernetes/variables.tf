@@ -85,6 +85,12 @@ variable "tls_secret" {
   default     = ""
 }
 
+variable "secret" {
+  description = "Name of a Secret to mount at /etc/parley-secrets."
+  type        = string
+  default     = ""
+}
+
 variable "also" {
   description = "Additional Kubernetes objects that are created and deleted with the process."
   type        = any
