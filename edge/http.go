@@ -35,6 +35,8 @@ func (e *Edge) newServer(ctx context.Context) *http.Server {
 		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 32 << 10, ErrorLog: slog.NewLogLogger(e.log.Handler(), slog.LevelDebug),
+		// An upload that waits for its cell must not use up the window that the client's posts need.
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 20, MaxReceiveBufferPerConnection: 4<<20 - 1},
 	}
 	if e.cfg.TLS != nil {
 		s.TLSConfig = e.cfg.TLS.Clone()

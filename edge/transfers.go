@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// transfersMax and transfersPerUser limit concurrent uploads and large downloads.
-	transfersMax     = 512
-	transfersPerUser = 32
+	// Limits on concurrent uploads and large downloads.
+	transfersMax          = 512
+	transfersPerWorkspace = transfersMax / 2
+	transfersPerUser      = 32
 	// uploadBytesMax limits the memory of all uploads. It leaves two pages for each of transfersMax.
 	uploadBytesMax = 256 << 20
 	// transferQueueTimeout is how long a transfer waits for a slot or for memory.
@@ -36,28 +37,35 @@ type transfers struct {
 	pages      sync.Pool
 	metrics    *metrics
 
-	mu     sync.Mutex
-	byUser map[userKey]int
+	mu          sync.Mutex
+	byUser      map[userKey]int
+	byWorkspace map[topology.WorkspaceID]int
 }
 
 func newTransfers(m *metrics) *transfers {
 	return &transfers{
 		slots: semaphore.NewWeighted(transfersMax), memory: semaphore.NewWeighted(uploadBytesMax / pageBytes),
-		pages: sync.Pool{New: func() any { return new(page) }}, metrics: m, byUser: map[userKey]int{},
+		pages: sync.Pool{New: func() any { return new(page) }}, metrics: m, byUser: map[userKey]int{}, byWorkspace: map[topology.WorkspaceID]int{},
 	}
 }
 
 // acquire takes a transfer slot. The caller must release it.
 func (t *transfers) acquire(ctx context.Context, user userKey) (release func(), err error) {
-	if t.count(user, 1) > transfersPerUser {
-		t.count(user, -1)
-		return nil, problem.New(problem.Exhausted, "you already have %d file transfers in progress; try again when one has finished", transfersPerUser)
+	switch ofUser, ofWorkspace := t.count(user, 1); {
+	case ofUser > transfersPerUser:
+		err = problem.New(problem.Exhausted, "you already have %d file transfers in progress; try again when one has finished", transfersPerUser)
+	case ofWorkspace > transfersPerWorkspace:
+		err = problem.New(problem.Exhausted, "your workspace has too many file transfers in progress; try again")
+	default:
+		ctx, cancel := context.WithTimeout(ctx, transferQueueTimeout)
+		defer cancel()
+		if t.slots.Acquire(ctx, 1) != nil {
+			err = errTransfersBusy()
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferQueueTimeout)
-	defer cancel()
-	if err := t.slots.Acquire(ctx, 1); err != nil {
+	if err != nil {
 		t.count(user, -1)
-		return nil, errTransfersBusy()
+		return nil, err
 	}
 	t.metrics.transfers.Inc()
 	return func() {
@@ -67,12 +75,17 @@ func (t *transfers) acquire(ctx context.Context, user userKey) (release func(), 
 	}, nil
 }
 
-func (t *transfers) count(user userKey, delta int) int {
+// count changes and returns the number of transfers of a user and of the user's workspace.
+func (t *transfers) count(user userKey, delta int) (ofUser, ofWorkspace int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := t.byUser[user] + delta
-	if t.byUser[user] = n; n == 0 {
-		delete(t.byUser, user)
+	return addCount(t.byUser, user, delta), addCount(t.byWorkspace, user.workspace, delta)
+}
+
+func addCount[K comparable](counts map[K]int, key K, delta int) int {
+	n := counts[key] + delta
+	if counts[key] = n; n == 0 {
+		delete(counts, key)
 	}
 	return n
 }

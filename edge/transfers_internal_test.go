@@ -14,7 +14,9 @@ import (
 func TestTransfers_AreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newTransfers(newMetrics(nil))
-		user := func(n int) userKey { return userKey{"W1", topology.UserID(rune('a' + n))} }
+		user := func(n int) userKey {
+			return userKey{topology.WorkspaceID(rune('A' + n*transfersPerUser/transfersPerWorkspace)), topology.UserID(rune('a' + n))}
+		}
 		var release func()
 		for i := range transfersMax {
 			var err error
@@ -22,7 +24,7 @@ func TestTransfers_AreBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for who, want := range map[userKey]problem.Kind{user(0): problem.Exhausted, user(99): problem.Unavailable} {
+		for who, want := range map[userKey]problem.Kind{user(0): problem.Exhausted, {"A", "new"}: problem.Exhausted, user(99): problem.Unavailable} {
 			if _, err := all.acquire(t.Context(), who); !problem.Is(err, want) {
 				t.Errorf("%v: %v, want %s", who, err, want)
 			}

@@ -153,6 +153,9 @@ func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now ti
 	if a.Cell == m.To {
 		k.New = state
 		if state.Copy != nil {
+			if state.Copy.Passes != k.Copy.Passes {
+				k.Passed = now
+			}
 			k.Copy = *state.Copy
 			if m.Ahead() {
 				k.Kept = now

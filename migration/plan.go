@@ -26,6 +26,11 @@ const (
 	targetPassTime    = 250 * time.Millisecond
 	targetBacklog     = 500
 	passesPerDoubling = 4
+	// maxFileBacklog limits the file content that is left to copy when the directory is closed.
+	// maxProgressAge is how long a report of that backlog is valid, because uploads can add gigabytes
+	// while a move is paused or waits for the operator.
+	maxFileBacklog = 32 << 20
+	maxProgressAge = 4 * time.Second
 	// minLendAge is the minimum time between the "lend" step and cutover. It exceeds the maximum
 	// age of a cached workspace row, so every process of the source cell knows about the move by
 	// then.
@@ -45,6 +50,7 @@ type Known struct {
 	Closed time.Time // when the source cell's directory was closed to writes
 	Heard  time.Time // when the source cell last reported its state; zero after a failed request
 	Kept   time.Time // when the target cell last reported progress while pre-copying
+	Passed time.Time // when the target cell last reported a new pass
 	Old    cellapi.MoveState
 	New    cellapi.MoveState
 	Copy   cellapi.CopyProgress // the target cell's progress
@@ -152,7 +158,7 @@ func (p planner) copying() (do []Action, again time.Time) {
 		return []Action{p.copy(cellapi.CopyOnce)}, time.Time{}
 	case !closing && p.m.AheadUntil != 0:
 		return p.precopy()
-	case !closing && Waits(p.m, k.Copy) != "":
+	case !closing && (Waits(p.m, k.Copy) != "" || k.Copy.FileBytes > 0 && p.now.Sub(k.Passed) > maxProgressAge):
 		a := p.copy(cellapi.CopyClosed) // not reachable while the directory is open; the cell responds after the next pass
 		a.Order.Passes = k.Copy.Passes + 1
 		return []Action{a}, time.Time{}
@@ -182,14 +188,16 @@ func (p planner) precopy() (do []Action, again time.Time) {
 	}
 }
 
-// Waits returns the reason why a move that has finished its first pass is not cutting over yet, or
-// "" if there is none.
+// Waits returns the reason why a move is not cutting over yet, or "" if there is none. During the
+// first pass it reports only files, which the count of changes does not cover.
 func Waits(m Move, c cellapi.CopyProgress) string {
 	limit := min(maxPassTime, m.pauseLimit())
 	took := time.Duration(c.PassUS) * time.Microsecond
 	doublings := min(c.Passes/passesPerDoubling, 8)
 	wantTime, wantBacklog := min(targetPassTime<<doublings, limit), min(int64(targetBacklog)<<doublings, maxBacklog)
 	switch {
+	case m.Phase == Copying && c.FileBytesBehind > maxFileBacklog:
+		return fmt.Sprintf("%d of %d MB of files remain to be copied", c.FileBytesBehind/1e6, c.FileBytes/1e6)
 	case m.Phase != Copying || c.Level < cellapi.CopyOnce:
 		return ""
 	case m.AheadUntil != 0:

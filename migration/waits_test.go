@@ -3,6 +3,7 @@ package migration_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"parley/internal/wire/cellapi"
 	"parley/migration"
@@ -28,10 +29,30 @@ func TestWaits(t *testing.T) {
 		"much is not indexed":    {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 70_000}, "70000 events remain to be indexed for search in cell eu-2"},
 		"it waits for a word":    {migration.Move{Number: 7, Phase: migration.Copying, Pace: migration.Pace{AheadUntil: 1}}, cellapi.CopyProgress{Level: cellapi.CopyOnce}, "parley migration switch 7"},
 		"the first pass":         {copying(0), cellapi.CopyProgress{PassUS: 9_000_000, Behind: 90_000}, ""},
+		"files":                  {copying(0), cellapi.CopyProgress{FileBytes: 9e9, FileBytesBehind: 5e8}, "500 of 9000 MB of files remain"},
 		"it is decided":          {migration.Move{Phase: migration.Moved}, cellapi.CopyProgress{Level: cellapi.CopyWhole, PassUS: 9_000_000}, ""},
 	} {
 		if got := migration.Waits(c.move, c.copy); got != c.say && (c.say == "" || !strings.Contains(got, c.say)) {
 			t.Errorf("%s: %q, want %q", name, got, c.say)
+		}
+	}
+}
+
+// A move closes the directory only if a recent pass has left little file content to copy.
+func TestPlan_ClosesOnlyAfterFilesAreCopied(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		behind int64
+		age    time.Duration
+		step   string
+	}{
+		"caught up":     {0, time.Second, "closing"},
+		"behind":        {1e9, time.Second, "copy"},
+		"after a pause": {0, time.Hour, "copy"},
+	} {
+		k := migration.Known{Lent: now.Add(-2 * time.Hour), Passed: now.Add(-c.age), Copy: cellapi.CopyProgress{Level: cellapi.CopyOnce, FileBytes: 2e9, FileBytesBehind: c.behind}}
+		if do, _ := migration.Plan(migration.Move{Number: 7, Phase: migration.Copying}, k, now); len(do) != 1 || do[0].Order.Step != c.step {
+			t.Errorf("%s: %+v, want %s", name, do, c.step)
 		}
 	}
 }

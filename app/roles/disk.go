@@ -48,6 +48,9 @@ func restrictPermissions(dir string) error {
 	}
 	defer func() { _ = root.Close() }() // nothing to flush
 	return fs.WalkDir(root.FS(), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && path == filesSubdir && d.IsDir() { // always private, and too large to walk at startup
+			return fs.SkipDir
+		}
 		if err == nil && d.Type()&fs.ModeSymlink == 0 {
 			var info fs.FileInfo
 			if info, err = d.Info(); err == nil && info.Mode().Perm()&groupOtherPerms != 0 {

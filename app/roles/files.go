@@ -22,6 +22,7 @@ type Files struct {
 }
 
 const (
+	filesSubdir         = "files"
 	defaultReserveBytes = 512 << 20
 	fileBytesLimit      = 1 << 40
 )
@@ -47,7 +48,7 @@ func (c Cell) validateFiles(v *validator) {
 // read files in this process's data directory.
 func (c Cell) filesDir() string {
 	if c.Files.Dir == "" && !c.Files.usesS3() && !c.sharedStores() {
-		return filepath.Join(c.Dir, "files")
+		return filepath.Join(c.Dir, filesSubdir)
 	}
 	return c.Files.Dir
 }

@@ -167,8 +167,7 @@ func (t *FileTx) Usage(ctx context.Context) (bytes int64, err error) {
 
 // FileUsage returns the total size of a workspace's files.
 func (d *Directory) FileUsage(ctx context.Context, p topology.Place) (int64, error) {
-	scan := func(s scanner) (n int64, err error) { err = s.Scan(&n); return n, err }
-	return queryOne(ctx, d, scan, "no such workspace", selectUsage, p.Workspace, p.Generation)
+	return queryOne(ctx, d, scanInt64, "no such workspace", selectUsage, p.Workspace, p.Generation)
 }
 
 // SetAvatar makes a file a user's profile picture, or removes the picture if id is empty. It calls
@@ -271,6 +270,17 @@ func (d *Directory) Chunks(ctx context.Context, p topology.Place, after Chunk, l
 // copied yet.
 func (d *Directory) MissingChunks(ctx context.Context, p topology.Place, after Chunk, limit int) ([]Chunk, error) {
 	return d.chunks(ctx, p, ` AND stored = 0`, after, limit)
+}
+
+// MissingBytes returns the total size of the chunks in MissingChunks.
+func (d *Directory) MissingBytes(ctx context.Context, p topology.Place) (int64, error) {
+	return queryOne(ctx, d, scanInt64, "no such workspace", `SELECT CAST(COALESCE(SUM(size), 0) AS BIGINT) FROM file_chunks
+		WHERE workspace = $1 AND generation = $2 AND stored = 0`, p.Workspace, p.Generation)
+}
+
+func scanInt64(s scanner) (n int64, err error) {
+	err = s.Scan(&n)
+	return n, err
 }
 
 func (d *Directory) chunks(ctx context.Context, p topology.Place, filter string, after Chunk, limit int) ([]Chunk, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,9 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"parley/cell/blob"
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/cell/history"
 	"parley/cell/pebbledb"
 	"parley/cell/purge"
@@ -26,6 +29,7 @@ import (
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/worker"
+	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -86,6 +90,8 @@ type cell struct {
 	index   *embedded.DB
 	bus     *router.Local
 	servers *channel.Cluster
+	blobs   *blob.Dir
+	files   *files.Service
 }
 
 func newCell(t *testing.T) *cell {
@@ -108,6 +114,11 @@ func newCell(t *testing.T) *cell {
 		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.rows), Peers: c.servers, Logger: log,
 	})
 	c.must(err)
+	c.blobs, err = blob.OpenDir(t.TempDir(), 0)
+	c.must(err)
+	c.files = files.New(files.Config{}, files.Deps{
+		Directory: directory.NewCache(c.rows, directory.CacheConfig{TTL: time.Nanosecond}), Blobs: c.blobs, Channels: c.servers, Changes: worker.FromLog(c.db.Log()), Now: c.clock.now, Log: log,
+	})
 	changes := worker.FromMemory(c.servers, worker.FromLog(c.db.Log()))
 	mentions, err := worker.NewMentions(c.db.Events(), changes, c.db.ReadState(), log)
 	c.must(err)
@@ -211,7 +222,7 @@ func (p *process) run(done func() bool) {
 	}
 	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{
 		Log: p.c.db.Log(), History: p.c.db.History(), Reading: forgetting{Reading: reading, life: p.life}, Index: forgetting{Index: p.c.index, life: p.life},
-		Forgetting: []purge.Channels{forgetting{Channels: log, life: p.life}, forgetting{Channels: past, life: p.life}},
+		Forgetting: []purge.Channels{forgetting{Channels: log, life: p.life}, forgetting{Channels: past, life: p.life}}, Files: p.c.files,
 	}, p.c.clock.now, slog.New(slog.DiscardHandler))
 	defer p.c.start(g.Run)()
 	defer p.c.start(p.roster.Run)()
@@ -250,7 +261,12 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	r := c.process(lives(1 << 30)).roster
 	_, err := r.Create(ctx, place, directory.Channel{ID: ch, Name: "lunch", CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
 	c.must(err)
-	post, err := c.servers.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: "soup, <@bob|bob>?", Key: "k"})
+	menu := files.Ref{Place: place, User: "ann", ID: topology.FileID(ids.New(ids.File))}
+	_, err = c.files.Create(ctx, menu, "menu", 4)
+	c.must(err)
+	_, err = c.files.Append(ctx, menu, files.Part{Size: 4, Body: strings.NewReader("soup")})
+	c.must(err)
+	post, err := c.files.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: "soup, <@bob|bob>?", Key: "k"}, []topology.FileID{menu.ID})
 	c.must(err)
 	_, err = c.db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
 	c.must(err)
@@ -262,7 +278,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	return ref
 }
 
-// left returns the names of the stores that have data for a channel.
+// left returns the names of the stores that have data for a channel, and the keys of all blobs.
 func (c *cell) left(ref topology.ChannelRef) (in []string) {
 	c.t.Helper()
 	collect := func(name string, each func(context.Context, func(topology.ChannelRef) error) error) {
@@ -283,6 +299,10 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 		default:
 			c.t.Errorf("%s does not support purging", name)
 		}
+	}
+	c.must(c.files.Sweep(c.t.Context()))
+	for b := range c.blobs.List(c.t.Context(), "") {
+		in = append(in, b.Key)
 	}
 	return in
 }
@@ -361,7 +381,7 @@ func TestPurger_P1_WaitsUntilAllIsDerived(t *testing.T) {
 	stop := c.start(g.Run)
 	c.eventually("the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
 	stop()
-	if len(c.left(ref)) != 4 {
+	if len(c.left(ref)) != 5 {
 		t.Errorf("data remains only in %v", c.left(ref))
 	}
 }

@@ -60,6 +60,9 @@ func (c *copier) copyFiles(ctx context.Context, closed bool) error {
 	if c.filesFinal { // the write pause does not include even one query
 		return nil
 	}
+	if err := c.measureFiles(ctx); err != nil {
+		return err
+	}
 	for after := (directory.Chunk{}); ; {
 		missing, err := c.Directory.MissingChunks(ctx, c.place, after, chunksPage)
 		if err != nil || len(missing) == 0 {
@@ -80,6 +83,19 @@ func (c *copier) copyFiles(ctx context.Context, closed bool) error {
 		}
 		after = missing[len(missing)-1]
 	}
+}
+
+// measureFiles updates the progress, from which the control plane decides when to close the directory.
+func (c *copier) measureFiles(ctx context.Context) error {
+	total, err := c.Directory.FileUsage(ctx, c.place)
+	if err != nil {
+		return err
+	}
+	behind, err := c.Directory.MissingBytes(ctx, c.place)
+	if err == nil {
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.FileBytes, p.FileBytesBehind = max(total, behind), behind })
+	}
+	return err
 }
 
 // copyBlobs copies blobs concurrently and returns the chunks that it has stored.
@@ -121,7 +137,9 @@ func (c *copier) copyBlob(ctx context.Context, chunk directory.Chunk) error {
 	if err != nil {
 		return err
 	}
-	c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(len(data)) })
+	c.updateProgress(func(p *cellapi.CopyProgress) {
+		p.Bytes, p.FileBytesBehind = p.Bytes+chunk.Size, p.FileBytesBehind-chunk.Size
+	})
 	return c.Own.Files.WriteChunk(ctx, c.place, chunk, data)
 }
 

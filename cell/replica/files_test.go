@@ -84,7 +84,9 @@ func TestFiles_M6_AreCopiedOnceAndBeforeTheFence(t *testing.T) {
 	copyTo(cellapi.CopyOnce)
 	from.appendPart(partial, 2, "cd")
 	from.order("closing", 7)
-	copyTo(cellapi.CopyClosed)
+	if p := copyTo(cellapi.CopyClosed); p.FileBytes != 12 || p.FileBytesBehind != 0 {
+		t.Errorf("progress = %+v", p)
+	}
 	beforeFence := requests.Load()
 	from.order("fence", 7)
 	copyTo(cellapi.CopyWhole)

@@ -86,6 +86,9 @@ func filesAreCopied(t *testing.T, w *fixture) {
 	c.move(c.d, order(directory.StepLend, 7))
 	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
 	wantMissing(first)
+	if got, err := c.other.MissingBytes(bg(), c.dst); got != first.Size || err != nil {
+		t.Errorf("MissingBytes = %d, %v; want %d", got, err, first.Size)
+	}
 	wantKind(t, "a copier that was replaced", c.other.MarkStored(bg(), c.dst, c.claim-1, []directory.Chunk{first}), problem.Conflict)
 	c.must(c.other.MarkStored(bg(), c.dst, c.claim, []directory.Chunk{first}))
 

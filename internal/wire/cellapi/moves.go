@@ -143,6 +143,9 @@ type CopyProgress struct {
 	Rate     int64     `json:"rate,omitempty"`
 	Trouble  string    `json:"trouble,omitempty"`
 	Hopeless bool      `json:"hopeless,omitempty"` // the last error (Trouble) is permanent
+
+	FileBytes       int64 `json:"file_bytes,omitempty"`        // total size of the workspace's files
+	FileBytesBehind int64 `json:"file_bytes_behind,omitempty"` // file content that remains to be copied
 }
 
 // CopySource is the state of a workspace in the source cell.
