@@ -241,7 +241,7 @@ func TestOpenAPI(t *testing.T) {
 		t.Error("admin paths are missing")
 	}
 	for schema, required := range map[string][]string{
-		"PostRequest": {"text"}, "CreateChannelRequest": {"name"}, "MarkReadRequest": {"last_read_message_id"}, "MembersRequest": {"user_ids"},
+		"PostRequest": nil, "CreateChannelRequest": {"name"}, "MarkReadRequest": {"last_read_message_id"}, "MembersRequest": {"user_ids"},
 		"PutUsersRequest": {"users"}, "NewUser": {"name"}, "AdminChannelRequest": {"name"}, "ImportRequest": {"from", "messages"},
 		"ImportMessage": {"text", "ts", "user_id"}, "Posted": {"message_id", "rev", "seq", "ts"}, "MessagePage": {"has_more", "messages"},
 		"Message":   {"channel_id", "client_msg_id", "last_reply_ts", "message_id", "reply_count", "seq", "text", "thread_root", "ts", "user_id"},

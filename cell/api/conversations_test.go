@@ -91,8 +91,8 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 	bodies := map[string]any{
 		"{channel_id}": `{"topic":"x"}`, "messages": `{"text":"x"}`, "{message_id}": `{"text":"x"}`, "members": `{"user_ids":["Ucid"]}`, "look": `{"why":"x"}`,
 		"mark_read": `{"last_read_message_id":"` + m + `"}`, "mark_unread": `{"message_id":"` + m + `"}`,
-		"finish_dm": `{"user_ids":["Uann","Ubob"]}`,
-		"import":    chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
+		"finish_dm": `{"user_ids":["Uann","Ubob"]}`, "notifications": `{}`, "retention": `{"days":30}`,
+		"import": chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
 	}
 	for _, who := range [][2]string{{"Ucid", "1"}, {"Uroot", "1"}, {"Uroot", ""}, {"", "1"}, {"", ""}} { // "" is a legacy token
 		for path, methods := range c.doc.Paths {
@@ -101,7 +101,7 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 					continue
 				}
 				var body any
-				if method == "post" || method == "patch" {
+				if method == "post" || method == "patch" || strings.HasSuffix(path, "/retention") && method == "put" {
 					body = bodies[path[strings.LastIndex(path, "/")+1:]]
 				}
 				call := func(id string) answered {

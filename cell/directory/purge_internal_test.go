@@ -40,3 +40,10 @@ func TestPlaceTables_AreAll(t *testing.T) {
 		t.Errorf("of %v, only %v have a workspace column: has the schema changed?", known, found)
 	}
 }
+
+// Postgres is migrated only if its version differs from schemaVersion.
+func TestSchemaVersion_IsTheLastMigration(t *testing.T) {
+	if files, err := fs.Glob(migrations, "migrations/*.sql"); err != nil || len(files) != schemaVersion {
+		t.Errorf("there are %d migrations, but schemaVersion is %d (%v)", len(files), schemaVersion, err)
+	}
+}
