@@ -36,7 +36,7 @@ const (
 /edit, /delete, /react EMOJI and /unreact EMOJI change the selected or latest message
 /download saves the files of the selected message; /cancel stops uploads and downloads
 /thread opens the thread of the selected or latest message
-Alt-Enter inserts a new line; Tab completes @names, #channels and commands
+Alt-Enter inserts a new line; Tab completes @names, #channels, commands and paths
 ↑ ↓ select a message; Enter opens its thread or jumps to a search result
 PgUp PgDn scroll; Esc goes back, then jumps to the latest messages
 /quit or Ctrl-C quits`

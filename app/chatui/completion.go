@@ -3,6 +3,8 @@ package chatui
 import (
 	"cmp"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode"
@@ -31,21 +33,30 @@ func (c completion) preview() string {
 	return text
 }
 
-// complete handles Tab. It completes commands, user names after @, and channel names after # or as
-// a command argument.
+// complete handles Tab. It completes commands, user names after @, channel names after # or as a
+// command argument, and the paths of /upload.
 func (m *screen) complete() {
 	if len(m.tab.words) > 0 {
 		m.tab.n = (m.tab.n + 1) % len(m.tab.words)
 	} else if m.tab = m.completions(); len(m.tab.words) == 0 {
 		return
 	}
-	if !m.input.replace(m.tab.from, m.tab.words[m.tab.n]+" ") {
+	word, from := m.tab.words[m.tab.n], m.tab.from
+	if !strings.HasSuffix(word, "/") {
+		word += " "
+	} else if len(m.tab.words) == 1 { // the next Tab completes inside the directory
+		m.tab = completion{}
+	}
+	if !m.input.replace(from, word) {
 		m.showTooLong()
 	}
 }
 
 func (m *screen) completions() completion {
 	before := string(m.input.text[:m.input.pos])
+	if strings.HasPrefix(before, "/upload ") && !strings.Contains(before, " -- ") {
+		return completePath(before)
+	}
 	from := strings.LastIndexFunc(before, unicode.IsSpace) + 1
 	word := before[from:]
 	var words []string
@@ -64,6 +75,32 @@ func (m *screen) completions() completion {
 		words = matchPrefix("#"+word, m.s.names.Channels())
 	}
 	return completion{words: words, from: len([]rune(before[:from]))}
+}
+
+// completePath returns the directory entries that the last word of before can continue with. It
+// replaces only the word's last element, and escapes it for splitWords.
+func completePath(before string) completion {
+	start := strings.LastIndexByte(strings.ReplaceAll(before, `\ `, "__"), ' ') + 1
+	from := max(start, strings.LastIndexByte(before, '/')+1)
+	unescape := func(s string) string { return strings.Join(splitWords(s), " ") }
+	entries, _ := os.ReadDir(cmp.Or(expandPath(unescape(before[start:from])), ".")) // no candidates on error
+	prefix := unescape(before[from:])
+	escape := strings.NewReplacer(" ", `\ `, `\`, `\\`, `'`, `\'`, `"`, `\"`)
+	c := completion{from: len([]rune(before[:from]))}
+	for _, e := range entries {
+		name := e.Name()
+		if !strings.HasPrefix(name, prefix) || name[0] == '.' && prefix == "" || name != printableName(name) {
+			continue
+		}
+		if filepath.Separator == '/' {
+			name = escape.Replace(name)
+		}
+		if e.IsDir() {
+			name += "/"
+		}
+		c.words = append(c.words, name)
+	}
+	return c
 }
 
 // matchPrefix returns the words that start with prefix, shortest first.

@@ -133,6 +133,21 @@ func TestScreen_UploadsPathsAsTyped(t *testing.T) {
 	}
 }
 
+func TestScreen_CompletesPaths(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	if err := os.Mkdir(filepath.Join(home, "my docs"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFiles(t, home, "my docs/ann's plan.pdf", "my docs/.hidden")
+	s := sit(t, 100, 20, newEdge(t))
+	s.types("/upload ~/m")
+	s.press(tea.KeyPressMsg{Code: tea.KeyTab}, tea.KeyPressMsg{Code: tea.KeyTab})
+	s.sees(`> /upload ~/my\ docs/ann\'s\ plan.pdf`)
+	s.press(enter)
+	s.sees("[file] ann's plan.pdf")
+}
+
 func TestScreen_FailedUploadKeepsTheDraft(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)

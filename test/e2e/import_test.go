@@ -108,4 +108,5 @@ func checkImportGoesOn(t *testing.T, d *dev) {
 	if diff := cmp.Diff(`[{"channel":"general-2","dropped":true},{"channel":"studio","dropped":false},{"channel":"studio-2","dropped":true}]`, string(b)); diff != "" {
 		t.Error(diff)
 	}
+	checkImportFiles(t, d)
 }
