@@ -78,7 +78,7 @@ func TestFiles_Warnings(t *testing.T) {
 	}
 	entries["__uploads/F0/photo"] = signInPage
 	e, m := withFiles(t, "", strings.Join(files, ","), entries)
-	if diff := cmp.Diff(map[string]int{"deleted-file": 1, "external-file": 1, "file-limit": 2, "file": 1, "other-file": 4}, told(e)); diff != "" {
+	if diff := cmp.Diff(map[string]int{"deleted-file": 1, "external-file": 1, "file-limit": 2, "file": 1, "unused-file": 4}, told(e)); diff != "" {
 		t.Error(diff)
 	}
 	if got, want := m.TextWith(1<<10-1), "This file was deleted.\nnotes\nphoto-10.png\nphoto-11.png"; got != want {

@@ -21,8 +21,8 @@ func (r *reader) countSkipped() {
 		r.other = append(r.other, r.lists[list]...)
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.uploads)) {
-		if r.export.uploads[id] == nil {
-			r.other = append(r.other, r.uploads[id])
+		if f := r.uploads[id]; r.export.uploads[id] == nil {
+			r.warnings.add("unused-file", 1, position{file: f.path}, f.path)
 		}
 	}
 	for _, f := range r.other {

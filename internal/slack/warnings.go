@@ -43,6 +43,7 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"star":           {true, "stars; the messages are imported unstarred"},
 	NoteFileAbsent:   {true, "files that are not in the archive, imported as links; --download-files gets them from Slack"},
 	"external-file":  {true, "canvases, posts and files of other services, imported as links"},
+	"unused-file":    {true, "files in the archive that are not attached to any imported message"},
 	"file-limit":     {true, "files beyond 10 per message, imported as links"},
 	"deleted-file":   {true, "files deleted in Slack or hidden by the Slack plan's limits"},
 	"deleted":        {true, "messages that were deleted in Slack"},
