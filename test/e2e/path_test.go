@@ -24,7 +24,7 @@ import (
 func TestWholePath(t *testing.T) {
 	dir := t.TempDir()
 	collector := traces(t)
-	d := start(t, dir)
+	d := start(t, dir, "--allow-private-push", "--push-delay", "0s", "--email-delay", "200ms")
 	t.Run("dev.json", func(t *testing.T) { checkInfo(t, d) })
 	t.Run("two regions talk", func(t *testing.T) { checkTalk(t, d) })
 	t.Run("resume is exact", func(t *testing.T) { checkResume(t, d) })
@@ -34,6 +34,7 @@ func TestWholePath(t *testing.T) {
 	t.Run("threads", func(t *testing.T) { checkThreads(t, d) })
 	t.Run("search", func(t *testing.T) { checkSearch(t, d) })
 	t.Run("unread and mentions", func(t *testing.T) { checkUnread(t, d) })
+	t.Run("notifications", func(t *testing.T) { checkNotifications(t, d) })
 	t.Run("walls", func(t *testing.T) { checkWalls(t, d) })
 	t.Run("a private channel ends for who is removed", func(t *testing.T) { checkRemoval(t, d) })
 	t.Run("errors are problem documents", func(t *testing.T) { checkErrors(t, d) })

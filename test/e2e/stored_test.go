@@ -34,6 +34,8 @@ type stored struct {
 	Reads  map[string]map[string]topology.MessageID `json:"reads"`  // by channel and user
 	Counts map[string]string                        `json:"counts"` // by user and channel
 	Out    map[string]topology.UserID               `json:"out"`    // deactivated users
+
+	Addresses map[string]string `json:"addresses"` // email addresses by user
 }
 
 type storedMessage struct {
@@ -64,9 +66,10 @@ func TestStoredData(t *testing.T) {
 			}
 			dir := t.TempDir()
 			unpack(t, archive, dir)
-			d := start(t, dir)
+			d := start(t, dir, "--email-delay", "200ms")
 			checkStored(t, d, want)
 			checkStoredSearch(t, d, dir, want)
+			checkStoredNotifications(t, d, want)
 			checkStoredAmendments(t, d, want)
 		})
 	}
