@@ -24,3 +24,13 @@ gateways:
 #   email:
 #     from: Parley <parley@example.com>
 #     smtp: {address: "smtp.example.com:587", username: parley, password_file: /etc/parley/smtp-password}
+
+# By default the cell stores uploaded files in dir. To use S3, see
+# /usr/share/doc/parley/operations/files.md.
+# files:
+#   s3:
+#     endpoint: https://s3.eu-west-1.amazonaws.com
+#     bucket: example-parley
+#     prefix: eu-1
+#     access_key_file: /etc/parley/s3-access-key
+#     secret_key_file: /etc/parley/s3-secret-key

@@ -56,6 +56,35 @@ groups:
         annotations:
           summary: "Cell {{ $labels.cell }} has stopped reporting. If it is down, its users cannot read or post."
           runbook_url: docs/runbooks/cell-silent.md
+      - alert: ParleyNotificationBacklog
+        # The size threshold keeps one user's unreachable push endpoint from paging the operator.
+        expr: |
+          (max by (cell, provider) (parley_notifications_backlog_age_seconds) > 300
+            and sum by (cell, provider) (parley_notifications_backlog) > 100)
+          or max by (cell, provider) (parley_notifications_backlog_age_seconds{provider="planner"}) > 300
+          or max by (cell) (parley_worker_lag_events{group="notifications"}) > 10000
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Cell {{ $labels.cell }} has a notification backlog. Users who are away learn of mentions late."
+          runbook_url: docs/runbooks/notification-backlog.md
+      - alert: ParleyNotificationsFail
+        # A provider that rejects every attempt causes no backlog.
+        expr: |
+          sum by (cell, provider) (increase(parley_notifications_deliveries_total{outcome=~"failed|retried|dropped"}[30m])) > 10
+            > sum by (cell, provider) (increase(parley_notifications_deliveries_total{outcome="sent"}[30m]))
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "More than half of the {{ $labels.provider }} deliveries of cell {{ $labels.cell }} are failing."
+          runbook_url: docs/runbooks/notifications-fail.md
+      - alert: ParleyFileStorageFails
+        expr: sum by (cell) (increase(parley_files_store_errors_total[5m])) > 3
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The file storage of cell {{ $labels.cell }} is failing. Users cannot upload or download files."
+          runbook_url: docs/runbooks/file-storage-fails.md
 
   - name: parley-control
     rules:
@@ -98,7 +127,7 @@ groups:
     rules:
       - alert: ParleyIndexBehind
         expr: |
-          max by (cell, group) (parley_worker_lag_events) > 10000
+          max by (cell, group) (parley_worker_lag_events{group!="notifications"}) > 10000
           or max by (cell) (parley_channel_lag_changes) > 10000
         for: 15m
         labels: {severity: ticket}

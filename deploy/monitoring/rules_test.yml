@@ -34,6 +34,16 @@ tests:
       - {series: 'parley_disk_size_bytes{instance="cell-1"}', values: '100e9x60'}
       - {series: 'parley_certificate_end_timestamp_seconds{instance="cell-1", certificate="role"}', values: '2e6x60'}
       - {series: 'parley_engine_up{cell="eu-1", engine="redis"}', values: '1x10 0x1 1x50'}
+      # One push endpoint is unreachable, and a large mailing takes eight minutes.
+      - {series: 'parley_notifications_backlog{cell="eu-1", provider="webpush"}', values: '3x60'}
+      - {series: 'parley_notifications_backlog_age_seconds{cell="eu-1", provider="webpush"}', values: '0+60x60'}
+      - {series: 'parley_notifications_backlog{cell="eu-1", provider="email"}', values: '9600-1200x8 0x51'}
+      - {series: 'parley_notifications_backlog_age_seconds{cell="eu-1", provider="email"}', values: '0+60x8 0x51'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="webpush", outcome="sent"}', values: '0+100x60'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="webpush", outcome="retried"}', values: '0+3x60'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="fcm", outcome="sent"}', values: '0x60'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="fcm", outcome="failed"}', values: '0x10 2x50'}
+      - {series: 'parley_files_store_errors_total{cell="eu-1"}', values: '0x10 20x50'}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 60m}
 
@@ -152,3 +162,24 @@ tests:
           - {labels: '{alertname="ParleyCertificateEnds", severity="ticket"}', value: 1}
           - {labels: '{alertname="ParleyEngineAway", severity="ticket"}', value: 1}
           - {labels: '{alertname="ParleyRegistryFull", severity="page"}', value: 1}
+
+  - name: notification providers and file storage fail
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_is_leader{instance="control-1"}', values: '1x30'}
+      - {series: 'parley_notifications_backlog{cell="eu-1", provider="webpush"}', values: '0+50x30'}
+      - {series: 'parley_notifications_backlog_age_seconds{cell="eu-1", provider="webpush"}', values: '0+60x30'}
+      - {series: 'parley_notifications_backlog_age_seconds{cell="eu-2", provider="planner"}', values: '0+60x30'}
+      - {series: 'parley_worker_lag_events{cell="us-1", group="notifications"}', values: '20000x30'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="email", outcome="sent"}', values: '500x30'}
+      - {series: 'parley_notifications_deliveries_total{cell="eu-1", provider="email", outcome="failed"}', values: '0+2x30'}
+      - {series: 'parley_files_store_errors_total{cell="eu-1"}', values: '0+2x30'}
+    promql_expr_test:
+      - expr: sum by (alertname, severity, cell, provider) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="ParleyNotificationBacklog", severity="page", cell="eu-1", provider="webpush"}', value: 1}
+          - {labels: '{alertname="ParleyNotificationBacklog", severity="page", cell="eu-2", provider="planner"}', value: 1}
+          - {labels: '{alertname="ParleyNotificationBacklog", severity="page", cell="us-1"}', value: 1}
+          - {labels: '{alertname="ParleyNotificationsFail", severity="ticket", cell="eu-1", provider="email"}', value: 1}
+          - {labels: '{alertname="ParleyFileStorageFails", severity="page", cell="eu-1"}', value: 1}
