@@ -224,6 +224,8 @@ var examples = map[string]string{
 	"channel create": `  # Create a private channel with two members
   parley channel create hiring --workspace acme --private --member ann,bob`,
 
+	"user email": `  parley user email ann --workspace acme --set ann@example.com`,
+
 	"channel delete": `  parley channel delete hiring --workspace acme`,
 
 	"retention show": `  parley retention show --workspace acme --channel random`,

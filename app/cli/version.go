@@ -17,7 +17,7 @@ import (
 
 // Latest schema versions in cell/directory and cell/cassandra.
 const (
-	directoryFormat = 10
+	directoryFormat = 12
 	cassandraFormat = 2
 )
 
