@@ -158,18 +158,18 @@ func (e *engine) planPage(ctx context.Context, j *job) (more bool, err error) {
 // planUsers creates the deliveries for users, or none if it fails. members is true if all of them
 // are known to be members of the channel.
 func (e *engine) planUsers(ctx context.Context, j *job, us []topology.UserID, members bool) error {
+	if !members {
+		memberships, err := e.dir.Memberships(ctx, j.channel, us)
+		if err != nil {
+			return err
+		}
+		us = slices.DeleteFunc(slices.Clone(us), func(u topology.UserID) bool { return !wasMember(memberships, u, &j.post) })
+	}
 	rs, err := e.loadRecipients(ctx, j.channel, us)
 	if err != nil {
 		return err
 	}
 	rs = slices.DeleteFunc(rs, func(r *recipient) bool { return len(r.Devices) == 0 && !r.wantsEmail() })
-	if !members {
-		memberships, err := e.dir.Memberships(ctx, j.channel, idsOf(rs))
-		if err != nil {
-			return err
-		}
-		rs = slices.DeleteFunc(rs, func(r *recipient) bool { return !wasMember(memberships, r.id, &j.post) })
-	}
 	if len(rs) > 0 {
 		replies, err := e.replyStates(ctx, &j.post, idsOf(rs))
 		if err != nil {

@@ -18,6 +18,8 @@ const (
 	scanPage = 1000
 	// probeSize is the number of changes that one step of skipOld reads.
 	probeSize = 16
+	// membersPageMax is the largest page that the directory returns.
+	membersPageMax = 10_000
 )
 
 // scan creates jobs for the next page of a channel's unscanned posts. It reads nothing if none of
@@ -31,8 +33,11 @@ func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) err
 	if err != nil {
 		return err
 	}
-	if err := s.updateWatchers(ctx, ws.snapshot, ch); err != nil {
-		return err
+	if ch.watchedBy != ws.snapshot && !row.IsDirect() {
+		if ch.watchers, err = s.findWatchers(ctx, ws.snapshot, ch.ref); err != nil {
+			return err
+		}
+		ch.watchedBy = ws.snapshot
 	}
 	if row.Importing || !ch.unscanned.mentions && !row.IsDirect() && len(ch.watchers) == 0 && ws.snapshot.keywords.empty() {
 		s.advance(ch, ch.unscanned.last)
@@ -63,17 +68,18 @@ func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) err
 	return nil
 }
 
-// updateWatchers finds the channel's members whose level may be "all". The result may include former
-// members.
-func (s *scanner) updateWatchers(ctx context.Context, snap *snapshot, ch *channelState) error {
-	if ch.watchedBy == snap {
-		return nil
+// findWatchers returns the channel's members whose level may be "all". It reads the members or looks
+// up the users with that level, whichever are fewer.
+func (s *scanner) findWatchers(ctx context.Context, snap *snapshot, ch topology.ChannelRef) ([]topology.UserID, error) {
+	everywhere, here := snap.levelAll[""], snap.levelAll[ch.Channel]
+	if limit := min(len(everywhere)+len(here), membersPageMax); limit > 0 {
+		members, err := s.dir.Members(ctx, ch.Place, ch.Channel, "", limit)
+		if err != nil || len(members) < limit {
+			return slices.DeleteFunc(members, func(u topology.UserID) bool { return !everywhere[u] && !here[u] }), err
+		}
 	}
-	members, err := s.dir.Memberships(ctx, ch.ref, slices.Concat(snap.levelAll[""], snap.levelAll[ch.ref.Channel]))
-	if err == nil {
-		ch.watchers, ch.watchedBy = slices.Collect(maps.Keys(members)), snap
-	}
-	return err
+	members, err := s.dir.Memberships(ctx, ch, slices.AppendSeq(slices.Collect(maps.Keys(everywhere)), maps.Keys(here)))
+	return slices.Collect(maps.Keys(members)), err
 }
 
 // isOld reports whether a post was imported or precedes the horizon.

@@ -63,7 +63,7 @@ type workspace struct {
 type snapshot struct {
 	state     workspaceState
 	keywords  keywordIndex
-	levelAll  map[topology.ChannelID][]topology.UserID // the empty ID stands for all channels
+	levelAll  map[topology.ChannelID]map[topology.UserID]bool // the empty ID stands for all channels
 	incidents map[topology.ChannelID]string
 }
 
@@ -201,7 +201,7 @@ func (s *scanner) load(ctx context.Context, ws *workspace, state workspaceState)
 			ws.cursors[ch] = parseCursor(value)
 		}
 	}
-	snap := &snapshot{state: state, levelAll: map[topology.ChannelID][]topology.UserID{}}
+	snap := &snapshot{state: state, levelAll: map[topology.ChannelID]map[topology.UserID]bool{}}
 	if snap.incidents, err = s.dir.ChannelSettings(ctx, ws.place, settingIncident); err != nil {
 		return err
 	}
@@ -212,9 +212,13 @@ func (s *scanner) load(ctx context.Context, ws *workspace, state workspaceState)
 	for key, value := range watchers {
 		u, p := topology.UserID(strings.TrimPrefix(key.Name, prefixWatcher)), decode[preferences](value)
 		snap.keywords.add(u, p.Keywords)
-		if p.Level == chat.NotifyAll {
-			snap.levelAll[key.Channel] = append(snap.levelAll[key.Channel], u)
+		if p.Level != chat.NotifyAll {
+			continue
 		}
+		if snap.levelAll[key.Channel] == nil {
+			snap.levelAll[key.Channel] = map[topology.UserID]bool{}
+		}
+		snap.levelAll[key.Channel][u] = true
 	}
 	ws.snapshot = snap
 	return nil

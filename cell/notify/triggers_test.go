@@ -72,6 +72,8 @@ func TestTriggers(t *testing.T) {
 		t.Errorf("explaining a private message: %v; a missing one: %v", hidden, missing)
 	}
 
+	small := c.post(c.channel("small", "all"), "fewer members than users with the level")
+	c.expect("all", small, "sent", "all_messages")
 	_, err = c.roster.Add(t.Context(), c.place, ch, []user{"outsider"}, "ann")
 	c.must(err)
 	welcome := c.post(ch, "welcome")
