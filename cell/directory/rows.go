@@ -311,7 +311,7 @@ func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, wan
 		for i, c := range want.Columns {
 			same[i] = row[slices.Index(have.Columns, c)]
 		}
-		former[fmt.Sprintf("%q", key)] = stored{key, same}
+		former[fmt.Sprintf("%#v", key)] = stored{key, same}
 	}
 	var fresh [][]any
 	for _, row := range want.Rows {
@@ -319,7 +319,7 @@ func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, wan
 		if err != nil {
 			return 0, err
 		}
-		id := fmt.Sprintf("%q", key)
+		id := fmt.Sprintf("%#v", key)
 		if old, ok := former[id]; ok && reflect.DeepEqual(old.row, row) {
 			delete(former, id)
 			continue

@@ -97,8 +97,15 @@ func filesAreCopied(t *testing.T, w *fixture) {
 	c.copyChanged(0)
 	wantMissing(thumbnail)
 	c.wantUsage(c.other, c.dst, 3)
-	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
-	wantMissing(thumbnail)
+
+	// Rows whose keys differ only in a large number must not be confused.
+	later := []directory.Chunk{{File: f.ID, Start: 4 << 20, Size: 1, Blob: "B"}, {File: f.ID, Start: 8 << 20, Size: 1, Blob: "C"}}
+	c.must(c.putFile(f, later...))
+	for range 2 {
+		c.copyChanged(0)
+		copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
+	}
+	wantMissing(thumbnail, later[0], later[1])
 	if due, err := c.other.DueFiles(bg(), directory.FileCursor{}, 2, 10); len(due) != 0 || err != nil {
 		t.Errorf("a copy has due files: %+v, %v", due, err)
 	}
