@@ -220,7 +220,7 @@ func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, e topolog
 	case len(req.body) > 0:
 		body = bytes.NewReader(req.body)
 	case req.chunk != nil:
-		body = io.NewSectionReader(req.chunk, 0, req.chunk.size)
+		body = req.chunk.reader(ctx)
 	}
 	q, err := http.NewRequestWithContext(ctx, req.method, "https://"+g.APIAddr+req.uri, body)
 	if err != nil {

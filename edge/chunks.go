@@ -63,6 +63,11 @@ func (c *chunk) release() {
 	c.pages = nil
 }
 
+// reader returns the body for one attempt to send the chunk.
+func (c *chunk) reader(ctx context.Context) io.Reader {
+	return c.owner.limiter.Reader(ctx, io.NewSectionReader(c, 0, c.size))
+}
+
 // ReadAt implements io.ReaderAt for a range within the chunk.
 func (c *chunk) ReadAt(b []byte, offset int64) (n int, err error) {
 	c.mu.Lock()

@@ -182,6 +182,7 @@ func (s *session) handlePost(f chat.ClientFrame, now time.Time) error {
 	if p.Key == "" {
 		p.Key = rand.Text()
 	}
+	s.owner.lastPost.Store(now.UnixNano())
 	trace := s.owner.tracer.Post("post", "")
 	if trace != nil {
 		trace.Note(tracing.Text("workspace", s.claims.Workspace), tracing.Text("channel", f.ChannelID), tracing.Text("by", "socket"))

@@ -32,6 +32,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/throttle"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/internal/tracing"
@@ -109,6 +110,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
 	e.transfers = newTransfers(e.metrics)
+	e.transfers.limiter = throttle.New(func() bool { return time.Since(time.Unix(0, e.sockets.lastPost.Load())) > postsIdleAfter })
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer

@@ -392,6 +392,9 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 		workspace: c.Workspace, user: c.User, method: r.Method, uri: r.URL.RequestURI(), header: header, body: body,
 		idempotent: r.Method == http.MethodGet || r.Method == http.MethodHead,
 	}
+	if isMessagePost(r) {
+		e.sockets.lastPost.Store(time.Now().UnixNano())
+	}
 	if isRepeatableWrite(r) {
 		req.idempotent = true
 		if header.Get(headerIdempotencyKey) == "" && !hasClientMsgID(body) {

@@ -20,6 +20,8 @@ import (
 
 // sockets holds all client sockets of an edge.
 type sockets struct {
+	lastPost atomic.Int64 // Unix ns of the latest post, by socket or by HTTP
+
 	cfg      Config
 	pool     *pool
 	verifier *token.Verifier

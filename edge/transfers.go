@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/throttle"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -25,6 +26,8 @@ const (
 	uploadBytesMax = 256 << 20
 	// transferQueueTimeout is how long a transfer waits for a slot or for memory.
 	transferQueueTimeout = 10 * time.Second
+	// postsIdleAfter is the time after the latest post at which uploads are no longer throttled.
+	postsIdleAfter = time.Second
 	// clientStallTimeout ends a transfer whose client makes no progress.
 	clientStallTimeout = time.Minute
 )
@@ -35,6 +38,7 @@ type transfers struct {
 	slots      *semaphore.Weighted
 	memory     *semaphore.Weighted // in pages
 	pages      sync.Pool
+	limiter    *throttle.Limiter // applies to what uploads send to cells
 	metrics    *metrics
 
 	mu          sync.Mutex

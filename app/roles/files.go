@@ -10,6 +10,7 @@ import (
 	"parley/cell/files"
 	"parley/cell/worker"
 	"parley/internal/lifecycle"
+	"parley/internal/throttle"
 )
 
 // Files configures the storage of uploaded files.
@@ -94,7 +95,8 @@ func (w *cell) openBlobs() (blob.Store, error) { //nolint:ireturn // the configu
 // wireFiles sets up the file service. Only a process with gateways stores and cleans up files.
 func (w *cell) wireFiles(context.Context) (err error) {
 	deps := files.Deps{
-		Directory: w.cached, Channels: w.servers, Changes: worker.FromLog(w.messages), Now: time.Now, Log: w.log, Metrics: w.metrics.newRegistry("files"),
+		Directory: w.cached, Channels: w.servers, Changes: worker.FromLog(w.messages), Limiter: throttle.New(w.pacer.Idle),
+		Now: time.Now, Log: w.log, Metrics: w.metrics.newRegistry("files"),
 	}
 	if len(w.Gateways) > 0 {
 		if deps.Blobs, err = w.openBlobs(); err != nil {

@@ -76,7 +76,10 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 	if strings.Contains(r.Header.Get("Range"), ",") { // RFC 9110 allows ignoring ranges, and an edge can resume only one
 		r.Header.Del("Range")
 	}
-	http.ServeContent(out, r, "", time.Time{}, content)
+	http.ServeContent(out, r, "", time.Time{}, struct {
+		io.Reader
+		io.Seeker
+	}{a.files.Throttle(ctx, content), content})
 	if out.readErr != nil && !out.started {
 		return out.readErr
 	}

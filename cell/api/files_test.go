@@ -248,7 +248,7 @@ func TestUpload_Limits(t *testing.T) {
 		}
 	}
 	_, res := c.createUpload("Uann", "big", testFileBytesMax+1)
-	refused(res, 413, problem.TooLarge, "1 MiB")
+	refused(res, 413, problem.TooLarge, "1.0 MiB")
 	_, res = c.createUpload("Uann", " ", 1)
 	res.fails(400, problem.Invalid, "name")
 
@@ -264,7 +264,7 @@ func TestUpload_Limits(t *testing.T) {
 	f := c.upload("Uann", "a", "1234")
 	abandoned, _ := c.createUpload("Uann", "b", 4)
 	_, res = c.createUpload("Ubob", "c", 3)
-	refused(res, 413, problem.TooLarge, "8 bytes of 10 bytes")
+	refused(res, 413, problem.TooLarge, "8 B of 10 B")
 	id, _ = c.createUpload("Ubob", "c", -1)
 	refused(c.sendChunk("Ubob", id, 0, "123", ""), 413, problem.TooLarge, "quota")
 

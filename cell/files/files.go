@@ -29,6 +29,7 @@ import (
 	"parley/cell/files/media"
 	"parley/cell/history"
 	"parley/internal/problem"
+	"parley/internal/throttle"
 	"parley/internal/topology"
 )
 
@@ -73,6 +74,7 @@ type Deps struct {
 	Blobs     blob.Store // nil if the cell has no file storage
 	Channels  Channels
 	Changes   Changes
+	Limiter   *throttle.Limiter // limits downloads; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
 	Metrics   prometheus.Registerer // nil disables metrics
@@ -85,6 +87,7 @@ type Service struct {
 	blobs      blob.Store
 	channels   Channels
 	changes    Changes
+	limiter    *throttle.Limiter
 	now        func() time.Time
 	log        *slog.Logger
 	metrics    *metrics
@@ -97,7 +100,7 @@ func New(cfg Config, d Deps) *Service {
 		cfg.FileBytesMax = DefaultFileBytesMax
 	}
 	return &Service{
-		cfg: cfg, dir: d.Directory, blobs: d.Blobs, channels: d.Channels, changes: d.Changes, now: d.Now, log: d.Log,
+		cfg: cfg, dir: d.Directory, blobs: d.Blobs, channels: d.Channels, changes: d.Changes, limiter: d.Limiter, now: d.Now, log: d.Log,
 		metrics: newMetrics(d.Metrics), thumbnails: media.NewThumbnailer(),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"parley/cell/directory"
+	"parley/internal/bytesize"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -50,7 +51,7 @@ func (s *Service) quota(ctx context.Context, p topology.Place) (int64, error) {
 func (s *Service) reserve(ctx context.Context, tx *directory.FileTx, f *directory.File, size, quota int64) error {
 	if size > s.cfg.FileBytesMax {
 		s.metrics.refused.WithLabelValues("size").Inc()
-		return problem.New(problem.TooLarge, "the file is larger than the limit of %s", formatBytes(s.cfg.FileBytesMax))
+		return problem.New(problem.TooLarge, "the file is larger than the limit of %s", bytesize.Format(s.cfg.FileBytesMax))
 	}
 	used, err := tx.Usage(ctx)
 	if err != nil {
@@ -59,19 +60,10 @@ func (s *Service) reserve(ctx context.Context, tx *directory.FileTx, f *director
 	if quota > 0 && size > f.Size && used+size-f.Size > quota {
 		s.metrics.refused.WithLabelValues("quota").Inc()
 		return problem.New(problem.TooLarge, "the file does not fit into the workspace's storage quota: %s of %s are used; delete files or ask an admin to raise the quota",
-			formatBytes(used), formatBytes(quota))
+			bytesize.Format(used), bytesize.Format(quota))
 	}
 	f.Size = size
 	return nil
-}
-
-func formatBytes(n int64) string {
-	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
-	value, unit := float64(n), 0
-	for ; value >= 1024 && unit < len(units)-1; unit++ {
-		value /= 1024
-	}
-	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', 1, 64), ".0") + " " + units[unit]
 }
 
 // normalizeName returns a name that every store accepts. It shortens a long name but keeps its

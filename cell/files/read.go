@@ -98,6 +98,11 @@ func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string
 	return out, nil
 }
 
+// Throttle returns a reader that yields to posts. Downloads read through it.
+func (s *Service) Throttle(ctx context.Context, r io.Reader) io.Reader {
+	return s.limiter.Reader(ctx, r)
+}
+
 // Reader reads a file's content or thumbnail, opening one chunk at a time. The caller must close it.
 type Reader struct {
 	open   func(offset int64) (body io.ReadCloser, end int64, err error)

@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/files/media"
+	"parley/internal/bytesize"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -135,7 +136,7 @@ func checkPart(f *directory.File, part Part) error {
 	case f.SizeKnown && part.Size > f.Size-part.Offset:
 		return problem.New(problem.TooLarge, "the content is longer than the upload's declared size of %d bytes", f.Size)
 	case f.Chunks >= chunksFree+f.Received/chunkBytesMin:
-		return problem.New(problem.Invalid, "the upload has too many small parts; start again and send at least %s per request", formatBytes(chunkBytesMin))
+		return problem.New(problem.Invalid, "the upload has too many small parts; start again and send at least %s per request", bytesize.Format(chunkBytesMin))
 	default:
 		return nil
 	}
