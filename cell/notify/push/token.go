@@ -26,6 +26,8 @@ func NewAccessTokens(client *http.Client, fetch func(context.Context) (*oauth2.T
 // Get returns a valid access token. A failure to obtain one is always temporary, because it says
 // nothing about the message or the device.
 func (a *AccessTokens) Get(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout) // includes the wait for other callers
+	defer cancel()
 	var token *oauth2.Token
 	select {
 	case token = <-a.cached:
