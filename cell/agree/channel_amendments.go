@@ -84,11 +84,7 @@ func (c *checker) compareAmendments(ctx context.Context, l *logSummary, mark his
 		if err != nil && !problem.Is(err, problem.NotFound) {
 			return err
 		}
-		matches := a.matches(&m, a.target.Rev >= l.first)
-		if a.target.Rev <= l.expired.Rev {
-			matches = m.IsDeleted() && !a.editHasText
-		}
-		if m.ID != id || !matches {
+		if m.ID != id || !l.matches(a, &m) {
 			c.report.add(InHistory, l.ref.Channel, "the edits, deletion, reactions or pin of message %s differ from the log", id)
 		}
 		if a.pinChanged {
@@ -113,6 +109,14 @@ func (c *checker) compareAmendments(ctx context.Context, l *logSummary, mark his
 		c.report.add(InHistory, l.ref.Channel, "the index or count of deleted messages differs from the log")
 	}
 	return nil
+}
+
+// matches reports whether m has the state that results from a and from the channel's expiries.
+func (l *logSummary) matches(a *amendedMessage, m *history.Message) bool {
+	if a.target.Rev <= l.expired.Rev {
+		return m.IsDeleted() && !a.editHasText
+	}
+	return a.matches(m, a.target.Rev >= l.first)
 }
 
 // matches reports whether m has the expected state. Unless the log is complete for the message, m

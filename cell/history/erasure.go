@@ -18,19 +18,15 @@ type Erasure struct {
 // have been applied to s, and only the first change of b may be an expiry. The result is the same if
 // some or all of b has been applied too.
 func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
-	var (
-		e       Erasure
-		overlay Overlay
-	)
+	e, err := planExpiryErasure(ctx, s, b)
+	if err != nil {
+		return Erasure{}, err
+	}
+	var overlay Overlay
 	for i := range b.Changes {
 		c := &b.Changes[i]
-		if c.Kind == change.Expired {
-			if i > 0 {
-				return Erasure{}, problem.New(problem.Internal, "rev %d expires messages but does not start its batch", c.Rev)
-			}
-			if err := eachExpired(ctx, s, b.Channel, c, func(m Message) { e.addExpired(&m, c.Rev) }); err != nil {
-				return Erasure{}, err
-			}
+		if c.Kind == change.Expired && i > 0 {
+			return Erasure{}, problem.New(problem.Internal, "rev %d expires messages but does not start its batch", c.Rev)
 		}
 		if c.Kind != change.MessageDeleted || c.Target == nil {
 			continue
@@ -43,7 +39,6 @@ func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
 		}
 		at := PositionOf(c.Target.Root, c.Target.Seq)
 		var m Message
-		var err error
 		if first := b.Changes[0].Rev; c.Target.Rev >= first && c.Target.Rev < c.Rev {
 			m.Change = b.Changes[c.Target.Rev-first]
 		} else if m, err = GetAt(ctx, s, b.Channel, at); err != nil {
@@ -53,6 +48,14 @@ func PlanErasure(ctx context.Context, s Store, b Batch) (Erasure, error) {
 		e.add(&m, c.Rev)
 	}
 	return e, nil
+}
+
+// planExpiryErasure returns the erasure for the first change of b if it is an expiry.
+func planExpiryErasure(ctx context.Context, s Store, b Batch) (e Erasure, err error) {
+	if len(b.Changes) > 0 && b.Changes[0].Kind == change.Expired {
+		err = eachExpired(ctx, s, b.Channel, &b.Changes[0], func(m Message) { e.addExpired(&m, b.Changes[0].Rev) })
+	}
+	return e, err
 }
 
 // add erases m's post and its edits in the log, and its body in the store, on behalf of the change at rev.
