@@ -33,6 +33,7 @@ func rules() []rule {
 		{"regions", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/client"}, nil, "the data plane and the control plane both use the registry, so it must not depend on either"},
 		{"client", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/regions", "parley/placement", "parley/internal/wire/cellapi", "parley/internal/wire/frame"}, nil, "users import the client, so it may depend only on the public wire types and errors"},
 		{"internal/wire", []string{"parley/"}, []string{"parley/internal/topology", "parley/internal/problem", "parley/internal/wire"}, "the two ends of a connection share only the wire types"},
+		{"cell/blob", []string{"parley/cell"}, []string{"parley/cell/blob"}, "a blob store holds opaque bytes and must not depend on its callers"},
 		{"cell/change", []string{"parley/cell"}, []string{"parley/cell/change"}, "change defines the log records; stores import it, not the reverse"},
 		{"cell/msglog", []string{"parley/cell"}, []string{"parley/cell/msglog", "parley/cell/change", "parley/cell/pebbledb"}, "the log protocol depends only on its store"},
 		{"cell/cassandra", []string{"parley/cell", "parley/regions"}, []string{"parley/cell/cassandra", "parley/cell/msglog", "parley/cell/history", "parley/cell/purge", "parley/cell/change"}, "a driver depends on the interfaces it implements, not on their callers"},
@@ -126,6 +127,8 @@ func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
 		"github.com/blevesearch/bleve/v2":            "cell/search/blevedb",
 		"github.com/elastic/go-elasticsearch/v8":     "cell/search/elastic",
 		"github.com/elastic/elastic-transport-go/v8": "cell/search/elastic",
+		"github.com/minio/minio-go/v7":               "cell/blob/s3",
+		"github.com/wneessen/go-mail":                "cell/notify/mail",
 		"github.com/cockroachdb/pebble/v2":           "cell/pebbledb",
 	}
 	seen := map[string]bool{}
