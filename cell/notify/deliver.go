@@ -159,7 +159,7 @@ func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
 func (e *engine) afterPush(d *delivery, failure *push.Error) {
 	d.attempts++
 	o, retryIn := e.judge(d.ticket, d.attempts, failure)
-	switch o { //nolint:exhaustive // judge returns no other outcome
+	switch o {
 	case outcomeSent:
 		e.finishPush(d, o, reasonSent, "")
 	case outcomeRetried:

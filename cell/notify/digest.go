@@ -161,7 +161,7 @@ func (e *engine) afterEmail(d *digest, failure *push.Error) {
 	d.attempts++
 	o, retryIn := e.judge(d.items[0].ticket, d.attempts, failure)
 	e.metrics.count(kindEmail, o)
-	switch o { //nolint:exhaustive // judge returns no other outcome
+	switch o {
 	case outcomeSent:
 		e.finishDigest(d, reasonSent, "")
 	case outcomeRetried:

@@ -110,7 +110,7 @@ func (x *explanation) original(ctx context.Context) (*change.Change, error) {
 	if err != nil && !problem.Is(err, problem.Conflict) {
 		return nil, err
 	}
-	if len(events) == 0 || events[0].Change.Rev != x.message.Rev {
+	if len(events) == 0 || events[0].Rev != x.message.Rev {
 		return &x.message.Change, nil
 	}
 	return &events[0].Change, nil
@@ -138,9 +138,9 @@ func (x *explanation) wire() chat.NotificationExplanation {
 		if r.Reason == reasonSent || r.Reason == reasonPending || r.Reason == reasonFailed {
 			out.Deliveries = append(out.Deliveries, x.delivery(r))
 		}
-		if r.Target == kindEmail && r.Reason == reasonPending && why != reasonPending {
-			detail += " It will be in your next email digest if you are away and have not read it by then."
-		}
+	}
+	if why != reasonPending && slices.ContainsFunc(results, func(r result) bool { return r.Target == kindEmail && r.Reason == reasonPending }) {
+		detail += " It will be in your next email digest if you are away and have not read it by then."
 	}
 	if why == reasonOffline {
 		why, x.trigger = reasonNoTrigger, triggerNone

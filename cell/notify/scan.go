@@ -127,7 +127,7 @@ func (s *scanner) readPosts(ctx context.Context, ch *channelState, from, limit t
 			posts = append(posts, c)
 		}
 	}
-	return posts, min(last, events[len(events)-1].Change.Rev), nil
+	return posts, min(last, events[len(events)-1].Rev), nil
 }
 
 // trackThreads stores who takes part in the threads of the given posts. The mentions worker writes
