@@ -93,28 +93,34 @@ export class Cluster {
     return found
   }
 
-  /** Reads a path under /api/v1 as a user. */
-  async get<T>(name: string, path: string): Promise<T> {
-    const headers = { Authorization: `Bearer ${this.user(name).token}` }
-    const res = await fetch(`${this.edge('eu')}/api/v1/${path}`, { headers })
-    if (!res.ok) throw new Error(`GET ${path}: ${await res.text()}`)
+  /** Sends a request to a path under /api/v1 as a user. It is a POST if it has a body. */
+  request<T>(name: string, path: string, body?: unknown): Promise<T> {
+    return this.#request(this.user(name).token, path, body)
+  }
+
+  /** Posts to a path under /api/v1/admin with a new service token. */
+  async admin<T>(path: string, body: unknown): Promise<T> {
+    const issued = await this.run('workspace', 'token', 'acme', '--role', 'admin', '-o', 'json')
+    return this.#request((JSON.parse(issued) as { token: string }).token, `admin/${path}`, body)
+  }
+
+  async #request<T>(token: string, path: string, body?: unknown): Promise<T> {
+    const res = await fetch(`${this.edge('eu')}/api/v1/${path}`, {
+      method: body ? 'POST' : 'GET',
+      headers: { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json' },
+      body: JSON.stringify(body),
+    })
+    if (!res.ok) throw new Error(`${path}: ${await res.text()}`)
     return (await res.json()) as T
   }
 
   /** Posts messages as a user through the HTTP API. */
   async post(name: string, channel: string, texts: readonly string[], root?: string): Promise<string[]> {
-    const ws = this.info.workspaces[0]
-    const { token } = this.user(name)
-    const id = ws?.channels.find((c) => c.name === channel)?.id
+    const id = this.info.workspaces[0]?.channels.find((c) => c.name === channel)?.id
     const ids: string[] = []
     for (const text of texts) {
-      const res = await fetch(`${this.edge('eu')}/api/v1/channels/${id}/messages`, {
-        method: 'POST',
-        headers: { Authorization: `Bearer ${token}` },
-        body: JSON.stringify({ text, thread_root: root }),
-      })
-      if (!res.ok) throw new Error(`${text}: ${await res.text()}`)
-      ids.push(((await res.json()) as { message_id: string }).message_id)
+      const body = { text, thread_root: root }
+      ids.push((await this.request<{ message_id: string }>(name, `channels/${id}/messages`, body)).message_id)
     }
     return ids
   }

@@ -119,6 +119,52 @@ journey('an interrupted upload resumes, and a refused one keeps the draft', asyn
   line.close()
 })
 
+journey('an upload reports a full disk and an oversized image, and continues through a move', async () => {
+  ann = await enter('ann')
+  const uploads = '**/api/v1/uploads/*'
+  await ann.page.route(uploads, (route) => route.fulfill({ status: 507, json: { kind: 'full' } }), { times: 1 })
+  await attach(ann, 'minutes.txt', Buffer.from('Nothing was decided.'))
+  await ann.page.getByText('The server is out of disk space').waitFor()
+  await cluster.move('eu-2')
+  // The upload must survive an error in its request for the offset.
+  await ann.page.route(uploads, (route) => route.fulfill({ status: 503 }), { times: 1 })
+  await button(ann, 'Retry upload of minutes.txt').click()
+  await button(ann, 'Remove minutes.txt').waitFor()
+
+  await attach(ann, 'huge.gif', Buffer.from('47494638396150c350c30000003b', 'hex')) // 50,000 × 50,000 pixels
+  await ann.page.getByRole('alert').getByText('megapixels').waitFor()
+  await button(ann, 'Remove huge.gif').click()
+  await ann.composer.press('Enter')
+  expect(await download(bob, 'minutes.txt')).toEqual(['minutes.txt', hash(Buffer.from('Nothing was decided.'))])
+})
+
+journey('a retention period removes old messages from an open page and its cache', async () => {
+  const created = { name: 'archive', import_digest: 'a'.repeat(64) }
+  const { id } = await cluster.admin<{ id: string }>('channels', created)
+  const messages = [100, 50, 5].map((days) => ({
+    user_id: cluster.user('bob').id,
+    ts: new Date(Date.now() - days * 86_400_000).toISOString(),
+    text: `${days} days old`,
+  }))
+  await cluster.admin(`channels/${id}/import`, { from: 0, messages })
+  await cluster.admin(`channels/${id}/import/finish`, {})
+  await cluster.request('ann', `channels/${id}/join`, {})
+  ann = await enter('ann')
+  await ann.open('archive')
+  await expect.poll(() => ann.storedData(), { timeout }).toContain('100 days old')
+
+  await ann.page.getByTitle('Channel details').click()
+  await button(ann, 'Change retention').click()
+  await ann.page.getByLabel('Keep messages').selectOption('days')
+  await ann.page.getByLabel('Days', { exact: true }).fill('30')
+  await button(ann, 'Review').click()
+  await ann.page.getByText('This permanently deletes 2 messages.').waitFor()
+  await button(ann, 'Save and delete').click()
+  await expect.poll(() => ann.texts(/days old$/), { timeout: 3 * timeout }).toEqual(['5 days old'])
+  await ann.sees('Messages and files are deleted after 30 days.')
+  expect(await ann.storedData()).not.toMatch(/0 days old/)
+})
+
 journey('uploads, images and downloads work after failover to another edge', async () => {
   const edge = await cluster.extraEdge()
   ann = await enter('ann', 'eu', edge.url)

@@ -67,7 +67,7 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   const { deliver, shown } = await connect(ann.context, origin)
   await ann.page.close()
   await until('the server sees Ann as offline', timeout, async () => {
-    const { users } = await cluster.get<{ users: { user_id: string; status: string }[] }>('bob', 'presence')
+    const { users } = await cluster.request<{ users: { user_id: string; status: string }[] }>('bob', 'presence')
     return !users.some((u) => u.user_id === cluster.user('ann').id && u.status === 'online')
   })
 
@@ -96,8 +96,49 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   await page.getByRole('menuitem', { name: 'Sign out' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Sign out' }).click()
   await page.getByText('Welcome to Parley').waitFor()
-  expect((await cluster.get<{ devices: unknown[] }>('ann', 'devices')).devices).toEqual([])
+  expect((await cluster.request<{ devices: unknown[] }>('ann', 'devices')).devices).toEqual([])
   const scopes = await page.evaluate(async () => (await navigator.serviceWorker.getRegistrations()).map((r) => r.scope))
   expect(scopes.filter((scope) => scope.includes('/push/'))).toEqual([])
+  expect(ann.errors).toEqual([])
+})
+
+test('notification settings reach the server and apply to an open page', { timeout: 6 * timeout }, async () => {
+  const ann = await User.create(browser)
+  await ann.context.grantPermissions(['notifications'], { origin: cluster.edge('eu') })
+  await service.install(ann.context)
+  await ann.signIn(await cluster.link('ann'))
+  const { page } = ann
+  const openMenu = async (name: string) => {
+    await page.getByRole('button', { name: 'Menu' }).click()
+    await page.getByRole('menuitem', { name }).click()
+  }
+  await openMenu('Notifications')
+  await page.getByRole('switch', { name: /in this browser/ }).click()
+  await page.getByText('This browser', { exact: true }).waitFor()
+  await page.getByLabel('Keywords').fill(' outage,,on call ')
+  await page.keyboard.press('Escape')
+  await openMenu('Workspace settings')
+  await page.getByRole('switch', { name: /^Hide message text/ }).click()
+  await page.keyboard.press('Escape')
+  await ann.open('random')
+  await page.getByTitle('Channel details').click()
+  await ann.pane.getByLabel('Notify me about').selectOption('none')
+  await ann.pane.getByRole('switch', { name: /^Incident channel/ }).click()
+
+  const random = cluster.info.workspaces[0]?.channels.find((c) => c.name === 'random')?.id
+  const saved = (path: string) => expect.poll(() => cluster.request('ann', path), { timeout })
+  await saved('notifications/settings').toMatchObject({ keywords: ['outage', 'on call'], hide_text: true })
+  await saved(`channels/${random}/notifications`).toEqual({ level: 'none', incident: true })
+
+  await page.evaluate(() => navigator.serviceWorker.ready)
+  await ann.blur()
+  await cluster.post('bob', 'random', ['@ann an outage'])
+  const [id] = await cluster.post('bob', 'general', ['Who is on call?'])
+  const shown = () =>
+    page.evaluate(async () => {
+      const all = await (await navigator.serviceWorker.ready).getNotifications()
+      return all.map((n) => [n.title, n.body, n.tag])
+    })
+  await expect.poll(shown, { timeout }).toEqual([['bob in #general', 'New message', id]])
   expect(ann.errors).toEqual([])
 })

@@ -7,17 +7,17 @@ const blobLifetimeMs = 60_000
 
 /** Saves a file to the user's device. */
 export function download(files: Files, file: StoredFile): void {
-  const url = files.url(file.id, 'content')
-  // The browser streams a link to disk, shows its progress and can resume it.
-  if (url) return save(`${url}&download=1`, file.name)
+  toastOnError(start(files, file))
+}
+
+async function start(files: Files, file: StoredFile): Promise<void> {
+  // Prefer a link, because the browser then streams the file to disk, shows its progress and can resume it.
+  const link = files.url(file.id, 'content') || (await files.recoveredUrl(file.id))
+  if (link) return save(`${link}&download=1`, file.name)
   toast(t.downloading(file.name))
-  toastOnError(
-    files.download(file.id).then((blob) => {
-      const url = URL.createObjectURL(blob)
-      save(url, file.name)
-      setTimeout(() => URL.revokeObjectURL(url), blobLifetimeMs)
-    }),
-  )
+  const url = URL.createObjectURL(await files.download(file.id))
+  save(url, file.name)
+  setTimeout(() => URL.revokeObjectURL(url), blobLifetimeMs)
 }
 
 function save(href: string, name: string): void {

@@ -29,6 +29,9 @@ export class FakeFiles implements Files {
       fill="#fe9"/><path d="M0 8l5-5 4 4 3-2 4 3z" fill="#476"/><path d="M0 8h16v2H0z" fill="#369"/></svg>`
     return `data:image/svg+xml,${encodeURIComponent(svg)}`
   }
+  async recoveredUrl() {
+    return ''
+  }
   async imageUrl(fileId: string) {
     return this.url(fileId)
   }

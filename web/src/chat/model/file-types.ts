@@ -20,6 +20,8 @@ export type FileVariant = 'content' | 'thumbnail'
 export interface Files {
   /** Returns a URL for an `<img>` or a link, or '' after failover. Such URLs work only at the edge that set the cookie. */
   url(fileId: string, variant: FileVariant): string
+  /** Returns the URL of a file's content if the page's own edge has recovered since a failover, and '' otherwise. */
+  recoveredUrl(fileId: string): Promise<string>
   /** Fetches an image from any edge, with retries, and returns a `blob:` URL that the model owns. */
   imageUrl(fileId: string, variant: FileVariant): Promise<string>
   /** Fetches a file from any edge. The blob is untyped, so the browser never renders it as a page. */

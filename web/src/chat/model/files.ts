@@ -1,3 +1,4 @@
+import { request } from './api'
 import { FeedModel } from './feed.svelte'
 import type { FileEntry, Files, FileVariant } from './file-types'
 import { channelPath, filePath } from './paths'
@@ -7,6 +8,7 @@ import type { WorkspaceModel } from './workspace.svelte'
 
 const imagesMax = 200
 const imageBytesMax = 100 * 2 ** 20
+const probeTimeoutMs = 1_500
 const listsMax = 12
 const deletedMax = 1_000
 
@@ -24,9 +26,22 @@ export class FilesModel implements Files {
   constructor(readonly ws: WorkspaceModel) {}
 
   url(fileId: string, variant: FileVariant): string {
-    const { edges, session } = this.ws.api
-    if (!edges.isOwn(edges.at(0))) return ''
-    return `${filePath(fileId)}/${variant}?session=${encodeURIComponent(session)}`
+    const { edges } = this.ws.api
+    return edges.isOwn(edges.at(0)) ? this.#ownUrl(fileId, variant) : ''
+  }
+
+  recoveredUrl(fileId: string): Promise<string> {
+    const { api } = this.ws
+    const { transport } = api.edges
+    const probe = { headers: api.credentials(transport.origin), timeoutMs: probeTimeoutMs }
+    return request(transport, transport.origin, 'GET', filePath(fileId), probe).then(
+      () => this.#ownUrl(fileId, 'content'),
+      () => '',
+    )
+  }
+
+  #ownUrl(fileId: string, variant: FileVariant): string {
+    return `${filePath(fileId)}/${variant}?session=${encodeURIComponent(this.ws.session)}`
   }
 
   imageUrl(fileId: string, variant: FileVariant): Promise<string> {

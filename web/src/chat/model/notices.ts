@@ -24,7 +24,7 @@ export class Notices {
   async onMessage(m: MessageModel): Promise<void> {
     if (m.broadcastOf || Date.now() - m.time > maxAgeMs) return
     const channel = await this.ws.channelList.getOrFetch(m.channelId).catch(() => undefined)
-    if (channel?.direct && (!m.threadRoot || m.broadcast || m.mentionsMe)) return this.#notify('direct', m)
+    if (channel?.direct) return this.#notify('direct', m)
     if (m.mentionsMe) return this.#notify('mention', m)
     if (this.#isSelected('message', m)) return this.#notify('message', m)
     if (!m.threadRoot) return
