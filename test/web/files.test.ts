@@ -160,7 +160,7 @@ journey('a retention period removes old messages from an open page and its cache
   await button(ann, 'Review').click()
   await ann.page.getByText('This permanently deletes 2 messages.').waitFor()
   await button(ann, 'Save and delete').click()
-  await expect.poll(() => ann.texts(/days old$/), { timeout: 3 * timeout }).toEqual(['5 days old'])
+  await expect.poll(() => ann.texts(/^\d+ days old$/), { timeout: 3 * timeout }).toEqual(['5 days old'])
   await ann.sees('Messages and files are deleted after 30 days.')
   expect(await ann.storedData()).not.toMatch(/0 days old/)
 })
