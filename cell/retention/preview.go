@@ -41,7 +41,7 @@ func (s *Service) Preview(ctx context.Context, p topology.Place, ch topology.Cha
 		return out, err
 	}
 	err = s.eachChannel(ctx, p, after, func(id topology.ChannelID) (bool, error) {
-		if periods[id] != "" {
+		if isOwnPeriod(periods[id]) {
 			return true, nil
 		}
 		if err := s.count(ctx, topology.ChannelRef{Place: p, Channel: id}, before, &out); err != nil {

@@ -72,8 +72,14 @@ func New(d Deps) *Service {
 	return &Service{deps: d, metrics: newMetrics(), changed: make(chan struct{}, 1)}
 }
 
-// settingName names the setting that holds a period, as a decimal number of days.
-const settingName = "retention_days"
+// settingName names the setting that holds a period: a decimal number of days, or inherit. It is never
+// removed, so that a sweep still deletes the files of messages that an earlier period expired.
+const (
+	settingName = "retention_days"
+	inherit     = "inherit"
+)
+
+func isOwnPeriod(setting string) bool { return setting != "" && setting != inherit }
 
 const day = 24 * time.Hour
 
@@ -83,7 +89,7 @@ func (s *Service) Period(ctx context.Context, p topology.Place, ch topology.Chan
 	if err != nil {
 		return chat.Retention{}, err
 	}
-	if v == "" && ch != "" {
+	if ch != "" && !isOwnPeriod(v) {
 		r, err := s.Period(ctx, p, "")
 		r.Inherited = true
 		return r, err
@@ -97,8 +103,8 @@ func (s *Service) Set(ctx context.Context, p topology.Place, ch topology.Channel
 	if err := checkDays(days); err != nil {
 		return chat.Retention{}, err
 	}
-	value := ""
-	if days != nil && (*days > 0 || ch != "") { // Run does not visit a workspace without settings
+	value := inherit
+	if days != nil {
 		value = strconv.Itoa(*days)
 	}
 	if err := s.deps.Directory.PutSetting(ctx, p, directory.SettingKey{Name: settingName, Channel: ch}, value); err != nil {

@@ -209,6 +209,19 @@ func TestSweep_RetriesFailuresWithoutBlockingOtherChannels(t *testing.T) {
 	})
 }
 
+func TestSweep_DeletesFilesThatARevertedPeriodLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "C1")
+		f.fail("filesC1")
+		s, _ := f.run("")
+		f.set(s, "C1", new(8))
+		f.expectAfter(time.Second, remaining{"C1": {8, 10}})
+		f.set(s, "C1", nil)
+		f.fail()
+		f.expectAfter(time.Minute, remaining{"C1": {8, 8}})
+	})
+}
+
 func TestSweep_StopsWhenThePeriodIsCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, "C1", "C2")

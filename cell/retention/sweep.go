@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -114,16 +115,13 @@ func (s *Service) sweep(ctx context.Context, p topology.Place, periods map[topol
 		}
 		return true, nil
 	}
-	if parseDays(periods[""]) > 0 {
+	if periods[""] != "" {
 		if err := s.eachChannel(ctx, p, "", visit); err != nil {
 			return err
 		}
 		return first
 	}
 	for _, id := range slices.Sorted(maps.Keys(periods)) {
-		if id == "" {
-			continue
-		}
 		if _, err := visit(id); err != nil {
 			return err
 		}
@@ -158,10 +156,14 @@ func (s *Service) expireBatch(ctx context.Context, ch topology.ChannelRef) (more
 		return false, err
 	}
 	period, err := s.Period(ctx, ch.Place, ch.Channel)
-	if err != nil || period.Days == 0 {
+	if err != nil {
 		return false, err
 	}
-	done, err := s.deps.Channels.Expire(ctx, channel.Expiration{Channel: ch, Before: cutoff(s.deps.Now(), period.Days)})
+	before := int64(math.MinInt64) // expires nothing, but reports the channel's bound
+	if period.Days > 0 {
+		before = cutoff(s.deps.Now(), period.Days)
+	}
+	done, err := s.deps.Channels.Expire(ctx, channel.Expiration{Channel: ch, Before: before})
 	if err != nil || done.Bound.Rev == 0 {
 		return false, err
 	}
