@@ -202,6 +202,8 @@ func Waits(m Move, c cellapi.CopyProgress) string {
 		return ""
 	case m.AheadUntil != 0:
 		return fmt.Sprintf("ready for cutover: run parley migration switch %d", m.Number)
+	case c.FileBytesInPass > maxFileBacklog<<min(doublings, 3): // the target has not seen what was uploaded during that pass
+		return fmt.Sprintf("the last copy pass had %d MB of files; waiting for a smaller one", c.FileBytesInPass/1e6)
 	case took > limit:
 		return fmt.Sprintf("the last copy pass took %s, but the write pause is limited to %s", took.Round(time.Millisecond), limit)
 	case c.Behind > maxBacklog:

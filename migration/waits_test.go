@@ -30,6 +30,7 @@ func TestWaits(t *testing.T) {
 		"it waits for a word":    {migration.Move{Number: 7, Phase: migration.Copying, Pace: migration.Pace{AheadUntil: 1}}, cellapi.CopyProgress{Level: cellapi.CopyOnce}, "parley migration switch 7"},
 		"the first pass":         {copying(0), cellapi.CopyProgress{PassUS: 9_000_000, Behind: 90_000}, ""},
 		"files":                  {copying(0), cellapi.CopyProgress{FileBytes: 9e9, FileBytesBehind: 5e8}, "500 of 9000 MB of files remain"},
+		"a pass with many files": {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, FileBytesInPass: 5e8, Passes: 99}, "had 500 MB of files"},
 		"it is decided":          {migration.Move{Phase: migration.Moved}, cellapi.CopyProgress{Level: cellapi.CopyWhole, PassUS: 9_000_000}, ""},
 	} {
 		if got := migration.Waits(c.move, c.copy); got != c.say && (c.say == "" || !strings.Contains(got, c.say)) {

@@ -52,19 +52,22 @@ func (s *Service) WriteChunk(ctx context.Context, p topology.Place, c directory.
 const verifyConcurrency = 16
 
 // Verify reads the last byte of every chunk of a workspace. It returns an Internal error for the first
-// file that has a missing or truncated blob.
-func (s *Service) Verify(ctx context.Context, p topology.Place) error {
+// file that has a missing or truncated blob. It runs each batch through retry.
+func (s *Service) Verify(ctx context.Context, p topology.Place, retry func(context.Context, func() error) error) error {
 	for after := (directory.Chunk{}); ; {
-		page, err := s.dir.Chunks(ctx, p, after, pageSize)
+		var page []directory.Chunk
+		err := retry(ctx, func() (err error) {
+			if page, err = s.dir.Chunks(ctx, p, after, pageSize); err != nil {
+				return err
+			}
+			g, work := errgroup.WithContext(ctx)
+			g.SetLimit(verifyConcurrency)
+			for _, c := range page {
+				g.Go(func() error { return s.verifyChunk(work, p, c) })
+			}
+			return g.Wait()
+		})
 		if err != nil || len(page) == 0 {
-			return err
-		}
-		g, work := errgroup.WithContext(ctx)
-		g.SetLimit(verifyConcurrency)
-		for _, c := range page {
-			g.Go(func() error { return s.verifyChunk(work, p, c) })
-		}
-		if err := g.Wait(); err != nil {
 			return err
 		}
 		after = page[len(page)-1]

@@ -73,7 +73,7 @@ func (c *copier) copyTable(ctx context.Context, name string, format int) error {
 		if err != nil {
 			return err
 		}
-		if format == 0 && name == "channels" && slices.Contains(rows.Columns, "participants") { // a newer process has migrated the schema
+		if migratedBeyond(format, rows) {
 			return errPartlyUpgraded()
 		}
 		if err := c.putPages(ctx, size, rows); err != nil {
@@ -89,6 +89,13 @@ func (c *copier) copyTable(ctx context.Context, name string, format int) error {
 		}
 		query.Set("after", string(after))
 	}
+}
+
+// migratedBeyond reports whether a page has a column that was added after format, which means that a
+// newer process has migrated the source cell's schema.
+func migratedBeyond(format int, page directory.TablePage) bool {
+	return format < 1 && page.Table == "channels" && slices.Contains(page.Columns, "participants") ||
+		format < 2 && page.Table == "users" && slices.Contains(page.Columns, "avatar")
 }
 
 // copyChangedRows copies the rows last changed by the writes in (c.dirWrites, upTo].

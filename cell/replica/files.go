@@ -93,7 +93,9 @@ func (c *copier) measureFiles(ctx context.Context) error {
 	}
 	behind, err := c.Directory.MissingBytes(ctx, c.place)
 	if err == nil {
-		c.updateProgress(func(p *cellapi.CopyProgress) { p.FileBytes, p.FileBytesBehind = max(total, behind), behind })
+		c.updateProgress(func(p *cellapi.CopyProgress) {
+			p.FileBytes, p.FileBytesBehind, p.FileBytesInPass = max(total, behind), behind, behind
+		})
 	}
 	return err
 }
@@ -148,7 +150,7 @@ func (c *comparison) verifyFiles(ctx context.Context) error {
 	if c.local.Files == nil {
 		return nil
 	}
-	err := c.local.Files.Verify(ctx, c.place)
+	err := c.local.Files.Verify(ctx, c.place, retryBatch)
 	if problem.Is(err, problem.Internal) {
 		return mismatchError("in the target cell, " + problem.Show(err))
 	}

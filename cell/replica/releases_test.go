@@ -22,7 +22,9 @@ type interceptor func(w http.ResponseWriter, r *http.Request, next http.Handler)
 func (c *cell) serveWith(i interceptor) { c.intercept.Store(&i) }
 
 // addedColumns returns some directory columns that cells of format 0 lack.
-func addedColumns() []string { return []string{"participants", "archived", "closed", "title"} }
+func addedColumns() []string {
+	return []string{"participants", "archived", "closed", "title", "avatar"}
+}
 
 // olderRelease responds like a cell of format 0 that cannot stream and lacks a table and the given
 // columns.

@@ -144,8 +144,9 @@ type CopyProgress struct {
 	Trouble  string    `json:"trouble,omitempty"`
 	Hopeless bool      `json:"hopeless,omitempty"` // the last error (Trouble) is permanent
 
-	FileBytes       int64 `json:"file_bytes,omitempty"`        // total size of the workspace's files
-	FileBytesBehind int64 `json:"file_bytes_behind,omitempty"` // file content that remains to be copied
+	FileBytes       int64 `json:"file_bytes,omitempty"`         // total size of the workspace's files
+	FileBytesBehind int64 `json:"file_bytes_behind,omitempty"`  // file content that remains to be copied
+	FileBytesInPass int64 `json:"file_bytes_in_pass,omitempty"` // the same when the latest pass began
 }
 
 // CopySource is the state of a workspace in the source cell.
