@@ -171,7 +171,7 @@ func (c *cellClient) isSuspect(id topology.GatewayID, now time.Time) bool {
 
 func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest, attempt int) (cellResponse, error) {
 	ctx, body := c.watchAttempt(ctx, g, req, attempt)
-	res, err := c.roundTrip(ctx, g, e, req)
+	res, err := c.roundTrip(ctx, g, e, req) //nolint:bodyclose // the caller closes it through attemptBody
 	if err != nil {
 		body.cancel()
 		return cellResponse{}, err

@@ -19,6 +19,7 @@ type page = [pageBytes]byte
 // chunk is a part of an upload in memory.
 type chunk struct {
 	owner *transfers
+	user  userKey
 	size  int64
 
 	mu    sync.Mutex // the transport may still be reading an abandoned request when the chunk is released
@@ -26,19 +27,20 @@ type chunk struct {
 }
 
 // readChunk reads the next chunk, which may be empty, and returns it with the error that ended it, if
-// any. It waits for memory only while it holds none, so uploads cannot deadlock.
-func (t *transfers) readChunk(ctx context.Context, body io.Reader) (c *chunk, err error) {
-	c = &chunk{owner: t}
-	wait, cancel := context.WithTimeout(ctx, transferQueueTimeout)
-	defer cancel()
-	if err := t.memory.Acquire(wait, 1); err != nil {
-		return c, errTransfersBusy()
+// any. It waits for memory only while it holds none, so uploads cannot deadlock. A user without more
+// memory to spare gets chunks of one page.
+func (t *transfers) readChunk(ctx context.Context, user userKey, body io.Reader) (c *chunk, err error) {
+	c = &chunk{owner: t, user: user}
+	if err := t.memory.acquire(ctx, user); err != nil {
+		return c, err
 	}
-	for began := time.Now(); ; {
+	began := time.Now()
+	overdue := func() bool { return c.size >= pageBytes && time.Since(began) > chunkFillTimeout }
+	for {
 		p := t.pages.Get().(*page) //nolint:forcetypeassert // the pool holds only pages
 		c.pages = append(c.pages, p)
 		filled := 0
-		for filled < pageBytes && err == nil {
+		for filled < pageBytes && err == nil && !overdue() {
 			var n int
 			n, err = body.Read(p[filled:])
 			filled += n
@@ -46,7 +48,7 @@ func (t *transfers) readChunk(ctx context.Context, body io.Reader) (c *chunk, er
 		if c.size += int64(filled); c.size == 0 {
 			c.release()
 		}
-		if err != nil || c.size == cellapi.ChunkBytesMax || time.Since(began) > chunkFillTimeout || !t.memory.TryAcquire(1) {
+		if err != nil || c.size == cellapi.ChunkBytesMax || overdue() || !t.memory.tryAcquire(user) {
 			return c, err
 		}
 	}
@@ -59,7 +61,7 @@ func (c *chunk) release() {
 	for _, p := range c.pages {
 		c.owner.pages.Put(p)
 	}
-	c.owner.memory.Release(int64(len(c.pages)))
+	c.owner.memory.release(c.user, len(c.pages))
 	c.pages = nil
 }
 

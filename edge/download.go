@@ -16,7 +16,7 @@ const (
 	// downloadStallTimeout is how long the edge waits for a cell to send more of a file. It exceeds the
 	// time in which the cell reports that its store is unavailable.
 	downloadStallTimeout = 15 * time.Second
-	// smallDownloadBytes is the largest download that needs no transfer slot. A page loads many at once.
+	// smallDownloadBytes is the largest download that counts as small.
 	smallDownloadBytes = 1 << 20
 )
 
@@ -56,13 +56,15 @@ func (e *Edge) download(w http.ResponseWriter, r *http.Request) error {
 	if r.Method != http.MethodHead {
 		body.left = size
 	}
+	slots := e.transfers.smallSlots
 	if body.left > smallDownloadBytes {
-		release, err := e.transfers.acquire(r.Context(), t.user())
-		if err != nil {
-			return err
-		}
-		defer release()
+		slots = e.transfers.slots
 	}
+	release, err := e.transfers.acquire(r.Context(), slots, t.user())
+	if err != nil {
+		return err
+	}
+	defer release()
 	copyHeaders(w.Header(), res.Header)
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	w.Header().Add("Vary", "Authorization, "+cellapi.HeaderSession)

@@ -46,7 +46,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			[]string{"code"}),
 		retries:   counter("retries_total", "Total HTTP requests retried on another gateway or with a newer route."),
 		detached:  gauge("homeless_sockets", "Open client sockets that have waited for a gateway for a second or more."),
-		transfers: gauge("file_transfers", "Uploads and large downloads in progress."),
+		transfers: gauge("file_transfers", "Uploads and downloads in progress."),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts(name("refused_total", "Total client WebSocket frames that received an error, by error kind.")),
 			[]string{"kind"}),
 		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),

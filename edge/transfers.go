@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/throttle"
@@ -19,13 +17,14 @@ import (
 
 const (
 	// Limits on concurrent uploads and large downloads.
-	transfersMax          = 512
-	transfersPerWorkspace = transfersMax / 2
-	transfersPerUser      = 32
-	// uploadBytesMax limits the memory of all uploads. It leaves two pages for each of transfersMax.
-	uploadBytesMax = 256 << 20
-	// transferQueueTimeout is how long a transfer waits for a slot or for memory.
-	transferQueueTimeout = 10 * time.Second
+	transfersMax     = 512
+	transfersPerUser = 32
+	// Limits on concurrent small downloads, of which a page starts many at once.
+	smallDownloadsMax     = 512
+	smallDownloadsPerUser = 128
+	// Limits on the memory of uploads. A user's share lets two uploads run at full speed.
+	uploadBytesMax     = 256 << 20
+	uploadBytesPerUser = 2 * (chunksInFlight + 1) * cellapi.ChunkBytesMax
 	// postsIdleAfter is the time after the latest post at which uploads are no longer throttled.
 	postsIdleAfter = time.Second
 	// clientStallTimeout ends a transfer whose client makes no progress.
@@ -35,67 +34,35 @@ const (
 // transfers limits the concurrency and memory of an edge's file transfers.
 type transfers struct {
 	background context.Context //nolint:containedctx // Run's context for work that outlives a request
-	slots      *semaphore.Weighted
-	memory     *semaphore.Weighted // in pages
+	slots      *budget
+	smallSlots *budget
+	memory     *budget // in pages
 	pages      sync.Pool
 	limiter    *throttle.Limiter // applies to what uploads send to cells
 	metrics    *metrics
-
-	mu          sync.Mutex
-	byUser      map[userKey]int
-	byWorkspace map[topology.WorkspaceID]int
 }
 
 func newTransfers(m *metrics) *transfers {
 	return &transfers{
-		slots: semaphore.NewWeighted(transfersMax), memory: semaphore.NewWeighted(uploadBytesMax / pageBytes),
-		pages: sync.Pool{New: func() any { return new(page) }}, metrics: m, byUser: map[userKey]int{}, byWorkspace: map[topology.WorkspaceID]int{},
+		slots: newBudget(transfersMax, transfersPerUser), smallSlots: newBudget(smallDownloadsMax, smallDownloadsPerUser),
+		memory: newBudget(uploadBytesMax/pageBytes, uploadBytesPerUser/pageBytes),
+		pages:  sync.Pool{New: func() any { return new(page) }}, metrics: m,
 	}
 }
 
-// acquire takes a transfer slot. The caller must release it.
-func (t *transfers) acquire(ctx context.Context, user userKey) (release func(), err error) {
-	switch ofUser, ofWorkspace := t.count(user, 1); {
-	case ofUser > transfersPerUser:
-		err = problem.New(problem.Exhausted, "you already have %d file transfers in progress; try again when one has finished", transfersPerUser)
-	case ofWorkspace > transfersPerWorkspace:
-		err = problem.New(problem.Exhausted, "your workspace has too many file transfers in progress; try again")
-	default:
-		ctx, cancel := context.WithTimeout(ctx, transferQueueTimeout)
-		defer cancel()
-		if t.slots.Acquire(ctx, 1) != nil {
-			err = errTransfersBusy()
-		}
+// acquire takes a transfer slot from a budget. The caller must release it.
+func (t *transfers) acquire(ctx context.Context, from *budget, user userKey) (release func(), err error) {
+	if !from.withinShare(user) {
+		return nil, problem.New(problem.Exhausted, "you or your workspace have too many file transfers in progress; try again when one has finished")
 	}
-	if err != nil {
-		t.count(user, -1)
+	if err := from.acquire(ctx, user); err != nil {
 		return nil, err
 	}
 	t.metrics.transfers.Inc()
 	return func() {
 		t.metrics.transfers.Dec()
-		t.slots.Release(1)
-		t.count(user, -1)
+		from.release(user, 1)
 	}, nil
-}
-
-// count changes and returns the number of transfers of a user and of the user's workspace.
-func (t *transfers) count(user userKey, delta int) (ofUser, ofWorkspace int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return addCount(t.byUser, user, delta), addCount(t.byWorkspace, user.workspace, delta)
-}
-
-func addCount[K comparable](counts map[K]int, key K, delta int) int {
-	n := counts[key] + delta
-	if counts[key] = n; n == 0 {
-		delete(counts, key)
-	}
-	return n
-}
-
-func errTransfersBusy() error {
-	return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is busy with other file transfers; try again", RetryAfter: 5 * time.Second}
 }
 
 // routeFiles adds the routes whose bodies the edge streams.

@@ -5,51 +5,67 @@ import (
 	"io"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
 
+// nthUser returns a user of one of several workspaces that have usersEach users.
+func nthUser(n, usersEach int) userKey {
+	return userKey{topology.WorkspaceID(rune('A' + n/usersEach)), topology.UserID(rune('a' + n))}
+}
+
 func TestTransfers_AreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newTransfers(newMetrics(nil))
-		user := func(n int) userKey {
-			return userKey{topology.WorkspaceID(rune('A' + n*transfersPerUser/transfersPerWorkspace)), topology.UserID(rune('a' + n))}
-		}
 		var release func()
 		for i := range transfersMax {
 			var err error
-			if release, err = all.acquire(t.Context(), user(i/transfersPerUser)); err != nil {
+			if release, err = all.acquire(t.Context(), all.slots, nthUser(i/transfersPerUser, transfersMax/2/transfersPerUser)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		for who, want := range map[userKey]problem.Kind{user(0): problem.Exhausted, {"A", "new"}: problem.Exhausted, user(99): problem.Unavailable} {
-			if _, err := all.acquire(t.Context(), who); !problem.Is(err, want) {
+		for who, want := range map[userKey]problem.Kind{{"A", "new"}: problem.Exhausted, {"Z", "new"}: problem.Unavailable} {
+			if _, err := all.acquire(t.Context(), all.slots, who); !problem.Is(err, want) {
 				t.Errorf("%v: %v, want %s", who, err, want)
 			}
 		}
 		release()
-		if _, err := all.acquire(t.Context(), user(99)); err != nil {
+		if _, err := all.acquire(t.Context(), all.slots, userKey{"Z", "new"}); err != nil {
 			t.Error(err)
 		}
+	})
+}
 
-		all.memory.TryAcquire(uploadBytesMax/pageBytes - 2)
-		body := bytes.NewReader(make([]byte, cellapi.ChunkBytesMax))
-		c, err := all.readChunk(t.Context(), body)
-		if err != nil || c.size != 2*pageBytes {
-			t.Fatalf("with two free pages, a chunk has %d bytes: %v", c.size, err)
+// trickle returns one byte every 50 seconds.
+type trickle struct{}
+
+func (trickle) Read([]byte) (int, error) { <-time.After(50 * time.Second); return 1, nil }
+
+func TestChunks_OneUserCannotHoldAllMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all, user := newTransfers(newMetrics(nil)), nthUser(0, 1)
+		content := make([]byte, cellapi.ChunkBytesMax)
+		read := func(who userKey, body io.Reader, want int64) *chunk {
+			t.Helper()
+			c, err := all.readChunk(t.Context(), who, body)
+			if err != nil || c.size != want {
+				t.Fatalf("a chunk has %d bytes, want %d: %v", c.size, want, err)
+			}
+			return c
 		}
-		if _, err := all.readChunk(t.Context(), body); !problem.Is(err, problem.Unavailable) {
-			t.Errorf("without free pages: %v", err)
-		}
+		c := read(user, io.MultiReader(bytes.NewReader(content[:3*pageBytes]), trickle{}), 3*pageBytes+1)
 		c.release()
-		if _, err := io.ReadAll(io.NewSectionReader(c, 0, c.size)); err == nil {
+		if _, err := io.ReadAll(c.reader(t.Context())); err == nil {
 			t.Error("a released chunk is still readable")
 		}
-		if !all.memory.TryAcquire(2) {
-			t.Error("the chunk did not return its pages")
+		for range uploadBytesPerUser / cellapi.ChunkBytesMax {
+			read(user, bytes.NewReader(content), cellapi.ChunkBytesMax)
 		}
+		read(user, bytes.NewReader(content), pageBytes)
+		read(nthUser(1, 1), bytes.NewReader(content), cellapi.ChunkBytesMax)
 	})
 }
 

@@ -86,7 +86,7 @@ func (t *transfer) tusPatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	release, err := t.edge.transfers.acquire(r.Context(), t.user())
+	release, err := t.edge.transfers.acquire(r.Context(), t.edge.transfers.slots, t.user())
 	if err != nil {
 		return err
 	}

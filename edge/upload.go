@@ -41,7 +41,7 @@ func (e *Edge) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data") {
 		return problem.New(problem.MediaType, "send the file's bytes as the body, not a form; with curl, use --data-binary @FILE")
 	}
-	release, err := e.transfers.acquire(r.Context(), t.user())
+	release, err := e.transfers.acquire(r.Context(), e.transfers.slots, t.user())
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (t *transfer) sendBody(r *http.Request, state cellapi.Upload) (cellapi.Uplo
 	offset, sizeKnown, final := state.Offset, state.Size >= 0, &state
 	for readErr == nil && ctx.Err() == nil {
 		var c *chunk
-		c, readErr = t.edge.transfers.readChunk(ctx, body)
+		c, readErr = t.edge.transfers.readChunk(ctx, t.user(), body)
 		last := !sizeKnown && errors.Is(readErr, io.EOF)
 		if c.size == 0 && !last {
 			continue

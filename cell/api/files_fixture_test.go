@@ -163,7 +163,7 @@ func (a answered) returns(status int, body string) answered {
 	return a
 }
 
-func testImage(t testing.TB, width, height int) string {
+func testImage(t *testing.T, width, height int) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := png.Encode(&b, image.NewGray(image.Rect(0, 0, width, height))); err != nil {

@@ -364,3 +364,18 @@ func TestFiles_PurgeAndOrphans(t *testing.T) {
 		t.Errorf("%d blobs remain, want only that of the other cell", c.blobCount())
 	}
 }
+
+func TestUpload_WithoutContentExpiresSoon(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	for range 64 {
+		_, res := c.createUpload("Uann", "a", 10)
+		res.into(200, &cellapi.Upload{})
+	}
+	_, res := c.createUpload("Uann", "a", 10)
+	res.fails(429, problem.Exhausted, "")
+	c.upload("Ubob", "b", "b")
+	if c.sweepAfter(11 * time.Minute); c.usedBytes() != 1 {
+		t.Errorf("%d bytes are used, want 1", c.usedBytes())
+	}
+}

@@ -157,6 +157,12 @@ func (t *FileTx) Drop(ctx context.Context, id topology.FileID) error {
 	return err
 }
 
+// EmptyUploads returns the number of a user's unfinished uploads that have no chunks.
+func (t *FileTx) EmptyUploads(ctx context.Context, u topology.UserID) (n int, err error) {
+	err = t.tx.QueryRowContext(ctx, `SELECT COUNT(*)`+fromChannelFiles+` AND owner = $5 AND chunks = 0`, t.place.Workspace, t.place.Generation, "", FileUploading, u).Scan(&n)
+	return n, err
+}
+
 const selectUsage = `SELECT COALESCE(MAX(bytes), 0) FROM file_usage WHERE workspace = $1 AND generation = $2`
 
 // Usage returns the total size of the workspace's files, including this transaction's changes.

@@ -18,6 +18,7 @@ import (
 	"context"
 	"log/slog"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -92,6 +93,8 @@ type Service struct {
 	log        *slog.Logger
 	metrics    *metrics
 	thumbnails *media.Thumbnailer
+
+	thumbnailGates sync.Map // workspace ID to *semaphore.Weighted
 }
 
 // New returns a Service. Call Run to start its background cleanup.

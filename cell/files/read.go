@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,6 +81,12 @@ func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string
 	if err != nil {
 		return out, err
 	}
+	heads, err := s.channels.Heads(ctx, []topology.ChannelRef{ch})
+	if err != nil {
+		return out, err
+	}
+	// Retention deletes files after their messages.
+	rows = slices.DeleteFunc(rows, func(f directory.File) bool { return f.TS <= heads[0].Expired.TS })
 	if len(rows) > limit {
 		rows = rows[:limit]
 		out.Next = strconv.FormatInt(rows[limit-1].TS, 10) + "." + string(rows[limit-1].ID)

@@ -2,12 +2,15 @@ package files
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"hash/crc32"
 	"io"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"parley/cell/directory"
 	"parley/cell/files/media"
@@ -26,6 +29,12 @@ const (
 	chunkBytesMin = 32 << 10
 	// inspectBytes is how much of a file is read to detect its type and dimensions.
 	inspectBytes = 1 << 20
+	// thumbnailTimeout is how long an upload waits for its thumbnail before it completes without one.
+	thumbnailTimeout = 25 * time.Second
+	// An upload without content reserves quota at no cost to the client, so a user may have only
+	// emptyUploadsMax of them, each for emptyUploadTTL.
+	emptyUploadsMax = 64
+	emptyUploadTTL  = 10 * time.Minute
 	// Bounds of the interval at which a chunk polls for its predecessor.
 	minChunkPoll = time.Millisecond
 	maxChunkPoll = 50 * time.Millisecond
@@ -60,7 +69,10 @@ func (s *Service) Create(ctx context.Context, r Ref, name string, size int64) (f
 		if f.ID != "" {
 			return r.checkOwn(&f)
 		}
-		f = directory.File{ID: r.ID, State: directory.FileUploading, Owner: r.User, TS: s.after(0), Name: name, SizeKnown: size >= 0, Due: s.after(unpostedTTL)}
+		f = directory.File{ID: r.ID, State: directory.FileUploading, Owner: r.User, TS: s.after(0), Name: name, SizeKnown: size >= 0, Due: s.after(emptyUploadTTL)}
+		if n, err := tx.EmptyUploads(ctx, r.User); err != nil || n >= emptyUploadsMax {
+			return cmp.Or(err, errTooManyUploads())
+		}
 		if err := s.reserve(ctx, tx, &f, max(size, 0), quota); err != nil {
 			return err
 		}
@@ -70,6 +82,10 @@ func (s *Service) Create(ctx context.Context, r Ref, name string, size int64) (f
 		return f, err
 	}
 	return s.complete(ctx, r, f)
+}
+
+func errTooManyUploads() error {
+	return &problem.Error{Kind: problem.Exhausted, Msg: "you have too many uploads without content; finish or cancel some, or wait until they expire", RetryAfter: time.Minute}
 }
 
 // checkOwn returns NotFound unless f exists and belongs to the caller.
@@ -292,9 +308,23 @@ func (s *Service) inspect(ctx context.Context, p topology.Place, f *directory.Fi
 	if info, err = media.Inspect(head); err != nil || !media.InlineImage(info.Type) {
 		return info, none, err
 	}
-	thumbnail, err := s.thumbnails.Make(ctx, io.MultiReader(bytes.NewReader(head), content), f.Size, media.ThumbnailSide)
-	if errors.Is(err, media.ErrNoThumbnail) {
+	limited, cancel := context.WithTimeout(ctx, thumbnailTimeout)
+	defer cancel()
+	thumbnail, err := s.makeThumbnail(limited, p.Workspace, io.MultiReader(bytes.NewReader(head), content), f.Size)
+	if errors.Is(err, media.ErrNoThumbnail) || err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return info, none, nil
 	}
 	return thumbnail.Original, thumbnail, err
+}
+
+// makeThumbnail admits one image per workspace to the process's queue, so that a batch of photos does
+// not delay other workspaces.
+func (s *Service) makeThumbnail(ctx context.Context, ws topology.WorkspaceID, r io.Reader, size int64) (media.Thumbnail, error) {
+	gate, _ := s.thumbnailGates.LoadOrStore(ws, semaphore.NewWeighted(1))
+	turn := gate.(*semaphore.Weighted) //nolint:forcetypeassert // the map holds only semaphores
+	if err := turn.Acquire(ctx, 1); err != nil {
+		return media.Thumbnail{}, err
+	}
+	defer turn.Release(1)
+	return s.thumbnails.Make(ctx, r, size, media.ThumbnailSide)
 }

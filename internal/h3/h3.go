@@ -22,7 +22,7 @@ import (
 // Connection limits and timeouts.
 const (
 	idleTimeout       = 30 * time.Second
-	maxStreams        = 1024 // concurrent requests per connection
+	maxStreams        = 2048 // concurrent requests per connection; covers all file transfers of an edge
 	shutdownTimeout   = 5 * time.Second
 	maxHeaderBytes    = 64 << 10
 	keepAliveInterval = 10 * time.Second

@@ -31,16 +31,18 @@ func NewRequests(tc *tls.Config, via network.Network) *Requests {
 }
 
 // Flow control windows for file content. A response whose client has stalled occupies its stream's
-// window, so the connection's window must hold many of them.
+// window, so the connection's window covers all the downloads that an edge admits.
 const (
-	bulkStreamWindow     = 1 << 20 // grows to 6 MB for a fast reader
-	bulkConnectionWindow = 512 << 20
+	bulkStreamWindow     = 1 << 20
+	bulkStreamWindowMax  = 4 << 20 // for a fast reader
+	bulkConnectionWindow = 3 << 30
 )
 
 // NewBulkRequests is like NewRequests, for large responses that may be read slowly.
 func NewBulkRequests(tc *tls.Config, via network.Network) *Requests {
 	return newRequests(tc, via, &quic.Config{
-		InitialStreamReceiveWindow: bulkStreamWindow, InitialConnectionReceiveWindow: bulkConnectionWindow, MaxConnectionReceiveWindow: bulkConnectionWindow,
+		InitialStreamReceiveWindow: bulkStreamWindow, MaxStreamReceiveWindow: bulkStreamWindowMax,
+		InitialConnectionReceiveWindow: bulkConnectionWindow, MaxConnectionReceiveWindow: bulkConnectionWindow,
 	})
 }
 

@@ -83,6 +83,13 @@ func filesAreCopied(t *testing.T, w *fixture) {
 		}
 	}
 	c.must(c.putFile(f, first))
+	c.must(c.d.UpdateFiles(bg(), c.src, func(tx *directory.FileTx) error {
+		n, err := tx.EmptyUploads(bg(), f.Owner)
+		if n != 1 {
+			t.Errorf("EmptyUploads = %d, want 1", n)
+		}
+		return err
+	}))
 	c.move(c.d, order(directory.StepLend, 7))
 	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
 	wantMissing(first)

@@ -55,7 +55,7 @@ CREATE TABLE file_usage (
 ALTER TABLE users ADD COLUMN avatar TEXT NOT NULL DEFAULT '';
 
 -- Notifications look up a user's email address.
-CREATE INDEX addresses_by_person ON addresses (workspace, generation, person);
+CREATE INDEX addresses_by_person ON addresses (workspace, generation, person, address);
 
 TRACK ROWS OF files;
 TRACK ROWS OF file_chunks;
