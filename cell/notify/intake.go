@@ -54,12 +54,13 @@ type channelState struct {
 	jobs      list.List // of *job, by ascending rev
 
 	// Owned by the scanner.
-	scanned   topology.Rev
-	arrivedAt time.Time
-	savedAt   time.Time
-	copied    bool              // a move copied the unscanned posts
-	watchers  []topology.UserID // the members whose level may be "all"
-	watchedBy *snapshot         // from which watchers was computed; nil if it is out of date
+	scanned      topology.Rev
+	arrivedAt    time.Time
+	savedAt      time.Time
+	copied       bool              // a move copied the unscanned posts
+	participants []topology.UserID // of a direct conversation
+	watchers     []topology.UserID // the members whose level may be "all"
+	watchedBy    *snapshot         // for which both were loaded; nil if they are out of date
 }
 
 // Enqueue implements worker.Queue.

@@ -44,15 +44,16 @@ type job struct {
 }
 
 // newJob returns the job for a post, or nil if the post cannot notify any user.
-func newJob(ws *workspace, ch *channelState, row directory.Channel, c *change.Change) *job {
+func newJob(ws *workspace, ch *channelState, c *change.Change) *job {
 	if c.Flags&change.Redacted != 0 {
 		return nil
 	}
+	direct := len(ch.participants) > 0
 	j := &job{
-		post: newPost(ch.ref, row.IsDirect(), c, &ws.snapshot.keywords), incident: ws.snapshot.incidents[row.ID] != "",
-		workspace: ws, state: ch, needsThread: c.Kind == change.Reply && !row.IsDirect(),
+		post: newPost(ch.ref, direct, c, &ws.snapshot.keywords), incident: ws.snapshot.incidents[ch.ref.Channel] != "",
+		workspace: ws, state: ch, needsThread: c.Kind == change.Reply && !direct,
 	}
-	j.addNamed(slices.Concat(row.Participants.IDs(), j.mentions, slices.Collect(maps.Keys(j.keywords))))
+	j.addNamed(slices.Concat(ch.participants, j.mentions, slices.Collect(maps.Keys(j.keywords))))
 	if j.inChannel() {
 		j.addNamed(ch.watchers)
 	}

@@ -25,21 +25,9 @@ const (
 // scan creates jobs for the next page of a channel's unscanned posts. It reads nothing if none of
 // them can notify a user.
 func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) error {
-	row, err := s.dir.Channel(ctx, ws.place, ch.ref.Channel)
-	if problem.Is(err, problem.NotFound) {
-		s.advance(ch, ch.unscanned.last)
-		return nil
-	}
-	if err != nil {
+	if needed, err := s.needsReading(ctx, ws.snapshot, ch); err != nil {
 		return err
-	}
-	if ch.watchedBy != ws.snapshot && !row.IsDirect() {
-		if ch.watchers, err = s.findWatchers(ctx, ws.snapshot, ch.ref); err != nil {
-			return err
-		}
-		ch.watchedBy = ws.snapshot
-	}
-	if row.Importing || !ch.unscanned.mentions && !row.IsDirect() && len(ch.watchers) == 0 && ws.snapshot.keywords.empty() {
+	} else if !needed {
 		s.advance(ch, ch.unscanned.last)
 		return nil
 	}
@@ -57,7 +45,7 @@ func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) err
 	}
 	var jobs []*job
 	for _, c := range posts {
-		if j := newJob(ws, ch, row, c); j != nil {
+		if j := newJob(ws, ch, c); j != nil {
 			jobs = append(jobs, j)
 		}
 	}
@@ -66,6 +54,25 @@ func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) err
 		s.startPlanning(j)
 	}
 	return nil
+}
+
+// needsReading reports whether a channel's unscanned posts could notify a user. It queries the
+// directory only for the first post, and after a change of members or settings.
+func (s *scanner) needsReading(ctx context.Context, snap *snapshot, ch *channelState) (bool, error) {
+	if ch.watchedBy != snap {
+		row, err := s.dir.Channel(ctx, ch.ref.Place, ch.ref.Channel)
+		if problem.Is(err, problem.NotFound) || err == nil && row.Importing {
+			return false, nil
+		}
+		if err == nil && !row.IsDirect() {
+			ch.watchers, err = s.findWatchers(ctx, snap, ch.ref)
+		}
+		if err != nil {
+			return false, err
+		}
+		ch.participants, ch.watchedBy = row.Participants.IDs(), snap
+	}
+	return ch.unscanned.mentions || len(ch.participants)+len(ch.watchers) > 0 || !snap.keywords.empty(), nil
 }
 
 // findWatchers returns the channel's members whose level may be "all". It reads the members or looks
