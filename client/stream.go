@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/internal/problem"
@@ -36,6 +37,9 @@ type Stream struct {
 	observer Observer
 	sockets  uint64 // sockets opened so far; accessed only by Run
 	timeouts int    // consecutive connection timeouts; accessed only by Run
+
+	idle            atomic.Bool // see SetActive
+	activityChanged chan struct{}
 
 	mu           sync.Mutex
 	socket       *Socket       // nil while disconnected
@@ -72,7 +76,7 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 		log = slog.New(slog.DiscardHandler)
 	}
 	s := &Stream{
-		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{},
+		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{}, activityChanged: make(chan struct{}, 1),
 		changed: make(chan struct{}), waiters: map[string]chan postResult{}, cursors: maps.Clone(cursors), shouldResume: cursors != nil,
 	}
 	if s.cursors == nil {
@@ -163,7 +167,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	defer s.setSocket(nil)
 	socketCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go heartbeat(socketCtx, socket)
+	go s.heartbeat(socketCtx, socket)
 	var replacement chan dialTarget // non-nil after a goaway
 	received, err = s.readLoop(ctx, socket, resume, func(goaway []byte) {
 		if replacement != nil {
@@ -317,21 +321,3 @@ func (s *Stream) deliver(ctx context.Context, e Event) error {
 		return ctx.Err()
 	}
 }
-
-// heartbeat pings the edge periodically to keep the session alive.
-func heartbeat(ctx context.Context, s *Socket) {
-	t := time.NewTicker(heartbeatInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			if s.Send(chat.ClientFrame{Type: chat.TypePing}) != nil {
-				return // the reader will also see the failure
-			}
-		}
-	}
-}
-
-const heartbeatInterval = 10 * time.Second

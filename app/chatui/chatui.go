@@ -18,6 +18,7 @@ type Config struct {
 
 	DownloadDir string // where /download saves files; "" is the current directory
 	NoCommands  bool   // Plain posts every line, even if it starts with a slash
+	Unattended  bool   // the input comes from a script, so the user never counts as active
 }
 
 // line is one entry of plain-mode output.

@@ -167,6 +167,7 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 	s.Buffer(make([]byte, 0, 4096), 4*chat.TextRunesMax)
 	lines := 0
 	for s.Scan() {
+		p.noteInput()
 		lines++
 		if s.Text() == "" {
 			continue

@@ -151,8 +151,10 @@ func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
 	case tea.KeyPressMsg:
+		m.s.noteInput()
 		cmd = m.handleKey(msg)
 	case tea.PasteMsg:
+		m.s.noteInput()
 		m.inputSeq++
 		cmd = m.paste(msg.Content)
 	case eventMsg:

@@ -45,6 +45,7 @@ type session struct {
 	me       chat.User
 	names    *typeset.Names
 
+	input       chan struct{} // signals that the user has typed
 	downloadDir string
 	transfers   sync.RWMutex // each running transfer holds a read lock
 
@@ -56,7 +57,7 @@ type session struct {
 // stream in g. The stream connects before any history is read, so that no message is missed.
 func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Channel, error) {
 	s := &session{edges: cfg.Clients, conn: &connObserver{updates: make(chan bool, 1)}, lookedUp: map[topology.UserID]bool{}}
-	s.downloadDir = expandPath(cfg.DownloadDir)
+	s.downloadDir, s.input = expandPath(cfg.DownloadDir), make(chan struct{}, 1)
 	var ch chat.Channel
 	var err error
 	if s.stream, err = client.NewStream(cfg.Clients, nil, cfg.Log); err != nil {
@@ -73,6 +74,11 @@ func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Ch
 	}
 	if ch, err = s.ensureJoined(ctx, cfg.Channel); err != nil {
 		return nil, ch, err
+	}
+	if cfg.Unattended {
+		s.stream.SetActive(false)
+	} else {
+		g.Go(func() error { trackActivity(ctx, s.input, s.stream.SetActive); return nil })
 	}
 	g.Go(func() error { return s.stream.Run(ctx) })
 	t := time.NewTimer(connectTimeout)

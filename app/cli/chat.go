@@ -42,7 +42,7 @@ func chatCommand() *cobra.Command {
 			return err
 		}
 		cfg := chatui.Config{Clients: edges, Channel: *channel, Log: slog.New(slog.DiscardHandler), Links: supportsHyperlinks(os.Getenv)}
-		cfg.DownloadDir, cfg.NoCommands = *downloads, *literal
+		cfg.DownloadDir, cfg.NoCommands, cfg.Unattended = *downloads, *literal, !isTerminal(cmd.InOrStdin())
 		if *plain || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) {
 			return chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
 		}
