@@ -43,7 +43,12 @@ func TestStream_ReportsActivity(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	done := make(chan error)
 	go func() { done <- s.Run(ctx) }()
-	defer func() { cancel(); <-done }()
+	defer func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}()
 	for i, want := range []bool{false, false, true} {
 		s.SetActive(want)
 		select {

@@ -56,14 +56,12 @@ func (c *Client) UploadStream(ctx context.Context, name string, content io.Reade
 	err := c.exchange(ctx, call{
 		method: http.MethodPost, path: filesPath, query: url.Values{"name": {name}},
 		header: http.Header{"Content-Type": {"application/octet-stream"}},
-	}, content, size, decodeInto(&out))
+	}, content, size, func(res *http.Response) error { return decodeBody(res, &out) })
 	return out, err
 }
 
-func decodeInto(out any) func(*http.Response) error {
-	return func(res *http.Response) error {
-		return json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
-	}
+func decodeBody(res *http.Response, out any) error {
+	return json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 }
 
 // upload is the state of an Upload call across attempts.
@@ -96,7 +94,9 @@ func (u *upload) attempt(ctx context.Context) (err error) {
 		}
 	}
 	var info chat.FileInfo
-	err = u.edge.exchange(ctx, call{method: http.MethodGet, path: filePath(u.id)}, nil, 0, decodeInto(&info))
+	err = u.edge.exchange(ctx, call{method: http.MethodGet, path: filePath(u.id)}, nil, 0, func(res *http.Response) error {
+		return decodeBody(res, &info)
+	})
 	u.file = info.File
 	return err
 }

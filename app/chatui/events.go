@@ -34,10 +34,7 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 			m.handleAmendment(v)
 		}
 	case chat.TypeMessagesExpired:
-		var v chat.MessagesExpiredEvent
-		if json.Unmarshal(e.Raw, &v) == nil {
-			return m.handleExpired(v)
-		}
+		return m.handleExpired(e.Raw)
 	case chat.TypeReadState:
 		var v chat.ReadStateEvent
 		if json.Unmarshal(e.Raw, &v) == nil {

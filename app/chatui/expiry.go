@@ -1,6 +1,7 @@
 package chatui
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -23,7 +24,11 @@ type expiryRefreshMsg struct{}
 
 // handleExpired removes the messages that the retention period has removed. It keeps the scroll
 // position, because this can happen at any time while the user reads.
-func (m *screen) handleExpired(e chat.MessagesExpiredEvent) tea.Cmd {
+func (m *screen) handleExpired(event []byte) tea.Cmd {
+	var e chat.MessagesExpiredEvent
+	if json.Unmarshal(event, &e) != nil {
+		return nil
+	}
 	m.expired[e.ChannelID] = max(m.expired[e.ChannelID], e.BeforeTS)
 	m.cache.dropChannel(e.ChannelID)
 	m.dropExpired()

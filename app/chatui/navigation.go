@@ -300,6 +300,7 @@ func (m *screen) handlePage(a pageMsg) tea.Cmd {
 		a.pane.hasOlder = true // at least the already read messages precede this page
 	}
 	a.pane.addPage(a.page, a.newer)
+	m.dropExpired()
 	return m.resolveUsers(nil, m.unknownUsers(a.page)...)
 }
 
@@ -384,6 +385,7 @@ func (m *screen) handleReplies(a repliesMsg) tea.Cmd {
 		t.from = msg.MessageID
 	}
 	t.more = a.page.HasMore && len(a.page.Messages) > 0
+	m.dropExpired()
 	return m.resolveUsers(nil, m.unknownUsers(a.page)...)
 }
 

@@ -189,11 +189,9 @@ func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	case pageMsg:
 		m.updatePage(msg.page)
 		cmd = m.handlePage(msg)
-		m.dropExpired()
 	case repliesMsg:
 		m.updatePage(msg.page)
 		cmd = m.handleReplies(msg)
-		m.dropExpired()
 	case rootMsg:
 		switch {
 		case msg.err != nil:

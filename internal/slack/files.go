@@ -137,7 +137,7 @@ func (r *reader) convertFile(m *messageJSON, f fileJSON, at position) File {
 		r.export.filePositions[f.ID] = at
 	}
 	if entry, ok := r.uploads[f.ID]; ok && !isSignInPage(entry.File, &out) {
-		out.InArchive, out.Size = true, int64(min(entry.UncompressedSize64, 1<<50)) //nolint:gosec // limited here
+		out.InArchive, out.Size = true, int64(min(entry.UncompressedSize64, 1<<50))
 		r.export.uploads[f.ID] = entry.File
 	} else {
 		r.warnings.add(NoteFileAbsent, 1, at, out.Name)

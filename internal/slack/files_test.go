@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -24,9 +25,7 @@ func withFiles(t *testing.T, text, files string, entries map[string]string) (*sl
 		"users.json": `[{"id":"U1","name":"ann"}]`, "channels.json": `[{"id":"C1","name":"general","created":1600000000}]`,
 		"general/2020-09-13.json": fmt.Sprintf(`[{"type":"message","user":"U1","ts":"1600000001.000000","text":%q,"files":[%s]}]`, text, files),
 	}
-	for name, content := range entries {
-		all[name] = content
-	}
+	maps.Copy(all, entries)
 	e := open(t, write(t, all))
 	return e, said(t, &e.Channels[0])[0]
 }
