@@ -18,7 +18,7 @@ func chatterSeed() cluster.Seed {
 }
 
 // backgroundTimeout limits the work that runs beside the posts.
-const backgroundTimeout = 5 * time.Minute
+const backgroundTimeout = 10 * time.Minute
 
 // measureWhile posts at a constant rate until work returns.
 func (s *subject) measureWhile(ctx context.Context, perS int, work func(context.Context) error) (runResult, error) {

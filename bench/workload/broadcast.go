@@ -135,7 +135,9 @@ func (b Broadcast) setUp(ctx context.Context, e *Env, dir string, rig *broadcast
 		return err
 	}
 	defer keepAlive(ctx, []*subject{{load: rig.audience}})()
-	return rig.chatter.setLoad(e.openSockets(ctx, "chatter", edges, others, nil))
+	verbose := *e
+	verbose.Say = func(line string) { e.Say(fmt.Sprintf("%d pushes; %s", len(rig.service.Received()), line)) }
+	return rig.chatter.setLoad(verbose.openSockets(ctx, "chatter", edges, others, nil))
 }
 
 // incidentSender creates an incident channel with a sender and an offline recipient.

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -48,7 +49,7 @@ func fail(w http.ResponseWriter, status int, code string) {
 
 func startObject(w http.ResponseWriter, size int) {
 	w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
-	w.Header().Set("Content-Length", fmt.Sprint(size))
+	w.Header().Set("Content-Length", strconv.Itoa(size))
 }
 
 func wantUnavailable(t *testing.T, err error, text string) {
