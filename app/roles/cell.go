@@ -292,7 +292,7 @@ func (w *cell) liveServers() []topology.ServerID {
 }
 
 // trackedMarks returns the read state store for writes that a move must copy.
-func (w *cell) trackedMarks() readstate.Store {
+func (w *cell) trackedMarks() readstate.Store { //nolint:ireturn // the store depends on the configuration
 	if w.shared != nil || w.Stores.redis() { // other processes write too, so the store tracks the writes
 		return w.marks
 	}
