@@ -23,7 +23,7 @@ type Notifications struct {
 
 // Push configures push notifications.
 type Push struct {
-	Delay           time.Duration `yaml:"delay" doc:"time in which a user can read a message before it is pushed, 0 to 10m; incident channels skip it"`
+	Delay           time.Duration `yaml:"delay" doc:"time in which a user can read a message before it is pushed, 0 to 10m; incident channels skip it. An active user is checked once more after nine times this delay, at most 45s"`
 	RatePerS        int           `yaml:"rate_per_s" doc:"pushes per second from each worker process to each push service, 1 to 100000"`
 	Contact         string        `yaml:"contact" doc:"mailto: or https: URL at which Web Push services can reach the operator; defaults to public_url if that uses https"`
 	AllowPrivate    bool          `yaml:"allow_private" doc:"allow Web Push endpoints at any private address and without TLS; this lets users send requests into the cell's network, so use it only for development"`

@@ -13,9 +13,11 @@ import (
 // A delivery takes about 250 bytes. Beyond these limits new ones fail, because waiting for room would
 // let a dead provider delay the others.
 const (
-	workspaceBacklogMax = 250_000 // for one workspace and provider
+	deviceBacklogMax    = 1000
+	classBacklogMax     = 250_000 // for one class of a workspace at one provider
+	workspaceBacklogMax = 500_000
 	totalBacklogMax     = 1_000_000
-	// backlogReserve is what a workspace can always queue for a provider.
+	// backlogReserve is what such a class can queue even if the workspace or the process is full.
 	backlogReserve = 1000
 )
 
@@ -30,7 +32,8 @@ func metricKinds() []string {
 type ticket struct {
 	place    topology.Place
 	provider provider
-	incident bool // counted separately, so that other messages leave room for it
+	class    class
+	device   string // empty except for a push
 	due      time.Time
 }
 
@@ -38,10 +41,11 @@ type ticket struct {
 type backlog struct {
 	size, age *prometheus.Desc
 
-	mu      sync.Mutex
-	total   int
-	byOwner map[ticket]int // due is zero
-	byDue   map[dueKey]int
+	mu                sync.Mutex
+	total             int
+	byDevice, byClass map[ticket]int // due is zero
+	byWorkspace       map[topology.Place]int
+	byDue             map[dueKey]int
 }
 
 type dueKey struct {
@@ -52,26 +56,35 @@ type dueKey struct {
 func newBacklog() *backlog {
 	labels := []string{"provider"}
 	return &backlog{
-		size:    prometheus.NewDesc("parley_notifications_backlog", "Notifications that are due and not finished, including retries.", labels, nil),
-		age:     prometheus.NewDesc("parley_notifications_backlog_age_seconds", "How long the oldest unfinished notification has been due.", labels, nil),
-		byOwner: map[ticket]int{}, byDue: map[dueKey]int{},
+		size:     prometheus.NewDesc("parley_notifications_backlog", "Notifications that are due and not finished, including retries.", labels, nil),
+		age:      prometheus.NewDesc("parley_notifications_backlog_age_seconds", "How long the oldest unfinished notification has been due.", labels, nil),
+		byDevice: map[ticket]int{}, byClass: map[ticket]int{}, byWorkspace: map[topology.Place]int{}, byDue: map[dueKey]int{},
 	}
 }
 
 // add counts an item, which the caller must remove later, and reports whether it exceeds a limit.
-func (b *backlog) add(t ticket) (full bool) {
-	own, total := b.change(t, 1)
-	return own > workspaceBacklogMax || total > totalBacklogMax && own > backlogReserve
-}
+func (b *backlog) add(t ticket) (full bool) { return b.change(t, 1) }
 
 func (b *backlog) remove(t ticket) { b.change(t, -1) }
 
-func (b *backlog) change(t ticket, delta int) (own, total int) {
+// postpone changes when an item is due.
+func (b *backlog) postpone(t *ticket, due time.Time) {
+	b.remove(*t)
+	t.due = due
+	b.add(*t)
+}
+
+func (b *backlog) change(t ticket, delta int) (full bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.total += delta
 	addCount(b.byDue, dueKey{t.provider.kind, t.due.Unix() + 1}, delta) // rounded up
-	return addCount(b.byOwner, ticket{place: t.place, provider: t.provider, incident: t.incident}, delta), b.total
+	inWorkspace := addCount(b.byWorkspace, t.place, delta)
+	inClass := addCount(b.byClass, ticket{place: t.place, provider: t.provider, class: t.class}, delta)
+	if t.device != "" && addCount(b.byDevice, ticket{place: t.place, class: t.class, device: t.device}, delta) > deviceBacklogMax {
+		return true
+	}
+	return inClass > classBacklogMax || inClass > backlogReserve && (inWorkspace > workspaceBacklogMax || b.total > totalBacklogMax)
 }
 
 func addCount[K comparable](counts map[K]int, key K, delta int) int {

@@ -40,6 +40,14 @@ func (c *checked) reasonAgainst(n notice) reason {
 	return ""
 }
 
+// recheckDelay returns how long a notification waits for a second check if its user is active.
+// Presence stays online for up to 45 s after a laptop is closed or a gateway crashes. The delay shrinks
+// with a push delay below the default, and 0 disables the second check.
+func (s *Service) recheckDelay() time.Duration {
+	const stalePresenceMax, factor = 45 * time.Second, 9
+	return min(stalePresenceMax, factor*s.cfg.PushDelay)
+}
+
 // check reads everything that can cancel the notifications of users about a post.
 func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us []topology.UserID) (*checked, error) {
 	c := &checked{recipients: map[topology.UserID]*recipient{}, suppressed: map[topology.UserID]reason{}}

@@ -42,9 +42,8 @@ type delivery struct {
 	notice
 	ticket
 
-	device   string
-	class    class
-	attempts int
+	attempts  int
+	rechecked bool // the user was active at an earlier check
 }
 
 // startPushes queues deliveries of one job after a delay.
@@ -130,9 +129,17 @@ func (e *engine) sendPushes(ctx context.Context, b *batch[*delivery]) {
 	b.finish(skipped, err == nil)
 }
 
-// startPush starts the request for a delivery and returns true, or records why it is not sent.
+// startPush starts the request for a delivery and returns true, or records why it is not sent now.
 func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
-	if why := c.reasonAgainst(d.notice); why != "" {
+	why := c.reasonAgainst(d.notice)
+	if delay := e.recheckDelay(); why == reasonActive && !d.rechecked && delay > 0 {
+		d.rechecked = true
+		e.record(d.notice, result{Target: d.device, Kind: d.provider.kind, Reason: reasonRecheck}, nil)
+		e.backlog.postpone(&d.ticket, time.Now().Add(delay))
+		e.queuePushes(delay, d)
+		return false
+	}
+	if why != "" {
 		e.finishPush(d, outcomeOf(why), why, "")
 		return false
 	}

@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/presence"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 )
@@ -114,6 +116,41 @@ func TestDelay_IsSkippedInIncidentChannels(t *testing.T) {
 	urgent := c.post(incident, "@bob now")
 	c.expect("bob", urgent, "sent", "mention")
 	c.wantPushes("bob", urgent)
+}
+
+// TestStalePresence lets a user's presence end after the first check, as after a lost connection.
+func TestStalePresence(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "left", "stays")
+	ch := c.channel("general", "left", "stays")
+	c.subscribe("left", "stays")
+	c.setAddress("left")
+	c.setPresence("stays", presence.Online)
+	c.cfg.PushDelay = 50 * time.Millisecond
+	c.deps.Presence = &staleAtFirst{Store: c.online, user: "left"}
+	c.startWorker()
+	m := c.post(ch, "@left @stays hello")
+	c.eventually("the push", func() bool { return len(c.pushes("left")) == 1 })
+	c.eventually("the email", func() bool { return c.mail.count(m.Text) == 1 })
+	c.eventually("the second check", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
+	c.expect("stays", m, "active", "mention")
+	c.wantPushes("stays")
+}
+
+// staleAtFirst reports a user as online in the first read for a digest and in the first for pushes,
+// which is the read that includes other users.
+type staleAtFirst struct {
+	presence.Store
+	user user
+	seen sync.Map
+}
+
+func (s *staleAtFirst) Read(ctx context.Context, p topology.Place, us []user) (map[user]presence.Status, error) {
+	statuses, err := s.Store.Read(ctx, p, us)
+	if _, again := s.seen.LoadOrStore(len(us), true); !again && err == nil {
+		statuses[s.user] = presence.Online
+	}
+	return statuses, err
 }
 
 func TestDigest(t *testing.T) {

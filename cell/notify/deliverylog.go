@@ -29,8 +29,11 @@ const (
 	reasonNoDevices reason = "no_devices"
 	reasonImported  reason = "imported"
 	reasonTooOld    reason = "too_old"
+	reasonRecheck   reason = "recheck" // active, but checked once more; the API reports reasonActive
 	reasonOffline   reason = "offline" // for @here; the API reports reasonNoTrigger
 )
+
+func (r reason) final() bool { return r != reasonPending && r != reasonRecheck }
 
 // kindEmail is the kind and the target of an email delivery. The target of a push is a device ID.
 const kindEmail = "email"
@@ -89,7 +92,7 @@ func (e logEntry) indexOf(target string) int {
 func (l *deliveryLog) finished(rev topology.Rev, target string) bool {
 	e := l.entry(rev)
 	if i := e.indexOf(target); i >= 0 {
-		return e.Results[i].Reason != reasonPending
+		return e.Results[i].Reason.final()
 	}
 	return rev <= *l.floor(target)
 }
@@ -134,7 +137,7 @@ func (l *deliveryLog) evictOldest() {
 	e := l.Entries[0]
 	l.Entries = l.Entries[1:]
 	for _, r := range e.Results {
-		if floor := l.floor(r.Target); r.Reason != reasonPending {
+		if floor := l.floor(r.Target); r.Reason.final() {
 			*floor = max(*floor, e.Rev)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
+	"parley/cell/presence"
 	"parley/internal/topology"
 )
 
@@ -42,23 +43,22 @@ type mailbox struct{ waiting []digestItem }
 type digestItem struct {
 	notice
 	ticket
-
-	class class
 }
 
 // digest is one email. It takes its items at the first attempt, so a retry has the same content and
 // ID unless the user has read some of it.
 type digest struct {
-	user     directory.UserRef
-	class    class
-	items    []digestItem
-	attempts int
+	user      directory.UserRef
+	class     class
+	items     []digestItem
+	attempts  int
+	rechecked bool // the user was active at an earlier check
 }
 
 // addToDigest adds a message to the user's next digest, and schedules that digest if necessary.
 func (e *engine) addToDigest(n notice, c class) {
 	user := directory.UserRef{Place: n.job.channel.Place, User: n.user}
-	item := digestItem{notice: n, class: c, ticket: ticket{place: user.Place, provider: provider{kind: kindEmail}, due: n.job.time().Add(e.cfg.EmailDelay)}}
+	item := digestItem{notice: n, ticket: ticket{place: user.Place, provider: provider{kind: kindEmail}, class: c, due: n.job.time().Add(e.cfg.EmailDelay)}}
 	n.job.refs.Add(1)
 	if e.backlog.add(item.ticket) {
 		e.metrics.count(kindEmail, outcomeDropped)
@@ -98,11 +98,14 @@ func (e *engine) sendDigest(ctx context.Context, b *batch[*digest]) {
 		e.digests.mu.Unlock()
 	}
 	var m mail.Message
+	var active bool
 	err := e.step(ctx, b.place, b.class, func(ctx context.Context, ws directory.Workspace) (err error) {
-		m, err = e.composeDigest(ctx, ws, d)
+		if active, err = e.needsRecheck(ctx, d); err == nil && !active {
+			m, err = e.composeDigest(ctx, ws, d)
+		}
 		return err
 	})
-	defer b.finish(1, err == nil && len(d.items) == 0)
+	defer b.finish(1, err == nil && (active || len(d.items) == 0))
 	switch {
 	case errors.Is(err, errGone): // the recorder discards the results
 		e.finishDigest(d, reasonFailed, "")
@@ -111,6 +114,9 @@ func (e *engine) sendDigest(ctx context.Context, b *batch[*digest]) {
 		e.finishDigest(d, reasonTooOld, "")
 	case err != nil && len(d.items) > 0:
 		e.queueDigest(postponeDelay, d)
+	case active:
+		d.rechecked = true
+		e.queueDigest(e.recheckDelay(), d)
 	case len(d.items) == 0:
 		e.finishDigest(d, "", "")
 	default:
@@ -118,6 +124,15 @@ func (e *engine) sendDigest(ctx context.Context, b *batch[*digest]) {
 			e.afterEmail(d, failure)
 		}
 	}
+}
+
+// needsRecheck reports whether a digest must wait because its user's presence may be stale.
+func (e *engine) needsRecheck(ctx context.Context, d *digest) (bool, error) {
+	if d.rechecked || e.recheckDelay() == 0 {
+		return false, nil
+	}
+	statuses, err := e.deps.Presence.Read(ctx, d.user.Place, []topology.UserID{d.user.User})
+	return statuses[d.user.User] == presence.Online, err
 }
 
 // composeDigest finishes the items that must not be sent, and returns the email for the others.

@@ -142,6 +142,9 @@ func (x *explanation) wire() chat.NotificationExplanation {
 	if why != reasonPending && slices.ContainsFunc(results, func(r result) bool { return r.Target == kindEmail && r.Reason == reasonPending }) {
 		detail += " It will be in your next email digest if you are away and have not read it by then."
 	}
+	if why == reasonRecheck {
+		why = reasonActive
+	}
 	if why == reasonOffline {
 		why, x.trigger = reasonNoTrigger, triggerNone
 	} else if x.trigger == triggerHere {
@@ -227,6 +230,7 @@ func (r reason) sentence() string {
 		reasonMuted:     "You had muted this channel.",
 		reasonDND:       "Do not disturb was on.",
 		reasonActive:    "You were active in Parley.",
+		reasonRecheck:   "You were active in Parley. It checks once more within a minute, and notifies you if you have left without reading the message.",
 		reasonRead:      "You had already read the message.",
 		reasonDeleted:   "The message was deleted.",
 		reasonNotMember: "You were not a member of this channel, or your account was deactivated.",

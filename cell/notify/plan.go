@@ -201,8 +201,8 @@ func (e *engine) schedule(j *job, rs []*recipient, replies map[topology.UserID]i
 		n := notice{job: j, user: r.id, trigger: t}
 		for _, d := range r.devicesAt(j.TS) {
 			if !logs[r.id].finished(j.Rev, d.ID) {
-				slot := ticket{place: j.channel.Place, provider: d.provider(), incident: j.incident, due: due}
-				ds = append(ds, &delivery{notice: n, ticket: slot, device: d.ID, class: c})
+				slot := ticket{place: j.channel.Place, provider: d.provider(), class: c, device: d.ID, due: due}
+				ds = append(ds, &delivery{notice: n, ticket: slot})
 			}
 		}
 		if r.emails(j.TS, t) && !logs[r.id].finished(j.Rev, kindEmail) {

@@ -89,6 +89,32 @@ func TestQueue_HangingItemsBlockOnlyTheirClass(t *testing.T) {
 	})
 }
 
+func TestBacklog_Limits(t *testing.T) {
+	b := newBacklog()
+	room := func(t ticket) (n int) {
+		for !b.add(t) {
+			n++
+		}
+		b.remove(t)
+		return n
+	}
+	at := func(host string, c class) ticket { return ticket{provider: provider{host: host}, class: c} }
+	for i, c := range []struct {
+		ticket ticket
+		want   int
+	}{
+		{ticket{device: "D1"}, deviceBacklogMax},
+		{at("a", classBulk), classBacklogMax},
+		{at("a", classNormal), workspaceBacklogMax - classBacklogMax - deviceBacklogMax},
+		{at("b", classNormal), backlogReserve},
+		{ticket{place: topology.Place{Workspace: "other"}}, classBacklogMax},
+	} {
+		if got := room(c.ticket); got != c.want {
+			t.Errorf("step %d: room for %d items, want %d", i, got, c.want)
+		}
+	}
+}
+
 func TestRetriesAreBounded(t *testing.T) {
 	e := &engine{Service: New(Config{}, Deps{}), tasks: newTasks()}
 	var total time.Duration

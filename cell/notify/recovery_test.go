@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/worker"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -212,6 +214,36 @@ func TestUpgrade(t *testing.T) {
 	if n := c.mail.count("@bob"); n != 1 {
 		t.Errorf("%d messages were emailed, want 1", n)
 	}
+}
+
+// TestTrimmedLog starts on a range of events whose oldest changes have left the channel log.
+func TestTrimmedLog(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "bob")
+	ch := c.channel("general", "bob")
+	c.subscribe("bob")
+	var ms []change.Change
+	for i := range 100 {
+		ms = append(ms, c.post(ch, fmt.Sprint("@bob ", i)))
+	}
+	c.deps.Changes = trimmedLog{c.deps.Changes, ms[95].Rev}
+	c.startWorker()
+	for _, m := range ms[95:] {
+		c.expect("bob", m, "sent", "mention")
+	}
+	c.wantPushes("bob", ms[95:]...)
+}
+
+type trimmedLog struct {
+	changes worker.Changes
+	oldest  topology.Rev
+}
+
+func (l trimmedLog) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
+	if after+1 < l.oldest {
+		return nil, problem.New(problem.Conflict, "trimmed")
+	}
+	return l.changes.Changes(ctx, ch, after, limit)
 }
 
 func TestImport(t *testing.T) {

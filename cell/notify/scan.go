@@ -36,7 +36,9 @@ func (s *scanner) scan(ctx context.Context, ws *workspace, ch *channelState) err
 		return err
 	}
 	posts, upTo, err := s.readPosts(ctx, ch, ch.unscanned.first, scanPage)
-	if err != nil {
+	if problem.Is(err, problem.Conflict) {
+		upTo = ch.unscanned.first
+	} else if err != nil {
 		return err
 	}
 	posts = slices.DeleteFunc(posts, func(c *change.Change) bool { return isOld(c, horizon) || isBroadcastCopy(c) })
@@ -105,12 +107,14 @@ func (s *scanner) skipOld(ctx context.Context, ch *channelState, horizon int64) 
 			at = ch.unscanned.first
 		}
 		posts, _, err := s.readPosts(ctx, ch, at, probeSize)
-		if err != nil {
+		switch {
+		case problem.Is(err, problem.Conflict):
+			s.advance(ch, at)
+		case err != nil:
 			return err
-		}
-		if len(posts) > 0 && isOld(posts[0], horizon) {
+		case len(posts) > 0 && isOld(posts[0], horizon):
 			s.advance(ch, posts[0].Rev)
-		} else {
+		default:
 			limit = at
 		}
 	}
@@ -118,12 +122,11 @@ func (s *scanner) skipOld(ctx context.Context, ch *channelState, horizon int64) 
 }
 
 // readPosts returns the unscanned posts among up to limit changes, and the last rev that it read.
+// Conflict means that the log no longer has rev from, and so no earlier one.
 func (s *scanner) readPosts(ctx context.Context, ch *channelState, from, limit topology.Rev) (posts []*change.Change, upTo topology.Rev, err error) {
 	last := ch.unscanned.last
 	events, err := s.deps.Changes.Changes(ctx, ch.ref, from-1, int(min(limit, last-from+1))) //nolint:gosec // at most limit
 	switch {
-	case problem.Is(err, problem.Conflict): // the log was trimmed or purged
-		return nil, last, nil
 	case err != nil:
 		return nil, 0, err
 	case len(events) == 0:
