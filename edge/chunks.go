@@ -67,7 +67,7 @@ func (c *chunk) release() {
 
 // reader returns the body for one attempt to send the chunk.
 func (c *chunk) reader(ctx context.Context) io.Reader {
-	return c.owner.limiter.Reader(ctx, io.NewSectionReader(c, 0, c.size))
+	return c.owner.sendLimiter.Reader(ctx, io.NewSectionReader(c, 0, c.size))
 }
 
 // ReadAt implements io.ReaderAt for a range within the chunk.

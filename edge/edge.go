@@ -110,7 +110,8 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
 	e.transfers = newTransfers(e.metrics)
-	e.transfers.limiter = throttle.New(func() bool { return time.Since(time.Unix(0, e.sockets.lastPost.Load())) > postsIdleAfter })
+	idle := func() bool { return time.Since(time.Unix(0, e.sockets.lastPost.Load())) > postsIdleAfter }
+	e.transfers.receiveLimiter, e.transfers.sendLimiter = throttle.New(idle), throttle.New(idle)
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer

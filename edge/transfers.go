@@ -38,8 +38,10 @@ type transfers struct {
 	smallSlots *budget
 	memory     *budget // in pages
 	pages      sync.Pool
-	limiter    *throttle.Limiter // applies to what uploads send to cells
 	metrics    *metrics
+
+	// Uploads are throttled on both sides, because reading a whole chunk at once would delay posts too.
+	receiveLimiter, sendLimiter *throttle.Limiter
 }
 
 func newTransfers(m *metrics) *transfers {

@@ -130,7 +130,7 @@ func (t *transfer) sendBody(r *http.Request, state cellapi.Upload) (cellapi.Uplo
 	offset, sizeKnown, final := state.Offset, state.Size >= 0, &state
 	for readErr == nil && ctx.Err() == nil {
 		var c *chunk
-		c, readErr = t.edge.transfers.readChunk(ctx, t.user(), body)
+		c, readErr = t.edge.transfers.readChunk(ctx, t.user(), t.edge.transfers.receiveLimiter.Reader(ctx, body))
 		last := !sizeKnown && errors.Is(readErr, io.EOF)
 		if c.size == 0 && !last {
 			continue
