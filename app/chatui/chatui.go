@@ -17,7 +17,7 @@ type Config struct {
 	Links   bool // the terminal supports OSC 8 hyperlinks
 
 	DownloadDir string // where /download saves files; "" is the current directory
-	NoCommands  bool   // Plain posts every line, even if it starts with a slash
+	NoTransfers bool   // Plain refuses /upload and /download, because its input may be untrusted
 	Unattended  bool   // the input comes from a script, so the user never counts as active
 }
 

@@ -256,11 +256,11 @@ func TestPlain_TransfersFiles(t *testing.T) {
 	}
 }
 
-func TestPlain_NoCommands(t *testing.T) {
+func TestPlain_NoTransfers(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	cfg := chatui.Config{Clients: []*client.Client{newEdge(t).client()}, NoCommands: true}
-	if err := chatui.Plain(t.Context(), cfg, strings.NewReader("/upload x\n"), &out); err != nil || !strings.Contains(out.String(), "ann: /upload x\n") {
+	cfg := chatui.Config{Clients: []*client.Client{newEdge(t).client()}, NoTransfers: true}
+	if err := chatui.Plain(t.Context(), cfg, strings.NewReader("/upload x\n"), &out); err != nil || !strings.Contains(out.String(), "/upload is disabled") {
 		t.Errorf("got %v and\n%s", err, out.String())
 	}
 }

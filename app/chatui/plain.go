@@ -74,7 +74,7 @@ type plain struct {
 	channel chat.Channel
 	shown   map[topology.MessageID]bool // deduplicates the initial history against live events
 
-	noCommands  bool
+	noTransfers bool
 	transferErr error     // the last failed upload or download; accessed only by postLines
 	lastExpiry  time.Time // when the last notice about expired messages was printed
 
@@ -83,7 +83,7 @@ type plain struct {
 }
 
 func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer) (*plain, []line, error) {
-	p := &plain{shown: map[topology.MessageID]bool{}, out: out, noCommands: cfg.NoCommands}
+	p := &plain{shown: map[topology.MessageID]bool{}, out: out, noTransfers: cfg.NoTransfers}
 	var err error
 	if p.session, p.channel, err = open(ctx, g, cfg); err != nil {
 		return nil, nil, err
@@ -189,9 +189,6 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 // handleLine posts an input line, or runs it if it is a command.
 func (p *plain) handleLine(ctx context.Context, typed string) error {
 	name, arg, post := parseInput(typed)
-	if p.noCommands {
-		name, post = "", typed
-	}
 	if name == "/upload" || name == "/download" {
 		p.transfer(ctx, name, arg)
 		return nil

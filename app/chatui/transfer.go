@@ -151,6 +151,10 @@ func (m *screen) cancelTransfers() {
 
 // transfer runs /upload or /download and prints its progress. A failure does not end the session.
 func (p *plain) transfer(ctx context.Context, name, arg string) {
+	if p.noTransfers {
+		p.print(line{Text: name + " is disabled for piped input; add --allow-files if you trust the input"})
+		return
+	}
 	t := &transfer{}
 	progressCtx, stop := context.WithCancel(ctx)
 	stopped := make(chan struct{})

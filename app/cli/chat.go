@@ -26,7 +26,7 @@ func chatCommand() *cobra.Command {
 	region := f.String("region", "", "region of the preferred edge (default: the first edge)")
 	channel := f.String("channel", "", "channel name or ID, or @USER for a direct conversation (default: your first channel)")
 	plain := f.Bool("plain", false, "use plain line-based input and output, even on a terminal")
-	literal := f.Bool("no-commands", false, "in plain mode, post lines that start with / instead of running them; use it for untrusted input")
+	allowFiles := f.Bool("allow-files", false, "run /upload and /download even if standard input is not a terminal")
 	downloads := f.String("download-dir", "", "directory in which /download saves files (default: the current directory)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		s, err := loadSession(cmd)
@@ -42,7 +42,8 @@ func chatCommand() *cobra.Command {
 			return err
 		}
 		cfg := chatui.Config{Clients: edges, Channel: *channel, Log: slog.New(slog.DiscardHandler), Links: supportsHyperlinks(os.Getenv)}
-		cfg.DownloadDir, cfg.NoCommands, cfg.Unattended = *downloads, *literal, !isTerminal(cmd.InOrStdin())
+		cfg.DownloadDir, cfg.Unattended = *downloads, !isTerminal(cmd.InOrStdin())
+		cfg.NoTransfers = cfg.Unattended && !*allowFiles
 		if *plain || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) {
 			return chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
 		}
