@@ -72,7 +72,7 @@ func TestClient_DialsOnlyTheAddressesThatItChecked(t *testing.T) {
 		{"127.0.0.1"}, // the record changes after the first lookup
 	}}
 	policy := push.Policy{AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")}}
-	n.post(t, policy, "push.test")
+	_ = n.post(t, policy, "push.test")
 	if e := n.post(t, policy, "push.test"); e.Class != push.Permanent {
 		t.Errorf("after the record changed: got %v", e)
 	}

@@ -31,7 +31,7 @@ type Mailpit struct {
 // InstallMailpit asks the script tools/engines/engines for Mailpit's path. The script downloads
 // the program on first use.
 func InstallMailpit(ctx context.Context, script string) (string, error) {
-	cmd := exec.CommandContext(ctx, script, "path", "mailpit") //nolint:gosec // the caller supplies the script's path
+	cmd := exec.CommandContext(ctx, script, "path", "mailpit")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
