@@ -188,7 +188,7 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 ##@ Benchmarks
 
 .PHONY: bench
-bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 35 minutes (BEFORE=commit; QUICK=1: 5 minutes, print only; ONLY=push,transfer: print only)
+bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 40 minutes (BEFORE=commit; QUICK=1: 5 minutes, print only; ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
