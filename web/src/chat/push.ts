@@ -2,13 +2,14 @@
  * Manages this browser's Web Push subscriptions. A service worker registration holds one subscription for one VAPID
  * key, and each workspace has its own key, so each account registers the worker under a scope of its own.
  */
+import { pushDeviceKey } from './model/device'
 import type { Workspace } from './model/types'
 
 /** Browsers wait indefinitely for a push service that they cannot reach. */
 const timeoutMs = 20_000
 
 const scopeOf = (workspace: Workspace) => new URL(`/push/${workspace.id}/`, location.origin).href
-const deviceKey = (workspace: Workspace) => `parley.device.${workspace.id}`
+const deviceKey = (workspace: Workspace) => pushDeviceKey(workspace.id)
 const supported = () => 'serviceWorker' in navigator && 'PushManager' in window
 
 /** Returns the ID under which this browser is registered for push notifications, or ''. */

@@ -13,13 +13,20 @@ export class Activity {
 
   start(): void {
     for (const type of inputEvents) globalThis.addEventListener?.(type, this.onInput, { passive: true })
+    globalThis.addEventListener?.('pagehide', this.#onSuspend)
+    globalThis.document?.addEventListener('freeze', this.#onSuspend)
     this.#check()
   }
 
   stop(): void {
     for (const type of inputEvents) globalThis.removeEventListener?.(type, this.onInput)
+    globalThis.removeEventListener?.('pagehide', this.#onSuspend)
+    globalThis.document?.removeEventListener('freeze', this.#onSuspend)
     clearTimeout(this.#timer)
   }
+
+  /** Reports the user as idle now, because the timer does not run in a suspended page. */
+  #onSuspend = (): void => this.onChange((this.active = false))
 
   onInput = (): void => {
     this.#lastInputAt = Date.now()

@@ -1,6 +1,6 @@
 import { Activity } from './activity'
 import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
-import { deviceName } from './device'
+import { deviceName, pushDeviceKey } from './device'
 import { EmojiModel } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
@@ -43,7 +43,7 @@ export class AppModel implements T.App {
   readonly #edges: Edges
   readonly #publicApi: PublicApi
   #closed = false
-  readonly #activity = new Activity((active) => this.workspaces.forEach((w) => w.stream.setActive(active)))
+  readonly #activity = new Activity(() => this.#reportActivity())
 
   constructor(readonly env: Environment) {
     this.#edges = new Edges(env.transport)
@@ -107,10 +107,10 @@ export class AppModel implements T.App {
     const old = this.workspaces.find((o) => o.id === w.id)
     if (old) await old.stop()
     await w.start()
-    w.stream.setActive(this.#activity.active)
     const others = this.workspaces.filter((o) => o.id !== w.id)
     this.workspaces = [...others, w].sort((a, b) => a.name.localeCompare(b.name) || a.me.name.localeCompare(b.me.name))
     this.#saveSessions()
+    this.#reportActivity()
     return w
   }
 
@@ -188,9 +188,17 @@ export class AppModel implements T.App {
   }
 
   #onVisibilityChange = (): void => {
-    if (document.visibilityState !== 'visible') return
-    this.#activity.onInput()
-    this.#wake()
+    const visible = document.visibilityState === 'visible'
+    if (visible) this.#activity.onInput()
+    this.#reportActivity()
+    if (visible) this.#wake()
+  }
+
+  /** Phones suspend a hidden page without warning, so a browser that receives push messages is idle once it is hidden. */
+  #reportActivity(): void {
+    const hidden = globalThis.document?.visibilityState === 'hidden'
+    for (const w of this.workspaces)
+      w.stream.setActive(this.#activity.active && !(hidden && localStorage.getItem(pushDeviceKey(w.id))))
   }
 
   close(): void {

@@ -18,3 +18,8 @@ export function deviceName(): string {
   ])
   return [name || 'Browser', system].filter(Boolean).join(', ')
 }
+
+/** Returns the localStorage key of the ID under which this browser receives a workspace's push messages. */
+export function pushDeviceKey(workspaceId: string): string {
+  return `parley.device.${workspaceId}`
+}

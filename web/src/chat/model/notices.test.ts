@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { pushDeviceKey } from './device'
 import { hasKeyword } from './keywords'
 import { server, settled, useWorkspace, visit } from './testing/fixture'
 import { advance } from './testing/page'
@@ -68,4 +69,20 @@ test('a page that loads in the background reports the user as away', async () =>
   await visit()
   await settled()
   expect(reportedActive()).toEqual([false])
+})
+
+test.each([
+  ['visibilitychange', '', true],
+  ['visibilitychange', 'D1', false],
+  ['freeze', '', false],
+  ['pagehide', '', false],
+])('after %s in a hidden page with the push device %j, active is %s', async (type, device, expected) => {
+  const { ws } = await visit()
+  localStorage.setItem(pushDeviceKey(ws.id), device)
+  const visibility = vi.spyOn(document, 'visibilityState', 'get').mockReturnValue('hidden')
+  await settled(document.dispatchEvent(new Event(type, { bubbles: true })))
+  expect(reportedActive()).toEqual([expected])
+  visibility.mockReturnValue('visible')
+  await settled(document.dispatchEvent(new Event('visibilitychange')))
+  expect(reportedActive()).toEqual([true])
 })
