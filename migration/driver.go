@@ -148,23 +148,28 @@ func (d *Driver) execute(ctx context.Context, m Move, a Action) {
 	d.updateKnown(m.Number, func(k *Known) { k.recordResponse(m, a, state, time.Now()) })
 }
 
+// recordTarget updates k with a response from the target cell.
+func (k *Known) recordTarget(m Move, state cellapi.MoveState, now time.Time) {
+	k.New = state
+	if state.Copy != nil {
+		if state.Copy.Passes != k.Copy.Passes {
+			k.Passed = now
+		}
+		k.Copy = *state.Copy
+		if m.Ahead() {
+			k.Kept = now
+		}
+	}
+	if state.Compared != nil {
+		k.Same = *state.Compared
+	}
+	k.New.Copy, k.New.Compared = nil, nil // the pointers would make equal responses compare unequal
+}
+
 // recordResponse updates k with a cell's response to action a.
 func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now time.Time) {
 	if a.Cell == m.To {
-		k.New = state
-		if state.Copy != nil {
-			if state.Copy.Passes != k.Copy.Passes {
-				k.Passed = now
-			}
-			k.Copy = *state.Copy
-			if m.Ahead() {
-				k.Kept = now
-			}
-		}
-		if state.Compared != nil {
-			k.Same = *state.Compared
-		}
-		k.New.Copy, k.New.Compared = nil, nil // the pointers would make equal responses compare unequal
+		k.recordTarget(m, state, now)
 		return
 	}
 	k.Old = state

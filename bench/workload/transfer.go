@@ -85,7 +85,7 @@ func (t Transfer) throughput(ctx context.Context, e *Env, routes []route) ([]Row
 	var rates [2][2][]float64            // by direction and route
 	for run := -1; run < e.Runs; run++ { // the first round opens the connections
 		e.Say(fmt.Sprintf("throughput, run %d of %d", run+1, e.Runs))
-		for d := range directions() {
+		for d := range len(route{}) {
 			for i, r := range routes {
 				start := time.Now()
 				if err := r[d](ctx); err != nil {
@@ -124,7 +124,7 @@ func (t Transfer) latency(ctx context.Context, e *Env, s *subject, edge route) (
 			return nil, err
 		}
 		quiet = append(quiet, m)
-		for d := range directions() {
+		for d := range len(route{}) {
 			files := 0
 			m, err := s.measureWhile(ctx, t.PerS, func(ctx context.Context) error {
 				return repeatFor(ctx, e.For, func(ctx context.Context) error { files++; return edge[d](ctx) })

@@ -92,7 +92,7 @@ func (d *Dir) write(ctx context.Context, f *os.File, r io.Reader, size int64) er
 	defer d.buffers.Put(buf)
 	for size > 0 && ctx.Err() == nil {
 		n, err := io.ReadFull(r, buf[:min(size, copyBytes)])
-		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF is the reader's own error
+		if err == io.EOF { // a wrapped io.EOF is the reader's own error
 			err = io.ErrUnexpectedEOF
 		}
 		if err != nil {

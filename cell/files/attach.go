@@ -98,31 +98,38 @@ func (s *Service) claim(ctx context.Context, ch topology.ChannelRef, user topolo
 	err = s.dir.UpdateFiles(ctx, ch.Place, func(tx *directory.FileTx) error {
 		held = held[:0]
 		for _, id := range ids {
-			f, err := tx.Get(ctx, id)
+			f, err := s.claimFile(ctx, tx, id, directory.File{Owner: user, Channel: ch.Channel, PostKey: key, AfterRev: head})
 			if err != nil {
 				return err
-			}
-			retry := f.Channel == ch.Channel && f.PostKey == key
-			if err := s.checkClaim(&f, id, user, retry); err != nil {
-				return err
-			}
-			if f.State == directory.FileReady {
-				f.State, f.Channel, f.PostKey, f.AfterRev, f.Due = directory.FileClaimed, ch.Channel, key, head, 0
-			}
-			if f.State == directory.FileClaimed {
-				f.Due = max(s.after(settleDelay), f.Due+1) // identifies this attempt
-				if err := tx.Put(ctx, f); err != nil {
-					return err
-				}
-			}
-			if retry {
-				f.Due = 0
 			}
 			held = append(held, f)
 		}
 		return nil
 	})
 	return held, err
+}
+
+// claimFile claims one file for the post that the Owner, Channel, PostKey and AfterRev of post describe.
+func (s *Service) claimFile(ctx context.Context, tx *directory.FileTx, id topology.FileID, post directory.File) (directory.File, error) {
+	f, err := tx.Get(ctx, id)
+	if err != nil {
+		return f, err
+	}
+	retry := f.Channel == post.Channel && f.PostKey == post.PostKey
+	if err := s.checkClaim(&f, id, post.Owner, retry); err != nil {
+		return f, err
+	}
+	if f.State == directory.FileReady {
+		f.State, f.Channel, f.PostKey, f.AfterRev, f.Due = directory.FileClaimed, post.Channel, post.PostKey, post.AfterRev, 0
+	}
+	if f.State == directory.FileClaimed {
+		f.Due = max(s.after(settleDelay), f.Due+1) // identifies this attempt
+		err = tx.Put(ctx, f)
+	}
+	if retry {
+		f.Due = 0
+	}
+	return f, err
 }
 
 // checkClaim returns an error unless user may post f. retry means that the same post claimed it before.
@@ -187,7 +194,7 @@ func (s *Service) findPosts(ctx context.Context, ch topology.ChannelRef, claimed
 		}
 	}
 	for after < head && slices.ContainsFunc(claimed, func(f directory.File) bool { return posts[f.ID] == nil }) {
-		events, err := s.changes.Changes(ctx, ch, after, int(min(head-after, logPage))) //nolint:gosec // at most logPage
+		events, err := s.changes.Changes(ctx, ch, after, int(min(head-after, logPage)))
 		if err != nil {
 			return nil, err
 		}

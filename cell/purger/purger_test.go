@@ -301,7 +301,8 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 		}
 	}
 	c.must(c.files.Sweep(c.t.Context()))
-	for b := range c.blobs.List(c.t.Context(), "") {
+	for b, err := range c.blobs.List(c.t.Context(), "") {
+		c.must(err)
 		in = append(in, b.Key)
 	}
 	return in

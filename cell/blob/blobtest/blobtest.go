@@ -248,7 +248,8 @@ func (s suite) lists() {
 			s.Errorf("List yielded %+v for a blob of %d bytes stored after %s", info, len(info.Key), start)
 		}
 	}
-	for range s.store.List(s.Context(), "") {
+	for _, err := range s.store.List(s.Context(), "") {
+		s.must(err)
 		break // the runtime panics if List continues
 	}
 }

@@ -73,6 +73,7 @@ func TestS3PrefixesAreSeparate(t *testing.T) {
 }
 
 func TestS3NamesWhatIsMisconfigured(t *testing.T) {
+	t.Parallel()
 	for want, change := range map[string]func(*s3.Config){
 		"check access_key":      func(c *s3.Config) { c.AccessKey = "unknown" },
 		"check secret_key_file": func(c *s3.Config) { c.SecretKey = "wrong" },

@@ -60,7 +60,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.left -= int64(n); err == nil || b.left == 0 {
 		return n, nil
 	}
-	if b.err = err; err == io.EOF { //nolint:errorlint // a wrapped io.EOF is the reader's own error
+	if b.err = err; err == io.EOF { // a wrapped io.EOF is the reader's own error
 		b.err = io.ErrUnexpectedEOF
 	}
 	b.watch.cancel(errAborted) // skips the client's backoff

@@ -42,6 +42,7 @@ func (c *twoCells) wantUsage(d *directory.Directory, p topology.Place, want int6
 
 // files checks the queries on files, and that usage follows their sizes.
 func files(t *testing.T, w *fixture) {
+	t.Helper()
 	c := newTwoCells(t, w)
 	ch := topology.ChannelRef{Place: c.src, Channel: "Cone"}
 	older := directory.File{ID: "F2", State: directory.FilePosted, Name: "a/\"b\n", TS: 1 << 50, Size: 5 << 30, SizeKnown: true, Channel: ch.Channel, PostKey: "\x01", AfterRev: 3}
@@ -73,6 +74,7 @@ func files(t *testing.T, w *fixture) {
 
 // filesAreCopied checks that a copied chunk is missing until it is marked, and only then.
 func filesAreCopied(t *testing.T, w *fixture) {
+	t.Helper()
 	c := newTwoCells(t, w)
 	f := directory.File{ID: "F1", State: directory.FileUploading, Size: 2, Due: 1}
 	thumbnail, first := directory.Chunk{File: f.ID, Start: directory.ThumbnailStart, Size: 1, Blob: "T"}, directory.Chunk{File: f.ID, Size: 2, Blob: "A"}
