@@ -51,7 +51,7 @@ func TestPageShowsEffectiveDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, row := range []string{
-		"| `workers` | list of strings | `[mentions, search]` |",
+		"| `workers` | list of strings | `[mentions, search, notifications]` |",
 		"| `gateways[].id` | string |  |",
 		"| `stores.postgres.call_timeout` | duration | `8s` |",
 		"| `stores.redis.pending_max` | int | `262144` |",
