@@ -23,7 +23,7 @@ func ways() (log, history, marks, mentions, rows, purges, workspaces, kept, expi
 		way{"its row stays, so that late orders are refused", "each cell has a row of its own"},
 		way{"holds nothing of workspaces", "holds nothing of workspaces"},
 		way{"holds ids only, and expires by its retention", derived},
-		way{"is of people who are connected, and ends with that", "made anew by those who connect"},
+		way{"ends when its users disconnect", "recreated when sessions resume"},
 		way{"ForgetDocs", derived}
 }
 
@@ -46,7 +46,9 @@ func sources() map[string]source {
 			"workspaces": workspaces,
 			"users":      rows, "channels": rows, "members": rows, "outbox": rows, "user_changes": rows, "origins": rows, "addresses": rows, "looks": rows, "purges": purges,
 			"links": rows, "signins": rows, "signin_keys": rows, "user_prefixes": rows, "row_changes": rows,
-			"counters": kept, "leases": kept,
+			"settings": rows, "files": rows, "file_usage": rows,
+			"file_chunks": {"the directory's ForgetRows, and the purger deletes their blobs", "copied with their blobs: package replica"},
+			"counters":    kept, "leases": kept,
 		}},
 		"Cassandra": {"cassandra/migrations/*.cql", `CREATE TABLE IF NOT EXISTS (\w+)`, map[string]way{
 			"fence": kept, "log": log, "dirty": log, "mark": history, "message": history, "reply": history, "dedupe": history, "message_index": history,

@@ -39,7 +39,7 @@ type fixture struct {
 	bounds   map[topology.ChannelID]change.Bound
 	broken   map[string]bool // "messages" or "files", followed by a channel ID
 	latency  time.Duration
-	calls    int
+	calls    atomic.Int64
 }
 
 // movingDirectory can report the workspace as the target copy of a move.
@@ -124,7 +124,7 @@ func (f *fixture) Expire(_ context.Context, e channel.Expiration) (channel.Expir
 	<-time.After(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.calls++
+	f.calls.Add(1)
 	id := e.Channel.Channel
 	if f.broken["messages"+string(id)] {
 		return channel.Expired{}, problem.New(problem.Unavailable, "injected failure")
@@ -186,10 +186,10 @@ func TestSweep_AppliesEachChannelsPeriodOnceADay(t *testing.T) {
 		want := remaining{"Cinherits": {7, 7}, "Cforever": {10, 10}, "Cshort": {2, 2}}
 		f.expectAfter(time.Second, want)
 
-		calls := f.calls
+		calls := f.calls.Load()
 		f.expectAfter(22*time.Hour, want)
-		if f.calls != calls {
-			t.Errorf("%d more calls on the same day, want none", f.calls-calls)
+		if more := f.calls.Load() - calls; more != 0 {
+			t.Errorf("%d more calls on the same day, want none", more)
 		}
 		f.expectAfter(2*time.Hour, remaining{"Cinherits": {6, 6}, "Cforever": {10, 10}, "Cshort": {1, 1}})
 		f.set(s, "Cforever", nil)
