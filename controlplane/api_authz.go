@@ -19,15 +19,17 @@ func requiredScopes() map[string]state.Scope {
 			"PlanRebalance", "GetPlacementPolicy",
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
+			"GetHealth", "GetCellContents", "ListEtcdMembers",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
-			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace",
+			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace", "AddEtcdMember", "PromoteEtcdMember", "RemoveEtcdMember",
 		},
 		state.ScopeMove:  {"SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration", "StartConvoy", "StopConvoy", "Undrain"},
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
+			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer",
 		},
 	} {
 		for _, c := range calls {

@@ -114,6 +114,8 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runPublishers(ctx) })
 		tasks.Go(func() { l.runCommands(ctx) })
 		tasks.Go(func() { l.runMoves(ctx) })
+		tasks.Go(func() { l.runReconciliation(ctx) })
+		tasks.Go(func() { l.runStoreChecks(ctx) })
 		tasks.Go(func() { l.balance(ctx) })
 		tasks.Go(func() { l.batches(ctx) })
 	})

@@ -1,14 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// addExamples sets the help examples of cmd and all its subcommands.
+// addExamples sets the help examples of cmd and all its subcommands, unless they have their own.
 func addExamples(cmd *cobra.Command) {
-	cmd.Example = examples[strings.TrimPrefix(cmd.CommandPath(), "parley ")]
+	cmd.Example = cmp.Or(cmd.Example, examples[strings.TrimPrefix(cmd.CommandPath(), "parley ")])
 	for _, sub := range cmd.Commands() {
 		addExamples(sub)
 	}

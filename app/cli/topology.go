@@ -104,7 +104,7 @@ func regionCommand() *cobra.Command {
 		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" deleted")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("region", "Manage regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard())
+	return group("region", "Manage regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard(), regionEtcd())
 }
 
 func regionTable(rows ...*controlv1.Region) table {

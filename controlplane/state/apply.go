@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -23,7 +24,7 @@ import (
 type applier func(s *State, index uint64, e Entry) (object string, err error)
 
 func appliers() map[Type]applier {
-	return map[Type]applier{
+	all := map[Type]applier{
 		Initialise: withBody(initialise), CreateRegion: withBody(createRegion), UpdateRegion: withBody(updateRegion), DeleteRegion: withBody(deleteRegion),
 		CreateCell: withBody(createCell), DefineCell: withBody(createCell), UpdateCell: withBody(updateCell), SetCellState: withBody(setCellState), DeleteCell: withBody(deleteCell),
 		CreateWorkspace: withBody(createWorkspace), GuardWorkspace: withBody(createWorkspace), UpdateWorkspace: withBody(updateWorkspace), Activate: withBody(activate),
@@ -33,6 +34,9 @@ func appliers() map[Type]applier {
 		CreateToken: withBody(createToken), LimitToken: withBody(createToken), TokensUsed: withBody(tokensUsed), RevokeToken: withBody(revokeToken), AddKey: withBody(addKey), DropKey: withBody(dropKey),
 		Note: withBody(auditOnly),
 	}
+	maps.Copy(all, restoreAppliers())
+	maps.Copy(all, storeAppliers())
+	return all
 }
 
 func withBody[B any](do func(s *State, index uint64, at int64, body B) (string, error)) applier {

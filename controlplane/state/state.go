@@ -46,6 +46,7 @@ type Cell struct {
 
 	Labels    map[string]string `json:"labels,omitempty"`
 	Protected bool              `json:"protected,omitempty"` // deletion protection
+	Store     string            `json:"store,omitempty"`     // ID of the cell's data store; empty until the cell reports it
 }
 
 // States of a workspace.
@@ -151,6 +152,7 @@ type State struct {
 	Audits     []Audit                   `json:"audits"`          // oldest first
 	Moves      map[uint64]migration.Move `json:"moves,omitempty"` // by number
 	Policy     *Policy                   `json:"policy,omitempty"`
+	Restore    *Restore                  `json:"restore,omitempty"`
 
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
@@ -244,6 +246,7 @@ func (s *State) Clone() *State {
 		Tokens: maps.Clone(s.Tokens), Keys: maps.Clone(s.Keys), Audits: slices.Clone(s.Audits),
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
+		Restore: s.Restore,
 	}
 }
 

@@ -3,20 +3,37 @@
 /** A 64-bit integer as a decimal string, because a JSON number can lose precision. */
 export type Digits = string
 
+export interface Mutation {
+  dryRun?: boolean
+  expectedVersion?: Digits
+}
+
+export interface Done {
+  auditId?: string
+  index?: Digits
+}
+
 /** RPCs of parley.control.v1.ControlService. */
 export interface ControlService {
   GetStatus: [GetStatusRequest, GetStatusResponse]
+  GetHealth: [GetHealthRequest, GetHealthResponse]
   ListRegions: [ListRegionsRequest, ListRegionsResponse]
   GetRegion: [GetRegionRequest, GetRegionResponse]
   CreateRegion: [CreateRegionRequest, CreateRegionResponse]
   UpdateRegion: [UpdateRegionRequest, UpdateRegionResponse]
   DeleteRegion: [DeleteRegionRequest, DeleteRegionResponse]
+  ListEtcdMembers: [ListEtcdMembersRequest, ListEtcdMembersResponse]
+  AddEtcdMember: [AddEtcdMemberRequest, AddEtcdMemberResponse]
+  PromoteEtcdMember: [PromoteEtcdMemberRequest, PromoteEtcdMemberResponse]
+  RemoveEtcdMember: [RemoveEtcdMemberRequest, RemoveEtcdMemberResponse]
   ListCells: [ListCellsRequest, ListCellsResponse]
   GetCell: [GetCellRequest, GetCellResponse]
   CreateCell: [CreateCellRequest, CreateCellResponse]
   SetCellState: [SetCellStateRequest, SetCellStateResponse]
   UpdateCell: [UpdateCellRequest, UpdateCellResponse]
   DeleteCell: [DeleteCellRequest, DeleteCellResponse]
+  RemoveLostCell: [RemoveLostCellRequest, RemoveLostCellResponse]
+  GetCellContents: [GetCellContentsRequest, GetCellContentsResponse]
   ListWorkspaces: [ListWorkspacesRequest, ListWorkspacesResponse]
   GetWorkspace: [GetWorkspaceRequest, GetWorkspaceResponse]
   CreateWorkspace: [CreateWorkspaceRequest, CreateWorkspaceResponse]
@@ -47,17 +64,8 @@ export interface ControlService {
   DropSigningKey: [DropSigningKeyRequest, DropSigningKeyResponse]
   ListPeers: [ListPeersRequest, ListPeersResponse]
   TransferLeader: [TransferLeaderRequest, TransferLeaderResponse]
+  Reconcile: [ReconcileRequest, ReconcileResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
-}
-
-export interface Mutation {
-  dryRun?: boolean
-  expectedVersion?: Digits
-}
-
-export interface Done {
-  auditId?: string
-  index?: Digits
 }
 
 export interface Page {
@@ -705,6 +713,7 @@ export interface RestoreSnapshotRequest {
 
 export interface RestoreSnapshotResponse {
   done?: Done
+  report?: RestoreReport
 }
 
 export interface CompareSnapshotRequest {
@@ -715,6 +724,7 @@ export interface CompareSnapshotResponse {
   index?: Digits
   atUs?: Digits
   differences?: SnapshotDifference[]
+  report?: RestoreReport
 }
 
 export interface SnapshotDifference {
@@ -804,3 +814,57 @@ export interface CreateKeyResponse {
 export type SignOutRequest = Record<string, never>
 
 export type SignOutResponse = Record<string, never>
+
+export type ListEtcdMembersRequest = Record<string, never>
+
+export type ListEtcdMembersResponse = Record<string, never>
+
+export interface AddEtcdMemberRequest {
+  mutation?: Mutation
+}
+
+export interface AddEtcdMemberResponse {
+  done?: Done
+}
+
+export interface PromoteEtcdMemberRequest {
+  mutation?: Mutation
+}
+
+export interface PromoteEtcdMemberResponse {
+  done?: Done
+}
+
+export interface RemoveEtcdMemberRequest {
+  mutation?: Mutation
+}
+
+export interface RemoveEtcdMemberResponse {
+  done?: Done
+}
+
+export type GetHealthRequest = Record<string, never>
+
+export type GetHealthResponse = Record<string, never>
+
+export interface RemoveLostCellRequest {
+  mutation?: Mutation
+}
+
+export interface RemoveLostCellResponse {
+  done?: Done
+}
+
+export type RestoreReport = Record<string, never>
+
+export type GetCellContentsRequest = Record<string, never>
+
+export type GetCellContentsResponse = Record<string, never>
+
+export interface ReconcileRequest {
+  mutation?: Mutation
+}
+
+export interface ReconcileResponse {
+  done?: Done
+}

@@ -28,115 +28,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Mutation holds the options common to all write requests.
-type Mutation struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Validate the request and report the result without applying it.
-	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Apply the change only if the object has this version; 0 = any.
-	ExpectedVersion uint64 `protobuf:"varint,2,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
-}
-
-func (x *Mutation) Reset() {
-	*x = Mutation{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Mutation) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Mutation) ProtoMessage() {}
-
-func (x *Mutation) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Mutation.ProtoReflect.Descriptor instead.
-func (*Mutation) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *Mutation) GetDryRun() bool {
-	if x != nil {
-		return x.DryRun
-	}
-	return false
-}
-
-func (x *Mutation) GetExpectedVersion() uint64 {
-	if x != nil {
-		return x.ExpectedVersion
-	}
-	return 0
-}
-
-// Done identifies the change made by a write request.
-type Done struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	AuditId string                 `protobuf:"bytes,1,opt,name=audit_id,json=auditId,proto3" json:"audit_id,omitempty"`
-	// Raft index of the change; 0 for a dry run.
-	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Done) Reset() {
-	*x = Done{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Done) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Done) ProtoMessage() {}
-
-func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Done.ProtoReflect.Descriptor instead.
-func (*Done) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *Done) GetAuditId() string {
-	if x != nil {
-		return x.AuditId
-	}
-	return ""
-}
-
-func (x *Done) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
 type Page struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000; default 100.
@@ -149,7 +40,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[2]
+	mi := &file_parley_control_v1_control_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -161,7 +52,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[2]
+	mi := &file_parley_control_v1_control_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -174,7 +65,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{2}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Page) GetSize() int32 {
@@ -204,7 +95,7 @@ type Region struct {
 
 func (x *Region) Reset() {
 	*x = Region{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[3]
+	mi := &file_parley_control_v1_control_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -216,7 +107,7 @@ func (x *Region) String() string {
 func (*Region) ProtoMessage() {}
 
 func (x *Region) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[3]
+	mi := &file_parley_control_v1_control_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -229,7 +120,7 @@ func (x *Region) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Region.ProtoReflect.Descriptor instead.
 func (*Region) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Region) GetId() string {
@@ -272,7 +163,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[4]
+	mi := &file_parley_control_v1_control_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +175,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[4]
+	mi := &file_parley_control_v1_control_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +188,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{4}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Capacity) GetWorkspaces() int64 {
@@ -336,7 +227,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[5]
+	mi := &file_parley_control_v1_control_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +239,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[5]
+	mi := &file_parley_control_v1_control_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +252,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{5}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Load) GetConnections() int64 {
@@ -432,7 +323,7 @@ type Cell struct {
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[6]
+	mi := &file_parley_control_v1_control_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +335,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[6]
+	mi := &file_parley_control_v1_control_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +348,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{6}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Cell) GetId() string {
@@ -553,7 +444,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[7]
+	mi := &file_parley_control_v1_control_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +456,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[7]
+	mi := &file_parley_control_v1_control_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +469,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{7}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Labels) GetAll() map[string]string {
@@ -597,7 +488,7 @@ type Regions struct {
 
 func (x *Regions) Reset() {
 	*x = Regions{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[8]
+	mi := &file_parley_control_v1_control_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +500,7 @@ func (x *Regions) String() string {
 func (*Regions) ProtoMessage() {}
 
 func (x *Regions) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[8]
+	mi := &file_parley_control_v1_control_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +513,7 @@ func (x *Regions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Regions.ProtoReflect.Descriptor instead.
 func (*Regions) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{8}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Regions) GetIds() []string {
@@ -664,7 +555,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[9]
+	mi := &file_parley_control_v1_control_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +567,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[9]
+	mi := &file_parley_control_v1_control_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +580,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{9}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Workspace) GetId() string {
@@ -834,7 +725,7 @@ type PlacementPolicy struct {
 
 func (x *PlacementPolicy) Reset() {
 	*x = PlacementPolicy{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[10]
+	mi := &file_parley_control_v1_control_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +737,7 @@ func (x *PlacementPolicy) String() string {
 func (*PlacementPolicy) ProtoMessage() {}
 
 func (x *PlacementPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[10]
+	mi := &file_parley_control_v1_control_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +750,7 @@ func (x *PlacementPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPolicy.ProtoReflect.Descriptor instead.
 func (*PlacementPolicy) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{10}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PlacementPolicy) GetAutomatic() bool {
@@ -924,7 +815,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[11]
+	mi := &file_parley_control_v1_control_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +827,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[11]
+	mi := &file_parley_control_v1_control_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +840,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{11}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Verdict) GetCell() string {
@@ -1006,7 +897,7 @@ type OperatorToken struct {
 
 func (x *OperatorToken) Reset() {
 	*x = OperatorToken{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[12]
+	mi := &file_parley_control_v1_control_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +909,7 @@ func (x *OperatorToken) String() string {
 func (*OperatorToken) ProtoMessage() {}
 
 func (x *OperatorToken) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[12]
+	mi := &file_parley_control_v1_control_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +922,7 @@ func (x *OperatorToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorToken.ProtoReflect.Descriptor instead.
 func (*OperatorToken) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{12}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *OperatorToken) GetId() string {
@@ -1097,7 +988,7 @@ type SigningKey struct {
 
 func (x *SigningKey) Reset() {
 	*x = SigningKey{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[13]
+	mi := &file_parley_control_v1_control_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1000,7 @@ func (x *SigningKey) String() string {
 func (*SigningKey) ProtoMessage() {}
 
 func (x *SigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[13]
+	mi := &file_parley_control_v1_control_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1013,7 @@ func (x *SigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKey.ProtoReflect.Descriptor instead.
 func (*SigningKey) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{13}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SigningKey) GetId() string {
@@ -1161,7 +1052,7 @@ type ListSigningKeysRequest struct {
 
 func (x *ListSigningKeysRequest) Reset() {
 	*x = ListSigningKeysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[14]
+	mi := &file_parley_control_v1_control_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1064,7 @@ func (x *ListSigningKeysRequest) String() string {
 func (*ListSigningKeysRequest) ProtoMessage() {}
 
 func (x *ListSigningKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[14]
+	mi := &file_parley_control_v1_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1077,7 @@ func (x *ListSigningKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSigningKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListSigningKeysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{14}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{12}
 }
 
 type ListSigningKeysResponse struct {
@@ -1198,7 +1089,7 @@ type ListSigningKeysResponse struct {
 
 func (x *ListSigningKeysResponse) Reset() {
 	*x = ListSigningKeysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[15]
+	mi := &file_parley_control_v1_control_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1101,7 @@ func (x *ListSigningKeysResponse) String() string {
 func (*ListSigningKeysResponse) ProtoMessage() {}
 
 func (x *ListSigningKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[15]
+	mi := &file_parley_control_v1_control_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1114,7 @@ func (x *ListSigningKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSigningKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListSigningKeysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{15}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSigningKeysResponse) GetKeys() []*SigningKey {
@@ -1243,7 +1134,7 @@ type DropSigningKeyRequest struct {
 
 func (x *DropSigningKeyRequest) Reset() {
 	*x = DropSigningKeyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[16]
+	mi := &file_parley_control_v1_control_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1146,7 @@ func (x *DropSigningKeyRequest) String() string {
 func (*DropSigningKeyRequest) ProtoMessage() {}
 
 func (x *DropSigningKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[16]
+	mi := &file_parley_control_v1_control_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1159,7 @@ func (x *DropSigningKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSigningKeyRequest.ProtoReflect.Descriptor instead.
 func (*DropSigningKeyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{16}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DropSigningKeyRequest) GetId() string {
@@ -1294,7 +1185,7 @@ type DropSigningKeyResponse struct {
 
 func (x *DropSigningKeyResponse) Reset() {
 	*x = DropSigningKeyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[17]
+	mi := &file_parley_control_v1_control_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1197,7 @@ func (x *DropSigningKeyResponse) String() string {
 func (*DropSigningKeyResponse) ProtoMessage() {}
 
 func (x *DropSigningKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[17]
+	mi := &file_parley_control_v1_control_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1210,7 @@ func (x *DropSigningKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSigningKeyResponse.ProtoReflect.Descriptor instead.
 func (*DropSigningKeyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{17}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DropSigningKeyResponse) GetDone() *Done {
@@ -1350,7 +1241,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[18]
+	mi := &file_parley_control_v1_control_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1362,7 +1253,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[18]
+	mi := &file_parley_control_v1_control_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1375,7 +1266,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{18}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Peer) GetId() string {
@@ -1460,7 +1351,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[19]
+	mi := &file_parley_control_v1_control_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1363,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[19]
+	mi := &file_parley_control_v1_control_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1376,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{19}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -1592,7 +1483,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[20]
+	mi := &file_parley_control_v1_control_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1495,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[20]
+	mi := &file_parley_control_v1_control_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1508,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{20}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Migration) GetNumber() uint64 {
@@ -1809,7 +1700,7 @@ type MoveWorkspaceRequest struct {
 
 func (x *MoveWorkspaceRequest) Reset() {
 	*x = MoveWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[21]
+	mi := &file_parley_control_v1_control_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1712,7 @@ func (x *MoveWorkspaceRequest) String() string {
 func (*MoveWorkspaceRequest) ProtoMessage() {}
 
 func (x *MoveWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[21]
+	mi := &file_parley_control_v1_control_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1725,7 @@ func (x *MoveWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*MoveWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{21}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MoveWorkspaceRequest) GetWorkspace() string {
@@ -1914,7 +1805,7 @@ type MoveWorkspaceResponse struct {
 
 func (x *MoveWorkspaceResponse) Reset() {
 	*x = MoveWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[22]
+	mi := &file_parley_control_v1_control_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +1817,7 @@ func (x *MoveWorkspaceResponse) String() string {
 func (*MoveWorkspaceResponse) ProtoMessage() {}
 
 func (x *MoveWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[22]
+	mi := &file_parley_control_v1_control_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +1830,7 @@ func (x *MoveWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*MoveWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{22}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MoveWorkspaceResponse) GetMigration() *Migration {
@@ -1986,7 +1877,7 @@ type MoveForecast struct {
 
 func (x *MoveForecast) Reset() {
 	*x = MoveForecast{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[23]
+	mi := &file_parley_control_v1_control_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +1889,7 @@ func (x *MoveForecast) String() string {
 func (*MoveForecast) ProtoMessage() {}
 
 func (x *MoveForecast) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[23]
+	mi := &file_parley_control_v1_control_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +1902,7 @@ func (x *MoveForecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveForecast.ProtoReflect.Descriptor instead.
 func (*MoveForecast) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{23}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MoveForecast) GetChannels() int64 {
@@ -2061,7 +1952,7 @@ type PlanRebalanceRequest struct {
 
 func (x *PlanRebalanceRequest) Reset() {
 	*x = PlanRebalanceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +1964,7 @@ func (x *PlanRebalanceRequest) String() string {
 func (*PlanRebalanceRequest) ProtoMessage() {}
 
 func (x *PlanRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +1977,7 @@ func (x *PlanRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*PlanRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlanRebalanceRequest) GetId() string {
@@ -2116,7 +2007,7 @@ type PlanRebalanceResponse struct {
 
 func (x *PlanRebalanceResponse) Reset() {
 	*x = PlanRebalanceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2019,7 @@ func (x *PlanRebalanceResponse) String() string {
 func (*PlanRebalanceResponse) ProtoMessage() {}
 
 func (x *PlanRebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2032,7 @@ func (x *PlanRebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRebalanceResponse.ProtoReflect.Descriptor instead.
 func (*PlanRebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlanRebalanceResponse) GetId() string {
@@ -2193,7 +2084,7 @@ type PlannedMove struct {
 
 func (x *PlannedMove) Reset() {
 	*x = PlannedMove{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2096,7 @@ func (x *PlannedMove) String() string {
 func (*PlannedMove) ProtoMessage() {}
 
 func (x *PlannedMove) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2109,7 @@ func (x *PlannedMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedMove.ProtoReflect.Descriptor instead.
 func (*PlannedMove) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PlannedMove) GetWorkspace() string {
@@ -2311,7 +2202,7 @@ type CellHeat struct {
 
 func (x *CellHeat) Reset() {
 	*x = CellHeat{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2214,7 @@ func (x *CellHeat) String() string {
 func (*CellHeat) ProtoMessage() {}
 
 func (x *CellHeat) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2227,7 @@ func (x *CellHeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellHeat.ProtoReflect.Descriptor instead.
 func (*CellHeat) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CellHeat) GetCell() string {
@@ -2392,7 +2283,7 @@ type Convoy struct {
 
 func (x *Convoy) Reset() {
 	*x = Convoy{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2295,7 @@ func (x *Convoy) String() string {
 func (*Convoy) ProtoMessage() {}
 
 func (x *Convoy) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2308,7 @@ func (x *Convoy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convoy.ProtoReflect.Descriptor instead.
 func (*Convoy) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Convoy) GetId() string {
@@ -2529,7 +2420,7 @@ type StartConvoyRequest struct {
 
 func (x *StartConvoyRequest) Reset() {
 	*x = StartConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2432,7 @@ func (x *StartConvoyRequest) String() string {
 func (*StartConvoyRequest) ProtoMessage() {}
 
 func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2445,7 @@ func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StartConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StartConvoyRequest) GetConvoy() *Convoy {
@@ -2582,7 +2473,7 @@ type StartConvoyResponse struct {
 
 func (x *StartConvoyResponse) Reset() {
 	*x = StartConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2594,7 +2485,7 @@ func (x *StartConvoyResponse) String() string {
 func (*StartConvoyResponse) ProtoMessage() {}
 
 func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2607,7 +2498,7 @@ func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StartConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartConvoyResponse) GetConvoy() *Convoy {
@@ -2632,7 +2523,7 @@ type ListConvoysRequest struct {
 
 func (x *ListConvoysRequest) Reset() {
 	*x = ListConvoysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2535,7 @@ func (x *ListConvoysRequest) String() string {
 func (*ListConvoysRequest) ProtoMessage() {}
 
 func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2548,7 @@ func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysRequest.ProtoReflect.Descriptor instead.
 func (*ListConvoysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
 }
 
 type ListConvoysResponse struct {
@@ -2669,7 +2560,7 @@ type ListConvoysResponse struct {
 
 func (x *ListConvoysResponse) Reset() {
 	*x = ListConvoysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2572,7 @@ func (x *ListConvoysResponse) String() string {
 func (*ListConvoysResponse) ProtoMessage() {}
 
 func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2585,7 @@ func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysResponse.ProtoReflect.Descriptor instead.
 func (*ListConvoysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListConvoysResponse) GetConvoys() []*Convoy {
@@ -2714,7 +2605,7 @@ type StopConvoyRequest struct {
 
 func (x *StopConvoyRequest) Reset() {
 	*x = StopConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2617,7 @@ func (x *StopConvoyRequest) String() string {
 func (*StopConvoyRequest) ProtoMessage() {}
 
 func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2630,7 @@ func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StopConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StopConvoyRequest) GetId() string {
@@ -2765,7 +2656,7 @@ type StopConvoyResponse struct {
 
 func (x *StopConvoyResponse) Reset() {
 	*x = StopConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2668,7 @@ func (x *StopConvoyResponse) String() string {
 func (*StopConvoyResponse) ProtoMessage() {}
 
 func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2681,7 @@ func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StopConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StopConvoyResponse) GetConvoy() *Convoy {
@@ -2812,7 +2703,7 @@ type UndrainRequest struct {
 
 func (x *UndrainRequest) Reset() {
 	*x = UndrainRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2715,7 @@ func (x *UndrainRequest) String() string {
 func (*UndrainRequest) ProtoMessage() {}
 
 func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2728,7 @@ func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainRequest.ProtoReflect.Descriptor instead.
 func (*UndrainRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UndrainRequest) GetCell() string {
@@ -2871,7 +2762,7 @@ type UndrainResponse struct {
 
 func (x *UndrainResponse) Reset() {
 	*x = UndrainResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2774,7 @@ func (x *UndrainResponse) String() string {
 func (*UndrainResponse) ProtoMessage() {}
 
 func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2787,7 @@ func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainResponse.ProtoReflect.Descriptor instead.
 func (*UndrainResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UndrainResponse) GetMigrations() []*Migration {
@@ -2916,7 +2807,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +2819,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +2832,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Edge) GetId() string {
@@ -2973,7 +2864,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +2876,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +2889,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Sighting) GetRegion() string {
@@ -3037,7 +2928,7 @@ type ListSightingsRequest struct {
 
 func (x *ListSightingsRequest) Reset() {
 	*x = ListSightingsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3049,7 +2940,7 @@ func (x *ListSightingsRequest) String() string {
 func (*ListSightingsRequest) ProtoMessage() {}
 
 func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3062,7 +2953,7 @@ func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSightingsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
 }
 
 type ListSightingsResponse struct {
@@ -3074,7 +2965,7 @@ type ListSightingsResponse struct {
 
 func (x *ListSightingsResponse) Reset() {
 	*x = ListSightingsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +2977,7 @@ func (x *ListSightingsResponse) String() string {
 func (*ListSightingsResponse) ProtoMessage() {}
 
 func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +2990,7 @@ func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsResponse.ProtoReflect.Descriptor instead.
 func (*ListSightingsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListSightingsResponse) GetSightings() []*Sighting {
@@ -3124,7 +3015,7 @@ type Trend struct {
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3027,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3040,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Trend) GetCell() string {
@@ -3195,7 +3086,7 @@ type ListTrendsRequest struct {
 
 func (x *ListTrendsRequest) Reset() {
 	*x = ListTrendsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3098,7 @@ func (x *ListTrendsRequest) String() string {
 func (*ListTrendsRequest) ProtoMessage() {}
 
 func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3111,7 @@ func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
 }
 
 type ListTrendsResponse struct {
@@ -3232,7 +3123,7 @@ type ListTrendsResponse struct {
 
 func (x *ListTrendsResponse) Reset() {
 	*x = ListTrendsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3135,7 @@ func (x *ListTrendsResponse) String() string {
 func (*ListTrendsResponse) ProtoMessage() {}
 
 func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3148,7 @@ func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ListTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListTrendsResponse) GetTrends() []*Trend {
@@ -3277,7 +3168,7 @@ type CreateConsoleLinkRequest struct {
 
 func (x *CreateConsoleLinkRequest) Reset() {
 	*x = CreateConsoleLinkRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3180,7 @@ func (x *CreateConsoleLinkRequest) String() string {
 func (*CreateConsoleLinkRequest) ProtoMessage() {}
 
 func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3193,7 @@ func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateConsoleLinkRequest) GetTtlSeconds() int64 {
@@ -3323,7 +3214,7 @@ type CreateConsoleLinkResponse struct {
 
 func (x *CreateConsoleLinkResponse) Reset() {
 	*x = CreateConsoleLinkResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3226,7 @@ func (x *CreateConsoleLinkResponse) String() string {
 func (*CreateConsoleLinkResponse) ProtoMessage() {}
 
 func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3239,7 @@ func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateConsoleLinkResponse) GetSecret() string {
@@ -3383,7 +3274,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3286,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3299,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListMigrationsRequest) GetPage() *Page {
@@ -3435,7 +3326,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3338,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3351,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*Migration {
@@ -3486,7 +3377,7 @@ type GetMigrationRequest struct {
 
 func (x *GetMigrationRequest) Reset() {
 	*x = GetMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3389,7 @@ func (x *GetMigrationRequest) String() string {
 func (*GetMigrationRequest) ProtoMessage() {}
 
 func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3402,7 @@ func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationRequest.ProtoReflect.Descriptor instead.
 func (*GetMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetMigrationRequest) GetNumber() uint64 {
@@ -3530,7 +3421,7 @@ type GetMigrationResponse struct {
 
 func (x *GetMigrationResponse) Reset() {
 	*x = GetMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3433,7 @@ func (x *GetMigrationResponse) String() string {
 func (*GetMigrationResponse) ProtoMessage() {}
 
 func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3446,7 @@ func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationResponse.ProtoReflect.Descriptor instead.
 func (*GetMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetMigrationResponse) GetMigration() *Migration {
@@ -3575,7 +3466,7 @@ type CancelMigrationRequest struct {
 
 func (x *CancelMigrationRequest) Reset() {
 	*x = CancelMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3478,7 @@ func (x *CancelMigrationRequest) String() string {
 func (*CancelMigrationRequest) ProtoMessage() {}
 
 func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3491,7 @@ func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationRequest.ProtoReflect.Descriptor instead.
 func (*CancelMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CancelMigrationRequest) GetNumber() uint64 {
@@ -3627,7 +3518,7 @@ type CancelMigrationResponse struct {
 
 func (x *CancelMigrationResponse) Reset() {
 	*x = CancelMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3530,7 @@ func (x *CancelMigrationResponse) String() string {
 func (*CancelMigrationResponse) ProtoMessage() {}
 
 func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3543,7 @@ func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationResponse.ProtoReflect.Descriptor instead.
 func (*CancelMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelMigrationResponse) GetMigration() *Migration {
@@ -3683,7 +3574,7 @@ type TuneMigrationRequest struct {
 
 func (x *TuneMigrationRequest) Reset() {
 	*x = TuneMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3586,7 @@ func (x *TuneMigrationRequest) String() string {
 func (*TuneMigrationRequest) ProtoMessage() {}
 
 func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3599,7 @@ func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationRequest.ProtoReflect.Descriptor instead.
 func (*TuneMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TuneMigrationRequest) GetNumber() uint64 {
@@ -3756,7 +3647,7 @@ type TuneMigrationResponse struct {
 
 func (x *TuneMigrationResponse) Reset() {
 	*x = TuneMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3659,7 @@ func (x *TuneMigrationResponse) String() string {
 func (*TuneMigrationResponse) ProtoMessage() {}
 
 func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3672,7 @@ func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationResponse.ProtoReflect.Descriptor instead.
 func (*TuneMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TuneMigrationResponse) GetMigration() *Migration {
@@ -3808,7 +3699,7 @@ type FinalizeMigrationRequest struct {
 
 func (x *FinalizeMigrationRequest) Reset() {
 	*x = FinalizeMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +3711,7 @@ func (x *FinalizeMigrationRequest) String() string {
 func (*FinalizeMigrationRequest) ProtoMessage() {}
 
 func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3724,7 @@ func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FinalizeMigrationRequest) GetNumber() uint64 {
@@ -3860,7 +3751,7 @@ type FinalizeMigrationResponse struct {
 
 func (x *FinalizeMigrationResponse) Reset() {
 	*x = FinalizeMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3763,7 @@ func (x *FinalizeMigrationResponse) String() string {
 func (*FinalizeMigrationResponse) ProtoMessage() {}
 
 func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3776,7 @@ func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FinalizeMigrationResponse) GetMigration() *Migration {
@@ -3910,7 +3801,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +3813,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +3826,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
 }
 
 type GetStatusResponse struct {
@@ -3953,7 +3844,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3965,7 +3856,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3978,7 +3869,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetStatusResponse) GetNode() string {
@@ -4025,7 +3916,7 @@ type ListRegionsRequest struct {
 
 func (x *ListRegionsRequest) Reset() {
 	*x = ListRegionsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4037,7 +3928,7 @@ func (x *ListRegionsRequest) String() string {
 func (*ListRegionsRequest) ProtoMessage() {}
 
 func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4050,7 +3941,7 @@ func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsRequest.ProtoReflect.Descriptor instead.
 func (*ListRegionsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListRegionsRequest) GetPage() *Page {
@@ -4070,7 +3961,7 @@ type ListRegionsResponse struct {
 
 func (x *ListRegionsResponse) Reset() {
 	*x = ListRegionsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +3973,7 @@ func (x *ListRegionsResponse) String() string {
 func (*ListRegionsResponse) ProtoMessage() {}
 
 func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +3986,7 @@ func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsResponse.ProtoReflect.Descriptor instead.
 func (*ListRegionsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListRegionsResponse) GetRegions() []*Region {
@@ -4121,7 +4012,7 @@ type GetRegionRequest struct {
 
 func (x *GetRegionRequest) Reset() {
 	*x = GetRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4024,7 @@ func (x *GetRegionRequest) String() string {
 func (*GetRegionRequest) ProtoMessage() {}
 
 func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,7 +4037,7 @@ func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionRequest.ProtoReflect.Descriptor instead.
 func (*GetRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetRegionRequest) GetId() string {
@@ -4165,7 +4056,7 @@ type GetRegionResponse struct {
 
 func (x *GetRegionResponse) Reset() {
 	*x = GetRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4068,7 @@ func (x *GetRegionResponse) String() string {
 func (*GetRegionResponse) ProtoMessage() {}
 
 func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4081,7 @@ func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionResponse.ProtoReflect.Descriptor instead.
 func (*GetRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetRegionResponse) GetRegion() *Region {
@@ -4210,7 +4101,7 @@ type CreateRegionRequest struct {
 
 func (x *CreateRegionRequest) Reset() {
 	*x = CreateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4113,7 @@ func (x *CreateRegionRequest) String() string {
 func (*CreateRegionRequest) ProtoMessage() {}
 
 func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4126,7 @@ func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionRequest.ProtoReflect.Descriptor instead.
 func (*CreateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CreateRegionRequest) GetRegion() *Region {
@@ -4262,7 +4153,7 @@ type CreateRegionResponse struct {
 
 func (x *CreateRegionResponse) Reset() {
 	*x = CreateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4274,7 +4165,7 @@ func (x *CreateRegionResponse) String() string {
 func (*CreateRegionResponse) ProtoMessage() {}
 
 func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +4178,7 @@ func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionResponse.ProtoReflect.Descriptor instead.
 func (*CreateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateRegionResponse) GetRegion() *Region {
@@ -4316,7 +4207,7 @@ type UpdateRegionRequest struct {
 
 func (x *UpdateRegionRequest) Reset() {
 	*x = UpdateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4328,7 +4219,7 @@ func (x *UpdateRegionRequest) String() string {
 func (*UpdateRegionRequest) ProtoMessage() {}
 
 func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4341,7 +4232,7 @@ func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *UpdateRegionRequest) GetId() string {
@@ -4375,7 +4266,7 @@ type UpdateRegionResponse struct {
 
 func (x *UpdateRegionResponse) Reset() {
 	*x = UpdateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4278,7 @@ func (x *UpdateRegionResponse) String() string {
 func (*UpdateRegionResponse) ProtoMessage() {}
 
 func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4291,7 @@ func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UpdateRegionResponse) GetRegion() *Region {
@@ -4427,7 +4318,7 @@ type DeleteRegionRequest struct {
 
 func (x *DeleteRegionRequest) Reset() {
 	*x = DeleteRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4439,7 +4330,7 @@ func (x *DeleteRegionRequest) String() string {
 func (*DeleteRegionRequest) ProtoMessage() {}
 
 func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4452,7 +4343,7 @@ func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteRegionRequest) GetId() string {
@@ -4478,7 +4369,7 @@ type DeleteRegionResponse struct {
 
 func (x *DeleteRegionResponse) Reset() {
 	*x = DeleteRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4381,7 @@ func (x *DeleteRegionResponse) String() string {
 func (*DeleteRegionResponse) ProtoMessage() {}
 
 func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4394,7 @@ func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteRegionResponse) GetDone() *Done {
@@ -4522,7 +4413,7 @@ type ListCellsRequest struct {
 
 func (x *ListCellsRequest) Reset() {
 	*x = ListCellsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4425,7 @@ func (x *ListCellsRequest) String() string {
 func (*ListCellsRequest) ProtoMessage() {}
 
 func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4438,7 @@ func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsRequest.ProtoReflect.Descriptor instead.
 func (*ListCellsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListCellsRequest) GetPage() *Page {
@@ -4567,7 +4458,7 @@ type ListCellsResponse struct {
 
 func (x *ListCellsResponse) Reset() {
 	*x = ListCellsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4470,7 @@ func (x *ListCellsResponse) String() string {
 func (*ListCellsResponse) ProtoMessage() {}
 
 func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4483,7 @@ func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsResponse.ProtoReflect.Descriptor instead.
 func (*ListCellsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListCellsResponse) GetCells() []*Cell {
@@ -4618,7 +4509,7 @@ type GetCellRequest struct {
 
 func (x *GetCellRequest) Reset() {
 	*x = GetCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4630,7 +4521,7 @@ func (x *GetCellRequest) String() string {
 func (*GetCellRequest) ProtoMessage() {}
 
 func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4534,7 @@ func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellRequest.ProtoReflect.Descriptor instead.
 func (*GetCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetCellRequest) GetId() string {
@@ -4662,7 +4553,7 @@ type GetCellResponse struct {
 
 func (x *GetCellResponse) Reset() {
 	*x = GetCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4565,7 @@ func (x *GetCellResponse) String() string {
 func (*GetCellResponse) ProtoMessage() {}
 
 func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4578,7 @@ func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellResponse.ProtoReflect.Descriptor instead.
 func (*GetCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetCellResponse) GetCell() *Cell {
@@ -4707,7 +4598,7 @@ type CreateCellRequest struct {
 
 func (x *CreateCellRequest) Reset() {
 	*x = CreateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4610,7 @@ func (x *CreateCellRequest) String() string {
 func (*CreateCellRequest) ProtoMessage() {}
 
 func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4623,7 @@ func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellRequest.ProtoReflect.Descriptor instead.
 func (*CreateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CreateCellRequest) GetCell() *Cell {
@@ -4759,7 +4650,7 @@ type CreateCellResponse struct {
 
 func (x *CreateCellResponse) Reset() {
 	*x = CreateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4662,7 @@ func (x *CreateCellResponse) String() string {
 func (*CreateCellResponse) ProtoMessage() {}
 
 func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4675,7 @@ func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellResponse.ProtoReflect.Descriptor instead.
 func (*CreateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CreateCellResponse) GetCell() *Cell {
@@ -4812,7 +4703,7 @@ type SetCellStateRequest struct {
 
 func (x *SetCellStateRequest) Reset() {
 	*x = SetCellStateRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +4715,7 @@ func (x *SetCellStateRequest) String() string {
 func (*SetCellStateRequest) ProtoMessage() {}
 
 func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4728,7 @@ func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateRequest.ProtoReflect.Descriptor instead.
 func (*SetCellStateRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SetCellStateRequest) GetId() string {
@@ -4871,7 +4762,7 @@ type SetCellStateResponse struct {
 
 func (x *SetCellStateResponse) Reset() {
 	*x = SetCellStateResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4883,7 +4774,7 @@ func (x *SetCellStateResponse) String() string {
 func (*SetCellStateResponse) ProtoMessage() {}
 
 func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4896,7 +4787,7 @@ func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateResponse.ProtoReflect.Descriptor instead.
 func (*SetCellStateResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetCellStateResponse) GetCell() *Cell {
@@ -4928,7 +4819,7 @@ type UpdateCellRequest struct {
 
 func (x *UpdateCellRequest) Reset() {
 	*x = UpdateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4940,7 +4831,7 @@ func (x *UpdateCellRequest) String() string {
 func (*UpdateCellRequest) ProtoMessage() {}
 
 func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4953,7 +4844,7 @@ func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UpdateCellRequest) GetId() string {
@@ -5001,7 +4892,7 @@ type UpdateCellResponse struct {
 
 func (x *UpdateCellResponse) Reset() {
 	*x = UpdateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +4904,7 @@ func (x *UpdateCellResponse) String() string {
 func (*UpdateCellResponse) ProtoMessage() {}
 
 func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +4917,7 @@ func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UpdateCellResponse) GetCell() *Cell {
@@ -5053,7 +4944,7 @@ type DeleteCellRequest struct {
 
 func (x *DeleteCellRequest) Reset() {
 	*x = DeleteCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +4956,7 @@ func (x *DeleteCellRequest) String() string {
 func (*DeleteCellRequest) ProtoMessage() {}
 
 func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +4969,7 @@ func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeleteCellRequest) GetId() string {
@@ -5104,7 +4995,7 @@ type DeleteCellResponse struct {
 
 func (x *DeleteCellResponse) Reset() {
 	*x = DeleteCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5007,7 @@ func (x *DeleteCellResponse) String() string {
 func (*DeleteCellResponse) ProtoMessage() {}
 
 func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5020,7 @@ func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeleteCellResponse) GetDone() *Done {
@@ -5153,7 +5044,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5056,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5069,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListWorkspacesRequest) GetPage() *Page {
@@ -5219,7 +5110,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5122,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5135,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -5271,7 +5162,7 @@ type GetWorkspaceRequest struct {
 
 func (x *GetWorkspaceRequest) Reset() {
 	*x = GetWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5174,7 @@ func (x *GetWorkspaceRequest) String() string {
 func (*GetWorkspaceRequest) ProtoMessage() {}
 
 func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5187,7 @@ func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetWorkspaceRequest) GetWorkspace() string {
@@ -5315,7 +5206,7 @@ type GetWorkspaceResponse struct {
 
 func (x *GetWorkspaceResponse) Reset() {
 	*x = GetWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5218,7 @@ func (x *GetWorkspaceResponse) String() string {
 func (*GetWorkspaceResponse) ProtoMessage() {}
 
 func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5231,7 @@ func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5360,7 +5251,7 @@ type CreateWorkspaceRequest struct {
 
 func (x *CreateWorkspaceRequest) Reset() {
 	*x = CreateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5263,7 @@ func (x *CreateWorkspaceRequest) String() string {
 func (*CreateWorkspaceRequest) ProtoMessage() {}
 
 func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5276,7 @@ func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CreateWorkspaceRequest) GetWorkspace() *Workspace {
@@ -5413,7 +5304,7 @@ type CreateWorkspaceResponse struct {
 
 func (x *CreateWorkspaceResponse) Reset() {
 	*x = CreateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5425,7 +5316,7 @@ func (x *CreateWorkspaceResponse) String() string {
 func (*CreateWorkspaceResponse) ProtoMessage() {}
 
 func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5438,7 +5329,7 @@ func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CreateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5478,7 +5369,7 @@ type UpdateWorkspaceRequest struct {
 
 func (x *UpdateWorkspaceRequest) Reset() {
 	*x = UpdateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5490,7 +5381,7 @@ func (x *UpdateWorkspaceRequest) String() string {
 func (*UpdateWorkspaceRequest) ProtoMessage() {}
 
 func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5503,7 +5394,7 @@ func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *UpdateWorkspaceRequest) GetWorkspace() string {
@@ -5565,7 +5456,7 @@ type UpdateWorkspaceResponse struct {
 
 func (x *UpdateWorkspaceResponse) Reset() {
 	*x = UpdateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5468,7 @@ func (x *UpdateWorkspaceResponse) String() string {
 func (*UpdateWorkspaceResponse) ProtoMessage() {}
 
 func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5481,7 @@ func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *UpdateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5622,7 +5513,7 @@ type DeleteWorkspaceRequest struct {
 
 func (x *DeleteWorkspaceRequest) Reset() {
 	*x = DeleteWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5634,7 +5525,7 @@ func (x *DeleteWorkspaceRequest) String() string {
 func (*DeleteWorkspaceRequest) ProtoMessage() {}
 
 func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5647,7 +5538,7 @@ func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeleteWorkspaceRequest) GetWorkspace() string {
@@ -5682,7 +5573,7 @@ type DeleteWorkspaceResponse struct {
 
 func (x *DeleteWorkspaceResponse) Reset() {
 	*x = DeleteWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5694,7 +5585,7 @@ func (x *DeleteWorkspaceResponse) String() string {
 func (*DeleteWorkspaceResponse) ProtoMessage() {}
 
 func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5707,7 +5598,7 @@ func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeleteWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5732,7 +5623,7 @@ type GetPlacementPolicyRequest struct {
 
 func (x *GetPlacementPolicyRequest) Reset() {
 	*x = GetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5744,7 +5635,7 @@ func (x *GetPlacementPolicyRequest) String() string {
 func (*GetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5757,7 +5648,7 @@ func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
 }
 
 type GetPlacementPolicyResponse struct {
@@ -5769,7 +5660,7 @@ type GetPlacementPolicyResponse struct {
 
 func (x *GetPlacementPolicyResponse) Reset() {
 	*x = GetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5672,7 @@ func (x *GetPlacementPolicyResponse) String() string {
 func (*GetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5685,7 @@ func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -5814,7 +5705,7 @@ type SetPlacementPolicyRequest struct {
 
 func (x *SetPlacementPolicyRequest) Reset() {
 	*x = SetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5826,7 +5717,7 @@ func (x *SetPlacementPolicyRequest) String() string {
 func (*SetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5839,7 +5730,7 @@ func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetPlacementPolicyRequest) GetPolicy() *PlacementPolicy {
@@ -5866,7 +5757,7 @@ type SetPlacementPolicyResponse struct {
 
 func (x *SetPlacementPolicyResponse) Reset() {
 	*x = SetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5878,7 +5769,7 @@ func (x *SetPlacementPolicyResponse) String() string {
 func (*SetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5891,7 +5782,7 @@ func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -5918,7 +5809,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5930,7 +5821,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5943,7 +5834,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExplainPlacementRequest) GetWorkspace() string {
@@ -5963,7 +5854,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +5866,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +5879,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExplainPlacementResponse) GetWorkspace() *Workspace {
@@ -6023,7 +5914,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6035,7 +5926,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6048,7 +5939,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *IssueTokenRequest) GetWorkspace() string {
@@ -6097,7 +5988,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6000,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6013,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -6155,7 +6046,7 @@ type ListOperatorTokensRequest struct {
 
 func (x *ListOperatorTokensRequest) Reset() {
 	*x = ListOperatorTokensRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6167,7 +6058,7 @@ func (x *ListOperatorTokensRequest) String() string {
 func (*ListOperatorTokensRequest) ProtoMessage() {}
 
 func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6180,7 +6071,7 @@ func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListOperatorTokensRequest) GetPage() *Page {
@@ -6200,7 +6091,7 @@ type ListOperatorTokensResponse struct {
 
 func (x *ListOperatorTokensResponse) Reset() {
 	*x = ListOperatorTokensResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6212,7 +6103,7 @@ func (x *ListOperatorTokensResponse) String() string {
 func (*ListOperatorTokensResponse) ProtoMessage() {}
 
 func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6225,7 +6116,7 @@ func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListOperatorTokensResponse) GetTokens() []*OperatorToken {
@@ -6255,7 +6146,7 @@ type CreateOperatorTokenRequest struct {
 
 func (x *CreateOperatorTokenRequest) Reset() {
 	*x = CreateOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6267,7 +6158,7 @@ func (x *CreateOperatorTokenRequest) String() string {
 func (*CreateOperatorTokenRequest) ProtoMessage() {}
 
 func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6280,7 +6171,7 @@ func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CreateOperatorTokenRequest) GetName() string {
@@ -6323,7 +6214,7 @@ type CreateOperatorTokenResponse struct {
 
 func (x *CreateOperatorTokenResponse) Reset() {
 	*x = CreateOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6335,7 +6226,7 @@ func (x *CreateOperatorTokenResponse) String() string {
 func (*CreateOperatorTokenResponse) ProtoMessage() {}
 
 func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6348,7 +6239,7 @@ func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CreateOperatorTokenResponse) GetOperatorToken() *OperatorToken {
@@ -6382,7 +6273,7 @@ type RevokeOperatorTokenRequest struct {
 
 func (x *RevokeOperatorTokenRequest) Reset() {
 	*x = RevokeOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6394,7 +6285,7 @@ func (x *RevokeOperatorTokenRequest) String() string {
 func (*RevokeOperatorTokenRequest) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6298,7 @@ func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RevokeOperatorTokenRequest) GetId() string {
@@ -6433,7 +6324,7 @@ type RevokeOperatorTokenResponse struct {
 
 func (x *RevokeOperatorTokenResponse) Reset() {
 	*x = RevokeOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6445,7 +6336,7 @@ func (x *RevokeOperatorTokenResponse) String() string {
 func (*RevokeOperatorTokenResponse) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6458,7 +6349,7 @@ func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RevokeOperatorTokenResponse) GetDone() *Done {
@@ -6476,7 +6367,7 @@ type ListPeersRequest struct {
 
 func (x *ListPeersRequest) Reset() {
 	*x = ListPeersRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6488,7 +6379,7 @@ func (x *ListPeersRequest) String() string {
 func (*ListPeersRequest) ProtoMessage() {}
 
 func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6501,7 +6392,7 @@ func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListPeersRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
 }
 
 type ListPeersResponse struct {
@@ -6515,7 +6406,7 @@ type ListPeersResponse struct {
 
 func (x *ListPeersResponse) Reset() {
 	*x = ListPeersResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6418,7 @@ func (x *ListPeersResponse) String() string {
 func (*ListPeersResponse) ProtoMessage() {}
 
 func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6431,7 @@ func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListPeersResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListPeersResponse) GetPeers() []*Peer {
@@ -6567,7 +6458,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6579,7 +6470,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6592,7 +6483,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -6611,7 +6502,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6514,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6527,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -6654,7 +6545,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6666,7 +6557,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6679,7 +6570,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
 }
 
 type SaveSnapshotResponse struct {
@@ -6691,7 +6582,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6594,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6607,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -6735,7 +6626,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6747,7 +6638,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6760,7 +6651,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -6773,13 +6664,14 @@ func (x *RestoreSnapshotRequest) GetData() []byte {
 type RestoreSnapshotResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	Report        *RestoreReport         `protobuf:"bytes,2,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6683,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,12 +6696,19 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RestoreSnapshotResponse) GetDone() *Done {
 	if x != nil {
 		return x.Done
+	}
+	return nil
+}
+
+func (x *RestoreSnapshotResponse) GetReport() *RestoreReport {
+	if x != nil {
+		return x.Report
 	}
 	return nil
 }
@@ -6823,7 +6722,7 @@ type CompareSnapshotRequest struct {
 
 func (x *CompareSnapshotRequest) Reset() {
 	*x = CompareSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6835,7 +6734,7 @@ func (x *CompareSnapshotRequest) String() string {
 func (*CompareSnapshotRequest) ProtoMessage() {}
 
 func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6848,7 +6747,7 @@ func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CompareSnapshotRequest) GetData() []byte {
@@ -6865,13 +6764,14 @@ type CompareSnapshotResponse struct {
 	AtUs  int64  `protobuf:"varint,2,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
 	// One element per object kind, including kinds with no differences.
 	Differences   []*SnapshotDifference `protobuf:"bytes,3,rep,name=differences,proto3" json:"differences,omitempty"`
+	Report        *RestoreReport        `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CompareSnapshotResponse) Reset() {
 	*x = CompareSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6883,7 +6783,7 @@ func (x *CompareSnapshotResponse) String() string {
 func (*CompareSnapshotResponse) ProtoMessage() {}
 
 func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6896,7 +6796,7 @@ func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CompareSnapshotResponse) GetIndex() uint64 {
@@ -6916,6 +6816,13 @@ func (x *CompareSnapshotResponse) GetAtUs() int64 {
 func (x *CompareSnapshotResponse) GetDifferences() []*SnapshotDifference {
 	if x != nil {
 		return x.Differences
+	}
+	return nil
+}
+
+func (x *CompareSnapshotResponse) GetReport() *RestoreReport {
+	if x != nil {
+		return x.Report
 	}
 	return nil
 }
@@ -6943,7 +6850,7 @@ type SnapshotDifference struct {
 
 func (x *SnapshotDifference) Reset() {
 	*x = SnapshotDifference{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6955,7 +6862,7 @@ func (x *SnapshotDifference) String() string {
 func (*SnapshotDifference) ProtoMessage() {}
 
 func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6968,7 +6875,7 @@ func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDifference.ProtoReflect.Descriptor instead.
 func (*SnapshotDifference) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SnapshotDifference) GetKind() string {
@@ -7055,7 +6962,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7067,7 +6974,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7080,7 +6987,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListAuditRequest) GetPage() *Page {
@@ -7142,7 +7049,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7061,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7074,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -7193,7 +7100,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7205,7 +7112,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7218,7 +7125,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *WatchRequest) GetAfterIndex() uint64 {
@@ -7241,7 +7148,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7253,7 +7160,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7266,7 +7173,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -7301,13 +7208,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\"N\n" +
-	"\bMutation\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12)\n" +
-	"\x10expected_version\x18\x02 \x01(\x04R\x0fexpectedVersion\"7\n" +
-	"\x04Done\x12\x19\n" +
-	"\baudit_id\x18\x01 \x01(\tR\aauditId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -7805,15 +7706,17 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x14SaveSnapshotResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\",\n" +
 	"\x16RestoreSnapshotRequest\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"F\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x80\x01\n" +
 	"\x17RestoreSnapshotResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\",\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x128\n" +
+	"\x06report\x18\x02 \x01(\v2 .parley.control.v1.RestoreReportR\x06report\",\n" +
 	"\x16CompareSnapshotRequest\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\x8d\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xc7\x01\n" +
 	"\x17CompareSnapshotResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x13\n" +
 	"\x05at_us\x18\x02 \x01(\x03R\x04atUs\x12G\n" +
-	"\vdifferences\x18\x03 \x03(\v2%.parley.control.v1.SnapshotDifferenceR\vdifferences\"\x9f\x02\n" +
+	"\vdifferences\x18\x03 \x03(\v2%.parley.control.v1.SnapshotDifferenceR\vdifferences\x128\n" +
+	"\x06report\x18\x04 \x01(\v2 .parley.control.v1.RestoreReportR\x06report\"\x9f\x02\n" +
 	"\x12SnapshotDifference\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x12\n" +
@@ -7842,14 +7745,19 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xc7$\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xf3*\n" +
 	"\x0eControlService\x12V\n" +
-	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12\\\n" +
+	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
+	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
 	"\vListRegions\x12%.parley.control.v1.ListRegionsRequest\x1a&.parley.control.v1.ListRegionsResponse\x12V\n" +
 	"\tGetRegion\x12#.parley.control.v1.GetRegionRequest\x1a$.parley.control.v1.GetRegionResponse\x12_\n" +
 	"\fCreateRegion\x12&.parley.control.v1.CreateRegionRequest\x1a'.parley.control.v1.CreateRegionResponse\x12_\n" +
 	"\fUpdateRegion\x12&.parley.control.v1.UpdateRegionRequest\x1a'.parley.control.v1.UpdateRegionResponse\x12_\n" +
-	"\fDeleteRegion\x12&.parley.control.v1.DeleteRegionRequest\x1a'.parley.control.v1.DeleteRegionResponse\x12V\n" +
+	"\fDeleteRegion\x12&.parley.control.v1.DeleteRegionRequest\x1a'.parley.control.v1.DeleteRegionResponse\x12h\n" +
+	"\x0fListEtcdMembers\x12).parley.control.v1.ListEtcdMembersRequest\x1a*.parley.control.v1.ListEtcdMembersResponse\x12b\n" +
+	"\rAddEtcdMember\x12'.parley.control.v1.AddEtcdMemberRequest\x1a(.parley.control.v1.AddEtcdMemberResponse\x12n\n" +
+	"\x11PromoteEtcdMember\x12+.parley.control.v1.PromoteEtcdMemberRequest\x1a,.parley.control.v1.PromoteEtcdMemberResponse\x12k\n" +
+	"\x10RemoveEtcdMember\x12*.parley.control.v1.RemoveEtcdMemberRequest\x1a+.parley.control.v1.RemoveEtcdMemberResponse\x12V\n" +
 	"\tListCells\x12#.parley.control.v1.ListCellsRequest\x1a$.parley.control.v1.ListCellsResponse\x12P\n" +
 	"\aGetCell\x12!.parley.control.v1.GetCellRequest\x1a\".parley.control.v1.GetCellResponse\x12Y\n" +
 	"\n" +
@@ -7859,6 +7767,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"UpdateCell\x12$.parley.control.v1.UpdateCellRequest\x1a%.parley.control.v1.UpdateCellResponse\x12Y\n" +
 	"\n" +
 	"DeleteCell\x12$.parley.control.v1.DeleteCellRequest\x1a%.parley.control.v1.DeleteCellResponse\x12e\n" +
+	"\x0eRemoveLostCell\x12(.parley.control.v1.RemoveLostCellRequest\x1a).parley.control.v1.RemoveLostCellResponse\x12h\n" +
+	"\x0fGetCellContents\x12).parley.control.v1.GetCellContentsRequest\x1a*.parley.control.v1.GetCellContentsResponse\x12e\n" +
 	"\x0eListWorkspaces\x12(.parley.control.v1.ListWorkspacesRequest\x1a).parley.control.v1.ListWorkspacesResponse\x12_\n" +
 	"\fGetWorkspace\x12&.parley.control.v1.GetWorkspaceRequest\x1a'.parley.control.v1.GetWorkspaceResponse\x12h\n" +
 	"\x0fCreateWorkspace\x12).parley.control.v1.CreateWorkspaceRequest\x1a*.parley.control.v1.CreateWorkspaceResponse\x12h\n" +
@@ -7895,8 +7805,9 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\fSaveSnapshot\x12&.parley.control.v1.SaveSnapshotRequest\x1a'.parley.control.v1.SaveSnapshotResponse0\x01\x12j\n" +
 	"\x0fRestoreSnapshot\x12).parley.control.v1.RestoreSnapshotRequest\x1a*.parley.control.v1.RestoreSnapshotResponse(\x01\x12j\n" +
 	"\x0fCompareSnapshot\x12).parley.control.v1.CompareSnapshotRequest\x1a*.parley.control.v1.CompareSnapshotResponse(\x01\x12V\n" +
+	"\tReconcile\x12#.parley.control.v1.ReconcileRequest\x1a$.parley.control.v1.ReconcileResponse\x12V\n" +
 	"\tListAudit\x12#.parley.control.v1.ListAuditRequest\x1a$.parley.control.v1.ListAuditResponse\x12L\n" +
-	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1P\x00b\x06proto3"
 
 var (
 	file_parley_control_v1_control_proto_rawDescOnce sync.Once
@@ -7910,340 +7821,375 @@ func file_parley_control_v1_control_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_control_proto_rawDescData
 }
 
-var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
+var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
 var file_parley_control_v1_control_proto_goTypes = []any{
-	(*Mutation)(nil),                    // 0: parley.control.v1.Mutation
-	(*Done)(nil),                        // 1: parley.control.v1.Done
-	(*Page)(nil),                        // 2: parley.control.v1.Page
-	(*Region)(nil),                      // 3: parley.control.v1.Region
-	(*Capacity)(nil),                    // 4: parley.control.v1.Capacity
-	(*Load)(nil),                        // 5: parley.control.v1.Load
-	(*Cell)(nil),                        // 6: parley.control.v1.Cell
-	(*Labels)(nil),                      // 7: parley.control.v1.Labels
-	(*Regions)(nil),                     // 8: parley.control.v1.Regions
-	(*Workspace)(nil),                   // 9: parley.control.v1.Workspace
-	(*PlacementPolicy)(nil),             // 10: parley.control.v1.PlacementPolicy
-	(*Verdict)(nil),                     // 11: parley.control.v1.Verdict
-	(*OperatorToken)(nil),               // 12: parley.control.v1.OperatorToken
-	(*SigningKey)(nil),                  // 13: parley.control.v1.SigningKey
-	(*ListSigningKeysRequest)(nil),      // 14: parley.control.v1.ListSigningKeysRequest
-	(*ListSigningKeysResponse)(nil),     // 15: parley.control.v1.ListSigningKeysResponse
-	(*DropSigningKeyRequest)(nil),       // 16: parley.control.v1.DropSigningKeyRequest
-	(*DropSigningKeyResponse)(nil),      // 17: parley.control.v1.DropSigningKeyResponse
-	(*Peer)(nil),                        // 18: parley.control.v1.Peer
-	(*AuditEntry)(nil),                  // 19: parley.control.v1.AuditEntry
-	(*Migration)(nil),                   // 20: parley.control.v1.Migration
-	(*MoveWorkspaceRequest)(nil),        // 21: parley.control.v1.MoveWorkspaceRequest
-	(*MoveWorkspaceResponse)(nil),       // 22: parley.control.v1.MoveWorkspaceResponse
-	(*MoveForecast)(nil),                // 23: parley.control.v1.MoveForecast
-	(*PlanRebalanceRequest)(nil),        // 24: parley.control.v1.PlanRebalanceRequest
-	(*PlanRebalanceResponse)(nil),       // 25: parley.control.v1.PlanRebalanceResponse
-	(*PlannedMove)(nil),                 // 26: parley.control.v1.PlannedMove
-	(*CellHeat)(nil),                    // 27: parley.control.v1.CellHeat
-	(*Convoy)(nil),                      // 28: parley.control.v1.Convoy
-	(*StartConvoyRequest)(nil),          // 29: parley.control.v1.StartConvoyRequest
-	(*StartConvoyResponse)(nil),         // 30: parley.control.v1.StartConvoyResponse
-	(*ListConvoysRequest)(nil),          // 31: parley.control.v1.ListConvoysRequest
-	(*ListConvoysResponse)(nil),         // 32: parley.control.v1.ListConvoysResponse
-	(*StopConvoyRequest)(nil),           // 33: parley.control.v1.StopConvoyRequest
-	(*StopConvoyResponse)(nil),          // 34: parley.control.v1.StopConvoyResponse
-	(*UndrainRequest)(nil),              // 35: parley.control.v1.UndrainRequest
-	(*UndrainResponse)(nil),             // 36: parley.control.v1.UndrainResponse
-	(*Edge)(nil),                        // 37: parley.control.v1.Edge
-	(*Sighting)(nil),                    // 38: parley.control.v1.Sighting
-	(*ListSightingsRequest)(nil),        // 39: parley.control.v1.ListSightingsRequest
-	(*ListSightingsResponse)(nil),       // 40: parley.control.v1.ListSightingsResponse
-	(*Trend)(nil),                       // 41: parley.control.v1.Trend
-	(*ListTrendsRequest)(nil),           // 42: parley.control.v1.ListTrendsRequest
-	(*ListTrendsResponse)(nil),          // 43: parley.control.v1.ListTrendsResponse
-	(*CreateConsoleLinkRequest)(nil),    // 44: parley.control.v1.CreateConsoleLinkRequest
-	(*CreateConsoleLinkResponse)(nil),   // 45: parley.control.v1.CreateConsoleLinkResponse
-	(*ListMigrationsRequest)(nil),       // 46: parley.control.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),      // 47: parley.control.v1.ListMigrationsResponse
-	(*GetMigrationRequest)(nil),         // 48: parley.control.v1.GetMigrationRequest
-	(*GetMigrationResponse)(nil),        // 49: parley.control.v1.GetMigrationResponse
-	(*CancelMigrationRequest)(nil),      // 50: parley.control.v1.CancelMigrationRequest
-	(*CancelMigrationResponse)(nil),     // 51: parley.control.v1.CancelMigrationResponse
-	(*TuneMigrationRequest)(nil),        // 52: parley.control.v1.TuneMigrationRequest
-	(*TuneMigrationResponse)(nil),       // 53: parley.control.v1.TuneMigrationResponse
-	(*FinalizeMigrationRequest)(nil),    // 54: parley.control.v1.FinalizeMigrationRequest
-	(*FinalizeMigrationResponse)(nil),   // 55: parley.control.v1.FinalizeMigrationResponse
-	(*GetStatusRequest)(nil),            // 56: parley.control.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),           // 57: parley.control.v1.GetStatusResponse
-	(*ListRegionsRequest)(nil),          // 58: parley.control.v1.ListRegionsRequest
-	(*ListRegionsResponse)(nil),         // 59: parley.control.v1.ListRegionsResponse
-	(*GetRegionRequest)(nil),            // 60: parley.control.v1.GetRegionRequest
-	(*GetRegionResponse)(nil),           // 61: parley.control.v1.GetRegionResponse
-	(*CreateRegionRequest)(nil),         // 62: parley.control.v1.CreateRegionRequest
-	(*CreateRegionResponse)(nil),        // 63: parley.control.v1.CreateRegionResponse
-	(*UpdateRegionRequest)(nil),         // 64: parley.control.v1.UpdateRegionRequest
-	(*UpdateRegionResponse)(nil),        // 65: parley.control.v1.UpdateRegionResponse
-	(*DeleteRegionRequest)(nil),         // 66: parley.control.v1.DeleteRegionRequest
-	(*DeleteRegionResponse)(nil),        // 67: parley.control.v1.DeleteRegionResponse
-	(*ListCellsRequest)(nil),            // 68: parley.control.v1.ListCellsRequest
-	(*ListCellsResponse)(nil),           // 69: parley.control.v1.ListCellsResponse
-	(*GetCellRequest)(nil),              // 70: parley.control.v1.GetCellRequest
-	(*GetCellResponse)(nil),             // 71: parley.control.v1.GetCellResponse
-	(*CreateCellRequest)(nil),           // 72: parley.control.v1.CreateCellRequest
-	(*CreateCellResponse)(nil),          // 73: parley.control.v1.CreateCellResponse
-	(*SetCellStateRequest)(nil),         // 74: parley.control.v1.SetCellStateRequest
-	(*SetCellStateResponse)(nil),        // 75: parley.control.v1.SetCellStateResponse
-	(*UpdateCellRequest)(nil),           // 76: parley.control.v1.UpdateCellRequest
-	(*UpdateCellResponse)(nil),          // 77: parley.control.v1.UpdateCellResponse
-	(*DeleteCellRequest)(nil),           // 78: parley.control.v1.DeleteCellRequest
-	(*DeleteCellResponse)(nil),          // 79: parley.control.v1.DeleteCellResponse
-	(*ListWorkspacesRequest)(nil),       // 80: parley.control.v1.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),      // 81: parley.control.v1.ListWorkspacesResponse
-	(*GetWorkspaceRequest)(nil),         // 82: parley.control.v1.GetWorkspaceRequest
-	(*GetWorkspaceResponse)(nil),        // 83: parley.control.v1.GetWorkspaceResponse
-	(*CreateWorkspaceRequest)(nil),      // 84: parley.control.v1.CreateWorkspaceRequest
-	(*CreateWorkspaceResponse)(nil),     // 85: parley.control.v1.CreateWorkspaceResponse
-	(*UpdateWorkspaceRequest)(nil),      // 86: parley.control.v1.UpdateWorkspaceRequest
-	(*UpdateWorkspaceResponse)(nil),     // 87: parley.control.v1.UpdateWorkspaceResponse
-	(*DeleteWorkspaceRequest)(nil),      // 88: parley.control.v1.DeleteWorkspaceRequest
-	(*DeleteWorkspaceResponse)(nil),     // 89: parley.control.v1.DeleteWorkspaceResponse
-	(*GetPlacementPolicyRequest)(nil),   // 90: parley.control.v1.GetPlacementPolicyRequest
-	(*GetPlacementPolicyResponse)(nil),  // 91: parley.control.v1.GetPlacementPolicyResponse
-	(*SetPlacementPolicyRequest)(nil),   // 92: parley.control.v1.SetPlacementPolicyRequest
-	(*SetPlacementPolicyResponse)(nil),  // 93: parley.control.v1.SetPlacementPolicyResponse
-	(*ExplainPlacementRequest)(nil),     // 94: parley.control.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),    // 95: parley.control.v1.ExplainPlacementResponse
-	(*IssueTokenRequest)(nil),           // 96: parley.control.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 97: parley.control.v1.IssueTokenResponse
-	(*ListOperatorTokensRequest)(nil),   // 98: parley.control.v1.ListOperatorTokensRequest
-	(*ListOperatorTokensResponse)(nil),  // 99: parley.control.v1.ListOperatorTokensResponse
-	(*CreateOperatorTokenRequest)(nil),  // 100: parley.control.v1.CreateOperatorTokenRequest
-	(*CreateOperatorTokenResponse)(nil), // 101: parley.control.v1.CreateOperatorTokenResponse
-	(*RevokeOperatorTokenRequest)(nil),  // 102: parley.control.v1.RevokeOperatorTokenRequest
-	(*RevokeOperatorTokenResponse)(nil), // 103: parley.control.v1.RevokeOperatorTokenResponse
-	(*ListPeersRequest)(nil),            // 104: parley.control.v1.ListPeersRequest
-	(*ListPeersResponse)(nil),           // 105: parley.control.v1.ListPeersResponse
-	(*TransferLeaderRequest)(nil),       // 106: parley.control.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),      // 107: parley.control.v1.TransferLeaderResponse
-	(*SaveSnapshotRequest)(nil),         // 108: parley.control.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 109: parley.control.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),      // 110: parley.control.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),     // 111: parley.control.v1.RestoreSnapshotResponse
-	(*CompareSnapshotRequest)(nil),      // 112: parley.control.v1.CompareSnapshotRequest
-	(*CompareSnapshotResponse)(nil),     // 113: parley.control.v1.CompareSnapshotResponse
-	(*SnapshotDifference)(nil),          // 114: parley.control.v1.SnapshotDifference
-	(*ListAuditRequest)(nil),            // 115: parley.control.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),           // 116: parley.control.v1.ListAuditResponse
-	(*WatchRequest)(nil),                // 117: parley.control.v1.WatchRequest
-	(*WatchResponse)(nil),               // 118: parley.control.v1.WatchResponse
-	nil,                                 // 119: parley.control.v1.Cell.LabelsEntry
-	nil,                                 // 120: parley.control.v1.Labels.AllEntry
-	nil,                                 // 121: parley.control.v1.GetStatusResponse.PublishedEntry
-	nil,                                 // 122: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Page)(nil),                        // 0: parley.control.v1.Page
+	(*Region)(nil),                      // 1: parley.control.v1.Region
+	(*Capacity)(nil),                    // 2: parley.control.v1.Capacity
+	(*Load)(nil),                        // 3: parley.control.v1.Load
+	(*Cell)(nil),                        // 4: parley.control.v1.Cell
+	(*Labels)(nil),                      // 5: parley.control.v1.Labels
+	(*Regions)(nil),                     // 6: parley.control.v1.Regions
+	(*Workspace)(nil),                   // 7: parley.control.v1.Workspace
+	(*PlacementPolicy)(nil),             // 8: parley.control.v1.PlacementPolicy
+	(*Verdict)(nil),                     // 9: parley.control.v1.Verdict
+	(*OperatorToken)(nil),               // 10: parley.control.v1.OperatorToken
+	(*SigningKey)(nil),                  // 11: parley.control.v1.SigningKey
+	(*ListSigningKeysRequest)(nil),      // 12: parley.control.v1.ListSigningKeysRequest
+	(*ListSigningKeysResponse)(nil),     // 13: parley.control.v1.ListSigningKeysResponse
+	(*DropSigningKeyRequest)(nil),       // 14: parley.control.v1.DropSigningKeyRequest
+	(*DropSigningKeyResponse)(nil),      // 15: parley.control.v1.DropSigningKeyResponse
+	(*Peer)(nil),                        // 16: parley.control.v1.Peer
+	(*AuditEntry)(nil),                  // 17: parley.control.v1.AuditEntry
+	(*Migration)(nil),                   // 18: parley.control.v1.Migration
+	(*MoveWorkspaceRequest)(nil),        // 19: parley.control.v1.MoveWorkspaceRequest
+	(*MoveWorkspaceResponse)(nil),       // 20: parley.control.v1.MoveWorkspaceResponse
+	(*MoveForecast)(nil),                // 21: parley.control.v1.MoveForecast
+	(*PlanRebalanceRequest)(nil),        // 22: parley.control.v1.PlanRebalanceRequest
+	(*PlanRebalanceResponse)(nil),       // 23: parley.control.v1.PlanRebalanceResponse
+	(*PlannedMove)(nil),                 // 24: parley.control.v1.PlannedMove
+	(*CellHeat)(nil),                    // 25: parley.control.v1.CellHeat
+	(*Convoy)(nil),                      // 26: parley.control.v1.Convoy
+	(*StartConvoyRequest)(nil),          // 27: parley.control.v1.StartConvoyRequest
+	(*StartConvoyResponse)(nil),         // 28: parley.control.v1.StartConvoyResponse
+	(*ListConvoysRequest)(nil),          // 29: parley.control.v1.ListConvoysRequest
+	(*ListConvoysResponse)(nil),         // 30: parley.control.v1.ListConvoysResponse
+	(*StopConvoyRequest)(nil),           // 31: parley.control.v1.StopConvoyRequest
+	(*StopConvoyResponse)(nil),          // 32: parley.control.v1.StopConvoyResponse
+	(*UndrainRequest)(nil),              // 33: parley.control.v1.UndrainRequest
+	(*UndrainResponse)(nil),             // 34: parley.control.v1.UndrainResponse
+	(*Edge)(nil),                        // 35: parley.control.v1.Edge
+	(*Sighting)(nil),                    // 36: parley.control.v1.Sighting
+	(*ListSightingsRequest)(nil),        // 37: parley.control.v1.ListSightingsRequest
+	(*ListSightingsResponse)(nil),       // 38: parley.control.v1.ListSightingsResponse
+	(*Trend)(nil),                       // 39: parley.control.v1.Trend
+	(*ListTrendsRequest)(nil),           // 40: parley.control.v1.ListTrendsRequest
+	(*ListTrendsResponse)(nil),          // 41: parley.control.v1.ListTrendsResponse
+	(*CreateConsoleLinkRequest)(nil),    // 42: parley.control.v1.CreateConsoleLinkRequest
+	(*CreateConsoleLinkResponse)(nil),   // 43: parley.control.v1.CreateConsoleLinkResponse
+	(*ListMigrationsRequest)(nil),       // 44: parley.control.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),      // 45: parley.control.v1.ListMigrationsResponse
+	(*GetMigrationRequest)(nil),         // 46: parley.control.v1.GetMigrationRequest
+	(*GetMigrationResponse)(nil),        // 47: parley.control.v1.GetMigrationResponse
+	(*CancelMigrationRequest)(nil),      // 48: parley.control.v1.CancelMigrationRequest
+	(*CancelMigrationResponse)(nil),     // 49: parley.control.v1.CancelMigrationResponse
+	(*TuneMigrationRequest)(nil),        // 50: parley.control.v1.TuneMigrationRequest
+	(*TuneMigrationResponse)(nil),       // 51: parley.control.v1.TuneMigrationResponse
+	(*FinalizeMigrationRequest)(nil),    // 52: parley.control.v1.FinalizeMigrationRequest
+	(*FinalizeMigrationResponse)(nil),   // 53: parley.control.v1.FinalizeMigrationResponse
+	(*GetStatusRequest)(nil),            // 54: parley.control.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),           // 55: parley.control.v1.GetStatusResponse
+	(*ListRegionsRequest)(nil),          // 56: parley.control.v1.ListRegionsRequest
+	(*ListRegionsResponse)(nil),         // 57: parley.control.v1.ListRegionsResponse
+	(*GetRegionRequest)(nil),            // 58: parley.control.v1.GetRegionRequest
+	(*GetRegionResponse)(nil),           // 59: parley.control.v1.GetRegionResponse
+	(*CreateRegionRequest)(nil),         // 60: parley.control.v1.CreateRegionRequest
+	(*CreateRegionResponse)(nil),        // 61: parley.control.v1.CreateRegionResponse
+	(*UpdateRegionRequest)(nil),         // 62: parley.control.v1.UpdateRegionRequest
+	(*UpdateRegionResponse)(nil),        // 63: parley.control.v1.UpdateRegionResponse
+	(*DeleteRegionRequest)(nil),         // 64: parley.control.v1.DeleteRegionRequest
+	(*DeleteRegionResponse)(nil),        // 65: parley.control.v1.DeleteRegionResponse
+	(*ListCellsRequest)(nil),            // 66: parley.control.v1.ListCellsRequest
+	(*ListCellsResponse)(nil),           // 67: parley.control.v1.ListCellsResponse
+	(*GetCellRequest)(nil),              // 68: parley.control.v1.GetCellRequest
+	(*GetCellResponse)(nil),             // 69: parley.control.v1.GetCellResponse
+	(*CreateCellRequest)(nil),           // 70: parley.control.v1.CreateCellRequest
+	(*CreateCellResponse)(nil),          // 71: parley.control.v1.CreateCellResponse
+	(*SetCellStateRequest)(nil),         // 72: parley.control.v1.SetCellStateRequest
+	(*SetCellStateResponse)(nil),        // 73: parley.control.v1.SetCellStateResponse
+	(*UpdateCellRequest)(nil),           // 74: parley.control.v1.UpdateCellRequest
+	(*UpdateCellResponse)(nil),          // 75: parley.control.v1.UpdateCellResponse
+	(*DeleteCellRequest)(nil),           // 76: parley.control.v1.DeleteCellRequest
+	(*DeleteCellResponse)(nil),          // 77: parley.control.v1.DeleteCellResponse
+	(*ListWorkspacesRequest)(nil),       // 78: parley.control.v1.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),      // 79: parley.control.v1.ListWorkspacesResponse
+	(*GetWorkspaceRequest)(nil),         // 80: parley.control.v1.GetWorkspaceRequest
+	(*GetWorkspaceResponse)(nil),        // 81: parley.control.v1.GetWorkspaceResponse
+	(*CreateWorkspaceRequest)(nil),      // 82: parley.control.v1.CreateWorkspaceRequest
+	(*CreateWorkspaceResponse)(nil),     // 83: parley.control.v1.CreateWorkspaceResponse
+	(*UpdateWorkspaceRequest)(nil),      // 84: parley.control.v1.UpdateWorkspaceRequest
+	(*UpdateWorkspaceResponse)(nil),     // 85: parley.control.v1.UpdateWorkspaceResponse
+	(*DeleteWorkspaceRequest)(nil),      // 86: parley.control.v1.DeleteWorkspaceRequest
+	(*DeleteWorkspaceResponse)(nil),     // 87: parley.control.v1.DeleteWorkspaceResponse
+	(*GetPlacementPolicyRequest)(nil),   // 88: parley.control.v1.GetPlacementPolicyRequest
+	(*GetPlacementPolicyResponse)(nil),  // 89: parley.control.v1.GetPlacementPolicyResponse
+	(*SetPlacementPolicyRequest)(nil),   // 90: parley.control.v1.SetPlacementPolicyRequest
+	(*SetPlacementPolicyResponse)(nil),  // 91: parley.control.v1.SetPlacementPolicyResponse
+	(*ExplainPlacementRequest)(nil),     // 92: parley.control.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),    // 93: parley.control.v1.ExplainPlacementResponse
+	(*IssueTokenRequest)(nil),           // 94: parley.control.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 95: parley.control.v1.IssueTokenResponse
+	(*ListOperatorTokensRequest)(nil),   // 96: parley.control.v1.ListOperatorTokensRequest
+	(*ListOperatorTokensResponse)(nil),  // 97: parley.control.v1.ListOperatorTokensResponse
+	(*CreateOperatorTokenRequest)(nil),  // 98: parley.control.v1.CreateOperatorTokenRequest
+	(*CreateOperatorTokenResponse)(nil), // 99: parley.control.v1.CreateOperatorTokenResponse
+	(*RevokeOperatorTokenRequest)(nil),  // 100: parley.control.v1.RevokeOperatorTokenRequest
+	(*RevokeOperatorTokenResponse)(nil), // 101: parley.control.v1.RevokeOperatorTokenResponse
+	(*ListPeersRequest)(nil),            // 102: parley.control.v1.ListPeersRequest
+	(*ListPeersResponse)(nil),           // 103: parley.control.v1.ListPeersResponse
+	(*TransferLeaderRequest)(nil),       // 104: parley.control.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),      // 105: parley.control.v1.TransferLeaderResponse
+	(*SaveSnapshotRequest)(nil),         // 106: parley.control.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 107: parley.control.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),      // 108: parley.control.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),     // 109: parley.control.v1.RestoreSnapshotResponse
+	(*CompareSnapshotRequest)(nil),      // 110: parley.control.v1.CompareSnapshotRequest
+	(*CompareSnapshotResponse)(nil),     // 111: parley.control.v1.CompareSnapshotResponse
+	(*SnapshotDifference)(nil),          // 112: parley.control.v1.SnapshotDifference
+	(*ListAuditRequest)(nil),            // 113: parley.control.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),           // 114: parley.control.v1.ListAuditResponse
+	(*WatchRequest)(nil),                // 115: parley.control.v1.WatchRequest
+	(*WatchResponse)(nil),               // 116: parley.control.v1.WatchResponse
+	nil,                                 // 117: parley.control.v1.Cell.LabelsEntry
+	nil,                                 // 118: parley.control.v1.Labels.AllEntry
+	nil,                                 // 119: parley.control.v1.GetStatusResponse.PublishedEntry
+	nil,                                 // 120: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Mutation)(nil),                    // 121: parley.control.v1.Mutation
+	(*Done)(nil),                        // 122: parley.control.v1.Done
+	(*RestoreReport)(nil),               // 123: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 124: parley.control.v1.GetHealthRequest
+	(*ListEtcdMembersRequest)(nil),      // 125: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 126: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 127: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 128: parley.control.v1.RemoveEtcdMemberRequest
+	(*RemoveLostCellRequest)(nil),       // 129: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 130: parley.control.v1.GetCellContentsRequest
+	(*ReconcileRequest)(nil),            // 131: parley.control.v1.ReconcileRequest
+	(*GetHealthResponse)(nil),           // 132: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 133: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 134: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 135: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 136: parley.control.v1.RemoveEtcdMemberResponse
+	(*RemoveLostCellResponse)(nil),      // 137: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 138: parley.control.v1.GetCellContentsResponse
+	(*ReconcileResponse)(nil),           // 139: parley.control.v1.ReconcileResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
-	4,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
-	119, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
-	5,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
-	5,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	120, // 5: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
-	13,  // 6: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	0,   // 7: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 8: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	0,   // 9: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	20,  // 10: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	1,   // 11: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	11,  // 12: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	23,  // 13: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
-	26,  // 14: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
-	27,  // 15: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
-	23,  // 16: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
-	28,  // 17: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	0,   // 18: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	28,  // 19: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	20,  // 20: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	28,  // 21: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	0,   // 22: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	28,  // 23: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	0,   // 24: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	20,  // 25: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	37,  // 26: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	38,  // 27: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	41,  // 28: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	1,   // 29: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	2,   // 30: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	20,  // 31: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	20,  // 32: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	0,   // 33: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	20,  // 34: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	1,   // 35: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	0,   // 36: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	20,  // 37: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	1,   // 38: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	0,   // 39: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	20,  // 40: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	1,   // 41: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	121, // 42: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	2,   // 43: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	3,   // 44: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	3,   // 45: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	3,   // 46: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	0,   // 47: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	3,   // 48: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	1,   // 49: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	0,   // 50: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	3,   // 51: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	1,   // 52: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	0,   // 53: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 54: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	2,   // 55: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	6,   // 56: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	6,   // 57: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	6,   // 58: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	0,   // 59: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	6,   // 60: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	1,   // 61: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	0,   // 62: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	6,   // 63: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	1,   // 64: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	4,   // 65: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	7,   // 66: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	0,   // 67: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	6,   // 68: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	1,   // 69: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	0,   // 70: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 71: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	2,   // 72: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	9,   // 73: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	9,   // 74: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 75: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	0,   // 76: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	9,   // 77: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	1,   // 78: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	11,  // 79: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	8,   // 80: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	0,   // 81: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	9,   // 82: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	1,   // 83: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	0,   // 84: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	9,   // 85: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	1,   // 86: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	10,  // 87: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	10,  // 88: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	0,   // 89: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 90: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	1,   // 91: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	9,   // 92: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	11,  // 93: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	1,   // 94: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	2,   // 95: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	12,  // 96: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	0,   // 97: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	12,  // 98: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	1,   // 99: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	0,   // 100: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 101: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	18,  // 102: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	122, // 103: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	1,   // 104: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	114, // 105: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	2,   // 106: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	19,  // 107: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	56,  // 108: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	58,  // 109: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	60,  // 110: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	62,  // 111: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	64,  // 112: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	66,  // 113: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	68,  // 114: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	70,  // 115: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	72,  // 116: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	74,  // 117: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	76,  // 118: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	78,  // 119: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	80,  // 120: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	82,  // 121: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	84,  // 122: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	86,  // 123: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	88,  // 124: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	21,  // 125: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	24,  // 126: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	90,  // 127: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	92,  // 128: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	94,  // 129: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	96,  // 130: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	46,  // 131: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	48,  // 132: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	50,  // 133: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	52,  // 134: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	54,  // 135: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	29,  // 136: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	31,  // 137: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	33,  // 138: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	35,  // 139: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	39,  // 140: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	42,  // 141: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	44,  // 142: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	98,  // 143: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	100, // 144: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	102, // 145: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	14,  // 146: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	16,  // 147: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	104, // 148: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	106, // 149: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	108, // 150: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	110, // 151: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	112, // 152: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	115, // 153: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	117, // 154: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	57,  // 155: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	59,  // 156: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	61,  // 157: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	63,  // 158: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	65,  // 159: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	67,  // 160: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	69,  // 161: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	71,  // 162: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	73,  // 163: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	75,  // 164: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	77,  // 165: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	79,  // 166: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	81,  // 167: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	83,  // 168: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	85,  // 169: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	87,  // 170: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	89,  // 171: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	22,  // 172: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	25,  // 173: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	91,  // 174: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	93,  // 175: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	95,  // 176: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	97,  // 177: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	47,  // 178: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	49,  // 179: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	51,  // 180: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	53,  // 181: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	55,  // 182: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	30,  // 183: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	32,  // 184: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	34,  // 185: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	36,  // 186: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	40,  // 187: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	43,  // 188: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	45,  // 189: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	99,  // 190: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	101, // 191: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	103, // 192: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	15,  // 193: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	17,  // 194: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	105, // 195: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	107, // 196: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	109, // 197: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	111, // 198: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	113, // 199: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	116, // 200: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	118, // 201: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	155, // [155:202] is the sub-list for method output_type
-	108, // [108:155] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
+	3,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
+	117, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
+	3,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
+	3,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
+	118, // 5: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	11,  // 6: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
+	121, // 7: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	122, // 8: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	121, // 9: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 10: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
+	122, // 11: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 12: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	21,  // 13: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
+	24,  // 14: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
+	25,  // 15: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
+	21,  // 16: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
+	26,  // 17: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
+	121, // 18: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	26,  // 19: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	18,  // 20: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
+	26,  // 21: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	121, // 22: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	26,  // 23: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	121, // 24: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 25: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	35,  // 26: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	36,  // 27: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	39,  // 28: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	122, // 29: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	0,   // 30: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 31: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 32: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	121, // 33: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 34: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	122, // 35: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	121, // 36: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 37: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	122, // 38: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	121, // 39: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 40: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	122, // 41: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	119, // 42: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	0,   // 43: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	1,   // 44: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	1,   // 45: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	1,   // 46: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	121, // 47: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 48: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	122, // 49: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	121, // 50: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 51: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	122, // 52: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	121, // 53: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	122, // 54: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	0,   // 55: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	4,   // 56: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	4,   // 57: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	4,   // 58: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	121, // 59: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 60: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	122, // 61: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	121, // 62: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 63: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	122, // 64: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	2,   // 65: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 66: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	121, // 67: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 68: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	122, // 69: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	121, // 70: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	122, // 71: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	0,   // 72: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 73: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 74: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 75: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	121, // 76: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 77: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	122, // 78: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 79: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 80: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	121, // 81: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 82: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	122, // 83: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	121, // 84: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 85: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	122, // 86: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 87: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 88: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	121, // 89: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 90: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	122, // 91: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 92: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 93: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	122, // 94: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	0,   // 95: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 96: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	121, // 97: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 98: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	122, // 99: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	121, // 100: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	122, // 101: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 102: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	120, // 103: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	122, // 104: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	123, // 105: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	112, // 106: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	123, // 107: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	0,   // 108: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 109: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	54,  // 110: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	124, // 111: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	56,  // 112: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	58,  // 113: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	60,  // 114: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	62,  // 115: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	64,  // 116: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	125, // 117: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	126, // 118: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	127, // 119: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	128, // 120: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	66,  // 121: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	68,  // 122: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	70,  // 123: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	72,  // 124: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	74,  // 125: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	76,  // 126: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	129, // 127: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	130, // 128: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	78,  // 129: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	80,  // 130: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	82,  // 131: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	84,  // 132: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	86,  // 133: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 134: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	22,  // 135: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	88,  // 136: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	90,  // 137: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	92,  // 138: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	94,  // 139: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	44,  // 140: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	46,  // 141: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	48,  // 142: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	50,  // 143: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	52,  // 144: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	27,  // 145: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	29,  // 146: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	31,  // 147: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	33,  // 148: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	37,  // 149: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	40,  // 150: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	42,  // 151: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	96,  // 152: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	98,  // 153: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	100, // 154: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 155: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 156: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	102, // 157: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	104, // 158: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	106, // 159: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	108, // 160: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	110, // 161: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	131, // 162: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	113, // 163: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	115, // 164: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 165: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	132, // 166: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 167: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 168: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 169: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 170: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 171: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	133, // 172: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	134, // 173: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	135, // 174: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	136, // 175: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	67,  // 176: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 177: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 178: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 179: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 180: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 181: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	137, // 182: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	138, // 183: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 184: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 185: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 186: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 187: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 188: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 189: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	23,  // 190: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 191: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 192: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 193: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 194: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 195: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 196: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 197: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 198: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 199: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 200: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 201: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 202: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 203: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 204: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 205: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 206: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 207: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 208: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 209: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 210: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 211: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 212: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	105, // 213: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	107, // 214: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	109, // 215: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	111, // 216: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	139, // 217: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	114, // 218: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	116, // 219: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	165, // [165:220] is the sub-list for method output_type
+	110, // [110:165] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -8251,17 +8197,21 @@ func file_parley_control_v1_control_proto_init() {
 	if File_parley_control_v1_control_proto != nil {
 		return
 	}
-	file_parley_control_v1_control_proto_msgTypes[10].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[52].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[76].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[86].OneofWrappers = []any{}
+	file_parley_control_v1_common_proto_init()
+	file_parley_control_v1_etcd_proto_init()
+	file_parley_control_v1_health_proto_init()
+	file_parley_control_v1_restore_proto_init()
+	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[50].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[74].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[84].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_control_proto_rawDesc), len(file_parley_control_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   123,
+			NumMessages:   121,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -43,6 +43,9 @@ const (
 	// ControlServiceGetStatusProcedure is the fully-qualified name of the ControlService's GetStatus
 	// RPC.
 	ControlServiceGetStatusProcedure = "/parley.control.v1.ControlService/GetStatus"
+	// ControlServiceGetHealthProcedure is the fully-qualified name of the ControlService's GetHealth
+	// RPC.
+	ControlServiceGetHealthProcedure = "/parley.control.v1.ControlService/GetHealth"
 	// ControlServiceListRegionsProcedure is the fully-qualified name of the ControlService's
 	// ListRegions RPC.
 	ControlServiceListRegionsProcedure = "/parley.control.v1.ControlService/ListRegions"
@@ -58,6 +61,18 @@ const (
 	// ControlServiceDeleteRegionProcedure is the fully-qualified name of the ControlService's
 	// DeleteRegion RPC.
 	ControlServiceDeleteRegionProcedure = "/parley.control.v1.ControlService/DeleteRegion"
+	// ControlServiceListEtcdMembersProcedure is the fully-qualified name of the ControlService's
+	// ListEtcdMembers RPC.
+	ControlServiceListEtcdMembersProcedure = "/parley.control.v1.ControlService/ListEtcdMembers"
+	// ControlServiceAddEtcdMemberProcedure is the fully-qualified name of the ControlService's
+	// AddEtcdMember RPC.
+	ControlServiceAddEtcdMemberProcedure = "/parley.control.v1.ControlService/AddEtcdMember"
+	// ControlServicePromoteEtcdMemberProcedure is the fully-qualified name of the ControlService's
+	// PromoteEtcdMember RPC.
+	ControlServicePromoteEtcdMemberProcedure = "/parley.control.v1.ControlService/PromoteEtcdMember"
+	// ControlServiceRemoveEtcdMemberProcedure is the fully-qualified name of the ControlService's
+	// RemoveEtcdMember RPC.
+	ControlServiceRemoveEtcdMemberProcedure = "/parley.control.v1.ControlService/RemoveEtcdMember"
 	// ControlServiceListCellsProcedure is the fully-qualified name of the ControlService's ListCells
 	// RPC.
 	ControlServiceListCellsProcedure = "/parley.control.v1.ControlService/ListCells"
@@ -75,6 +90,12 @@ const (
 	// ControlServiceDeleteCellProcedure is the fully-qualified name of the ControlService's DeleteCell
 	// RPC.
 	ControlServiceDeleteCellProcedure = "/parley.control.v1.ControlService/DeleteCell"
+	// ControlServiceRemoveLostCellProcedure is the fully-qualified name of the ControlService's
+	// RemoveLostCell RPC.
+	ControlServiceRemoveLostCellProcedure = "/parley.control.v1.ControlService/RemoveLostCell"
+	// ControlServiceGetCellContentsProcedure is the fully-qualified name of the ControlService's
+	// GetCellContents RPC.
+	ControlServiceGetCellContentsProcedure = "/parley.control.v1.ControlService/GetCellContents"
 	// ControlServiceListWorkspacesProcedure is the fully-qualified name of the ControlService's
 	// ListWorkspaces RPC.
 	ControlServiceListWorkspacesProcedure = "/parley.control.v1.ControlService/ListWorkspaces"
@@ -173,6 +194,9 @@ const (
 	// ControlServiceCompareSnapshotProcedure is the fully-qualified name of the ControlService's
 	// CompareSnapshot RPC.
 	ControlServiceCompareSnapshotProcedure = "/parley.control.v1.ControlService/CompareSnapshot"
+	// ControlServiceReconcileProcedure is the fully-qualified name of the ControlService's Reconcile
+	// RPC.
+	ControlServiceReconcileProcedure = "/parley.control.v1.ControlService/Reconcile"
 	// ControlServiceListAuditProcedure is the fully-qualified name of the ControlService's ListAudit
 	// RPC.
 	ControlServiceListAuditProcedure = "/parley.control.v1.ControlService/ListAudit"
@@ -183,6 +207,8 @@ const (
 // ControlServiceClient is a client for the parley.control.v1.ControlService service.
 type ControlServiceClient interface {
 	GetStatus(context.Context, *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error)
+	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
+	GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error)
 	ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error)
 	GetRegion(context.Context, *connect.Request[v1.GetRegionRequest]) (*connect.Response[v1.GetRegionResponse], error)
 	CreateRegion(context.Context, *connect.Request[v1.CreateRegionRequest]) (*connect.Response[v1.CreateRegionResponse], error)
@@ -191,6 +217,11 @@ type ControlServiceClient interface {
 	UpdateRegion(context.Context, *connect.Request[v1.UpdateRegionRequest]) (*connect.Response[v1.UpdateRegionResponse], error)
 	// DeleteRegion fails if the region has cells, workspaces or live edges.
 	DeleteRegion(context.Context, *connect.Request[v1.DeleteRegionRequest]) (*connect.Response[v1.DeleteRegionResponse], error)
+	// The etcd RPCs manage the members of a region's etcd cluster.
+	ListEtcdMembers(context.Context, *connect.Request[v1.ListEtcdMembersRequest]) (*connect.Response[v1.ListEtcdMembersResponse], error)
+	AddEtcdMember(context.Context, *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error)
+	PromoteEtcdMember(context.Context, *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error)
+	RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error)
 	ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error)
 	GetCell(context.Context, *connect.Request[v1.GetCellRequest]) (*connect.Response[v1.GetCellResponse], error)
 	CreateCell(context.Context, *connect.Request[v1.CreateCellRequest]) (*connect.Response[v1.CreateCellResponse], error)
@@ -198,6 +229,10 @@ type ControlServiceClient interface {
 	UpdateCell(context.Context, *connect.Request[v1.UpdateCellRequest]) (*connect.Response[v1.UpdateCellResponse], error)
 	// DeleteCell fails if the cell has workspaces or is protected.
 	DeleteCell(context.Context, *connect.Request[v1.DeleteCellRequest]) (*connect.Response[v1.DeleteCellResponse], error)
+	// RemoveLostCell removes a cell whose data is gone, together with its workspaces.
+	RemoveLostCell(context.Context, *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error)
+	// GetCellContents asks the cell itself which workspaces it stores.
+	GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error)
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	GetWorkspace(context.Context, *connect.Request[v1.GetWorkspaceRequest]) (*connect.Response[v1.GetWorkspaceResponse], error)
 	CreateWorkspace(context.Context, *connect.Request[v1.CreateWorkspaceRequest]) (*connect.Response[v1.CreateWorkspaceResponse], error)
@@ -265,6 +300,8 @@ type ControlServiceClient interface {
 	RestoreSnapshot(context.Context) *connect.ClientStreamForClient[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
 	// CompareSnapshot reports what RestoreSnapshot would change, without changing anything.
 	CompareSnapshot(context.Context) *connect.ClientStreamForClient[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
+	// Reconcile corrects the placement records from what the cells store.
+	Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error)
 	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -286,6 +323,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceGetStatusProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("GetStatus")),
+			connect.WithClientOptions(opts...),
+		),
+		getHealth: connect.NewClient[v1.GetHealthRequest, v1.GetHealthResponse](
+			httpClient,
+			baseURL+ControlServiceGetHealthProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
 			connect.WithClientOptions(opts...),
 		),
 		listRegions: connect.NewClient[v1.ListRegionsRequest, v1.ListRegionsResponse](
@@ -316,6 +359,30 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceDeleteRegionProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("DeleteRegion")),
+			connect.WithClientOptions(opts...),
+		),
+		listEtcdMembers: connect.NewClient[v1.ListEtcdMembersRequest, v1.ListEtcdMembersResponse](
+			httpClient,
+			baseURL+ControlServiceListEtcdMembersProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListEtcdMembers")),
+			connect.WithClientOptions(opts...),
+		),
+		addEtcdMember: connect.NewClient[v1.AddEtcdMemberRequest, v1.AddEtcdMemberResponse](
+			httpClient,
+			baseURL+ControlServiceAddEtcdMemberProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("AddEtcdMember")),
+			connect.WithClientOptions(opts...),
+		),
+		promoteEtcdMember: connect.NewClient[v1.PromoteEtcdMemberRequest, v1.PromoteEtcdMemberResponse](
+			httpClient,
+			baseURL+ControlServicePromoteEtcdMemberProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("PromoteEtcdMember")),
+			connect.WithClientOptions(opts...),
+		),
+		removeEtcdMember: connect.NewClient[v1.RemoveEtcdMemberRequest, v1.RemoveEtcdMemberResponse](
+			httpClient,
+			baseURL+ControlServiceRemoveEtcdMemberProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RemoveEtcdMember")),
 			connect.WithClientOptions(opts...),
 		),
 		listCells: connect.NewClient[v1.ListCellsRequest, v1.ListCellsResponse](
@@ -352,6 +419,18 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceDeleteCellProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("DeleteCell")),
+			connect.WithClientOptions(opts...),
+		),
+		removeLostCell: connect.NewClient[v1.RemoveLostCellRequest, v1.RemoveLostCellResponse](
+			httpClient,
+			baseURL+ControlServiceRemoveLostCellProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RemoveLostCell")),
+			connect.WithClientOptions(opts...),
+		),
+		getCellContents: connect.NewClient[v1.GetCellContentsRequest, v1.GetCellContentsResponse](
+			httpClient,
+			baseURL+ControlServiceGetCellContentsProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetCellContents")),
 			connect.WithClientOptions(opts...),
 		),
 		listWorkspaces: connect.NewClient[v1.ListWorkspacesRequest, v1.ListWorkspacesResponse](
@@ -552,6 +631,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("CompareSnapshot")),
 			connect.WithClientOptions(opts...),
 		),
+		reconcile: connect.NewClient[v1.ReconcileRequest, v1.ReconcileResponse](
+			httpClient,
+			baseURL+ControlServiceReconcileProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("Reconcile")),
+			connect.WithClientOptions(opts...),
+		),
 		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
 			httpClient,
 			baseURL+ControlServiceListAuditProcedure,
@@ -570,17 +655,24 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 // controlServiceClient implements ControlServiceClient.
 type controlServiceClient struct {
 	getStatus           *connect.Client[v1.GetStatusRequest, v1.GetStatusResponse]
+	getHealth           *connect.Client[v1.GetHealthRequest, v1.GetHealthResponse]
 	listRegions         *connect.Client[v1.ListRegionsRequest, v1.ListRegionsResponse]
 	getRegion           *connect.Client[v1.GetRegionRequest, v1.GetRegionResponse]
 	createRegion        *connect.Client[v1.CreateRegionRequest, v1.CreateRegionResponse]
 	updateRegion        *connect.Client[v1.UpdateRegionRequest, v1.UpdateRegionResponse]
 	deleteRegion        *connect.Client[v1.DeleteRegionRequest, v1.DeleteRegionResponse]
+	listEtcdMembers     *connect.Client[v1.ListEtcdMembersRequest, v1.ListEtcdMembersResponse]
+	addEtcdMember       *connect.Client[v1.AddEtcdMemberRequest, v1.AddEtcdMemberResponse]
+	promoteEtcdMember   *connect.Client[v1.PromoteEtcdMemberRequest, v1.PromoteEtcdMemberResponse]
+	removeEtcdMember    *connect.Client[v1.RemoveEtcdMemberRequest, v1.RemoveEtcdMemberResponse]
 	listCells           *connect.Client[v1.ListCellsRequest, v1.ListCellsResponse]
 	getCell             *connect.Client[v1.GetCellRequest, v1.GetCellResponse]
 	createCell          *connect.Client[v1.CreateCellRequest, v1.CreateCellResponse]
 	setCellState        *connect.Client[v1.SetCellStateRequest, v1.SetCellStateResponse]
 	updateCell          *connect.Client[v1.UpdateCellRequest, v1.UpdateCellResponse]
 	deleteCell          *connect.Client[v1.DeleteCellRequest, v1.DeleteCellResponse]
+	removeLostCell      *connect.Client[v1.RemoveLostCellRequest, v1.RemoveLostCellResponse]
+	getCellContents     *connect.Client[v1.GetCellContentsRequest, v1.GetCellContentsResponse]
 	listWorkspaces      *connect.Client[v1.ListWorkspacesRequest, v1.ListWorkspacesResponse]
 	getWorkspace        *connect.Client[v1.GetWorkspaceRequest, v1.GetWorkspaceResponse]
 	createWorkspace     *connect.Client[v1.CreateWorkspaceRequest, v1.CreateWorkspaceResponse]
@@ -614,6 +706,7 @@ type controlServiceClient struct {
 	saveSnapshot        *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	restoreSnapshot     *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
 	compareSnapshot     *connect.Client[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
+	reconcile           *connect.Client[v1.ReconcileRequest, v1.ReconcileResponse]
 	listAudit           *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
 	watch               *connect.Client[v1.WatchRequest, v1.WatchResponse]
 }
@@ -621,6 +714,11 @@ type controlServiceClient struct {
 // GetStatus calls parley.control.v1.ControlService.GetStatus.
 func (c *controlServiceClient) GetStatus(ctx context.Context, req *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error) {
 	return c.getStatus.CallUnary(ctx, req)
+}
+
+// GetHealth calls parley.control.v1.ControlService.GetHealth.
+func (c *controlServiceClient) GetHealth(ctx context.Context, req *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error) {
+	return c.getHealth.CallUnary(ctx, req)
 }
 
 // ListRegions calls parley.control.v1.ControlService.ListRegions.
@@ -646,6 +744,26 @@ func (c *controlServiceClient) UpdateRegion(ctx context.Context, req *connect.Re
 // DeleteRegion calls parley.control.v1.ControlService.DeleteRegion.
 func (c *controlServiceClient) DeleteRegion(ctx context.Context, req *connect.Request[v1.DeleteRegionRequest]) (*connect.Response[v1.DeleteRegionResponse], error) {
 	return c.deleteRegion.CallUnary(ctx, req)
+}
+
+// ListEtcdMembers calls parley.control.v1.ControlService.ListEtcdMembers.
+func (c *controlServiceClient) ListEtcdMembers(ctx context.Context, req *connect.Request[v1.ListEtcdMembersRequest]) (*connect.Response[v1.ListEtcdMembersResponse], error) {
+	return c.listEtcdMembers.CallUnary(ctx, req)
+}
+
+// AddEtcdMember calls parley.control.v1.ControlService.AddEtcdMember.
+func (c *controlServiceClient) AddEtcdMember(ctx context.Context, req *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error) {
+	return c.addEtcdMember.CallUnary(ctx, req)
+}
+
+// PromoteEtcdMember calls parley.control.v1.ControlService.PromoteEtcdMember.
+func (c *controlServiceClient) PromoteEtcdMember(ctx context.Context, req *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error) {
+	return c.promoteEtcdMember.CallUnary(ctx, req)
+}
+
+// RemoveEtcdMember calls parley.control.v1.ControlService.RemoveEtcdMember.
+func (c *controlServiceClient) RemoveEtcdMember(ctx context.Context, req *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error) {
+	return c.removeEtcdMember.CallUnary(ctx, req)
 }
 
 // ListCells calls parley.control.v1.ControlService.ListCells.
@@ -676,6 +794,16 @@ func (c *controlServiceClient) UpdateCell(ctx context.Context, req *connect.Requ
 // DeleteCell calls parley.control.v1.ControlService.DeleteCell.
 func (c *controlServiceClient) DeleteCell(ctx context.Context, req *connect.Request[v1.DeleteCellRequest]) (*connect.Response[v1.DeleteCellResponse], error) {
 	return c.deleteCell.CallUnary(ctx, req)
+}
+
+// RemoveLostCell calls parley.control.v1.ControlService.RemoveLostCell.
+func (c *controlServiceClient) RemoveLostCell(ctx context.Context, req *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error) {
+	return c.removeLostCell.CallUnary(ctx, req)
+}
+
+// GetCellContents calls parley.control.v1.ControlService.GetCellContents.
+func (c *controlServiceClient) GetCellContents(ctx context.Context, req *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error) {
+	return c.getCellContents.CallUnary(ctx, req)
 }
 
 // ListWorkspaces calls parley.control.v1.ControlService.ListWorkspaces.
@@ -843,6 +971,11 @@ func (c *controlServiceClient) CompareSnapshot(ctx context.Context) *connect.Cli
 	return c.compareSnapshot.CallClientStream(ctx)
 }
 
+// Reconcile calls parley.control.v1.ControlService.Reconcile.
+func (c *controlServiceClient) Reconcile(ctx context.Context, req *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error) {
+	return c.reconcile.CallUnary(ctx, req)
+}
+
 // ListAudit calls parley.control.v1.ControlService.ListAudit.
 func (c *controlServiceClient) ListAudit(ctx context.Context, req *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
 	return c.listAudit.CallUnary(ctx, req)
@@ -856,6 +989,8 @@ func (c *controlServiceClient) Watch(ctx context.Context, req *connect.Request[v
 // ControlServiceHandler is an implementation of the parley.control.v1.ControlService service.
 type ControlServiceHandler interface {
 	GetStatus(context.Context, *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error)
+	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
+	GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error)
 	ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error)
 	GetRegion(context.Context, *connect.Request[v1.GetRegionRequest]) (*connect.Response[v1.GetRegionResponse], error)
 	CreateRegion(context.Context, *connect.Request[v1.CreateRegionRequest]) (*connect.Response[v1.CreateRegionResponse], error)
@@ -864,6 +999,11 @@ type ControlServiceHandler interface {
 	UpdateRegion(context.Context, *connect.Request[v1.UpdateRegionRequest]) (*connect.Response[v1.UpdateRegionResponse], error)
 	// DeleteRegion fails if the region has cells, workspaces or live edges.
 	DeleteRegion(context.Context, *connect.Request[v1.DeleteRegionRequest]) (*connect.Response[v1.DeleteRegionResponse], error)
+	// The etcd RPCs manage the members of a region's etcd cluster.
+	ListEtcdMembers(context.Context, *connect.Request[v1.ListEtcdMembersRequest]) (*connect.Response[v1.ListEtcdMembersResponse], error)
+	AddEtcdMember(context.Context, *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error)
+	PromoteEtcdMember(context.Context, *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error)
+	RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error)
 	ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error)
 	GetCell(context.Context, *connect.Request[v1.GetCellRequest]) (*connect.Response[v1.GetCellResponse], error)
 	CreateCell(context.Context, *connect.Request[v1.CreateCellRequest]) (*connect.Response[v1.CreateCellResponse], error)
@@ -871,6 +1011,10 @@ type ControlServiceHandler interface {
 	UpdateCell(context.Context, *connect.Request[v1.UpdateCellRequest]) (*connect.Response[v1.UpdateCellResponse], error)
 	// DeleteCell fails if the cell has workspaces or is protected.
 	DeleteCell(context.Context, *connect.Request[v1.DeleteCellRequest]) (*connect.Response[v1.DeleteCellResponse], error)
+	// RemoveLostCell removes a cell whose data is gone, together with its workspaces.
+	RemoveLostCell(context.Context, *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error)
+	// GetCellContents asks the cell itself which workspaces it stores.
+	GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error)
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	GetWorkspace(context.Context, *connect.Request[v1.GetWorkspaceRequest]) (*connect.Response[v1.GetWorkspaceResponse], error)
 	CreateWorkspace(context.Context, *connect.Request[v1.CreateWorkspaceRequest]) (*connect.Response[v1.CreateWorkspaceResponse], error)
@@ -938,6 +1082,8 @@ type ControlServiceHandler interface {
 	RestoreSnapshot(context.Context, *connect.ClientStream[v1.RestoreSnapshotRequest]) (*connect.Response[v1.RestoreSnapshotResponse], error)
 	// CompareSnapshot reports what RestoreSnapshot would change, without changing anything.
 	CompareSnapshot(context.Context, *connect.ClientStream[v1.CompareSnapshotRequest]) (*connect.Response[v1.CompareSnapshotResponse], error)
+	// Reconcile corrects the placement records from what the cells store.
+	Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error)
 	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -955,6 +1101,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceGetStatusProcedure,
 		svc.GetStatus,
 		connect.WithSchema(controlServiceMethods.ByName("GetStatus")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetHealthHandler := connect.NewUnaryHandler(
+		ControlServiceGetHealthProcedure,
+		svc.GetHealth,
+		connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListRegionsHandler := connect.NewUnaryHandler(
@@ -985,6 +1137,30 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceDeleteRegionProcedure,
 		svc.DeleteRegion,
 		connect.WithSchema(controlServiceMethods.ByName("DeleteRegion")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceListEtcdMembersHandler := connect.NewUnaryHandler(
+		ControlServiceListEtcdMembersProcedure,
+		svc.ListEtcdMembers,
+		connect.WithSchema(controlServiceMethods.ByName("ListEtcdMembers")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceAddEtcdMemberHandler := connect.NewUnaryHandler(
+		ControlServiceAddEtcdMemberProcedure,
+		svc.AddEtcdMember,
+		connect.WithSchema(controlServiceMethods.ByName("AddEtcdMember")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServicePromoteEtcdMemberHandler := connect.NewUnaryHandler(
+		ControlServicePromoteEtcdMemberProcedure,
+		svc.PromoteEtcdMember,
+		connect.WithSchema(controlServiceMethods.ByName("PromoteEtcdMember")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceRemoveEtcdMemberHandler := connect.NewUnaryHandler(
+		ControlServiceRemoveEtcdMemberProcedure,
+		svc.RemoveEtcdMember,
+		connect.WithSchema(controlServiceMethods.ByName("RemoveEtcdMember")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListCellsHandler := connect.NewUnaryHandler(
@@ -1021,6 +1197,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceDeleteCellProcedure,
 		svc.DeleteCell,
 		connect.WithSchema(controlServiceMethods.ByName("DeleteCell")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceRemoveLostCellHandler := connect.NewUnaryHandler(
+		ControlServiceRemoveLostCellProcedure,
+		svc.RemoveLostCell,
+		connect.WithSchema(controlServiceMethods.ByName("RemoveLostCell")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetCellContentsHandler := connect.NewUnaryHandler(
+		ControlServiceGetCellContentsProcedure,
+		svc.GetCellContents,
+		connect.WithSchema(controlServiceMethods.ByName("GetCellContents")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListWorkspacesHandler := connect.NewUnaryHandler(
@@ -1221,6 +1409,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("CompareSnapshot")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceReconcileHandler := connect.NewUnaryHandler(
+		ControlServiceReconcileProcedure,
+		svc.Reconcile,
+		connect.WithSchema(controlServiceMethods.ByName("Reconcile")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceListAuditHandler := connect.NewUnaryHandler(
 		ControlServiceListAuditProcedure,
 		svc.ListAudit,
@@ -1237,6 +1431,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		switch r.URL.Path {
 		case ControlServiceGetStatusProcedure:
 			controlServiceGetStatusHandler.ServeHTTP(w, r)
+		case ControlServiceGetHealthProcedure:
+			controlServiceGetHealthHandler.ServeHTTP(w, r)
 		case ControlServiceListRegionsProcedure:
 			controlServiceListRegionsHandler.ServeHTTP(w, r)
 		case ControlServiceGetRegionProcedure:
@@ -1247,6 +1443,14 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceUpdateRegionHandler.ServeHTTP(w, r)
 		case ControlServiceDeleteRegionProcedure:
 			controlServiceDeleteRegionHandler.ServeHTTP(w, r)
+		case ControlServiceListEtcdMembersProcedure:
+			controlServiceListEtcdMembersHandler.ServeHTTP(w, r)
+		case ControlServiceAddEtcdMemberProcedure:
+			controlServiceAddEtcdMemberHandler.ServeHTTP(w, r)
+		case ControlServicePromoteEtcdMemberProcedure:
+			controlServicePromoteEtcdMemberHandler.ServeHTTP(w, r)
+		case ControlServiceRemoveEtcdMemberProcedure:
+			controlServiceRemoveEtcdMemberHandler.ServeHTTP(w, r)
 		case ControlServiceListCellsProcedure:
 			controlServiceListCellsHandler.ServeHTTP(w, r)
 		case ControlServiceGetCellProcedure:
@@ -1259,6 +1463,10 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceUpdateCellHandler.ServeHTTP(w, r)
 		case ControlServiceDeleteCellProcedure:
 			controlServiceDeleteCellHandler.ServeHTTP(w, r)
+		case ControlServiceRemoveLostCellProcedure:
+			controlServiceRemoveLostCellHandler.ServeHTTP(w, r)
+		case ControlServiceGetCellContentsProcedure:
+			controlServiceGetCellContentsHandler.ServeHTTP(w, r)
 		case ControlServiceListWorkspacesProcedure:
 			controlServiceListWorkspacesHandler.ServeHTTP(w, r)
 		case ControlServiceGetWorkspaceProcedure:
@@ -1325,6 +1533,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceRestoreSnapshotHandler.ServeHTTP(w, r)
 		case ControlServiceCompareSnapshotProcedure:
 			controlServiceCompareSnapshotHandler.ServeHTTP(w, r)
+		case ControlServiceReconcileProcedure:
+			controlServiceReconcileHandler.ServeHTTP(w, r)
 		case ControlServiceListAuditProcedure:
 			controlServiceListAuditHandler.ServeHTTP(w, r)
 		case ControlServiceWatchProcedure:
@@ -1340,6 +1550,10 @@ type UnimplementedControlServiceHandler struct{}
 
 func (UnimplementedControlServiceHandler) GetStatus(context.Context, *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetStatus is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetHealth is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error) {
@@ -1360,6 +1574,22 @@ func (UnimplementedControlServiceHandler) UpdateRegion(context.Context, *connect
 
 func (UnimplementedControlServiceHandler) DeleteRegion(context.Context, *connect.Request[v1.DeleteRegionRequest]) (*connect.Response[v1.DeleteRegionResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.DeleteRegion is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListEtcdMembers(context.Context, *connect.Request[v1.ListEtcdMembersRequest]) (*connect.Response[v1.ListEtcdMembersResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListEtcdMembers is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) AddEtcdMember(context.Context, *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.AddEtcdMember is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) PromoteEtcdMember(context.Context, *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.PromoteEtcdMember is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RemoveEtcdMember is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error) {
@@ -1384,6 +1614,14 @@ func (UnimplementedControlServiceHandler) UpdateCell(context.Context, *connect.R
 
 func (UnimplementedControlServiceHandler) DeleteCell(context.Context, *connect.Request[v1.DeleteCellRequest]) (*connect.Response[v1.DeleteCellResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.DeleteCell is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RemoveLostCell(context.Context, *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RemoveLostCell is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetCellContents is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error) {
@@ -1516,6 +1754,10 @@ func (UnimplementedControlServiceHandler) RestoreSnapshot(context.Context, *conn
 
 func (UnimplementedControlServiceHandler) CompareSnapshot(context.Context, *connect.ClientStream[v1.CompareSnapshotRequest]) (*connect.Response[v1.CompareSnapshotResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.CompareSnapshot is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.Reconcile is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {

@@ -1,0 +1,5 @@
+package controlplane
+
+import "context"
+
+func (l *leader) runReconciliation(context.Context) {}

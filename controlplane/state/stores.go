@@ -1,0 +1,3 @@
+package state
+
+func storeAppliers() map[Type]applier { return nil }
