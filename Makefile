@@ -52,7 +52,7 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 .PHONY: test-all
 test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
 test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-test-all: test-tools unit sim walk e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+test-all: test-tools unit sim walk test-operations e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
 
 .PHONY: test-tools
 test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
@@ -85,6 +85,11 @@ sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000),
 .PHONY: walk
 walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
 	$(TEST) -tags e2e -timeout 15m ./test/e2e
+
+.PHONY: test-operations
+test-operations: build ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
+	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/operations
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
