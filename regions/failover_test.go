@@ -45,10 +45,30 @@ func TestRegister_FailsOverBeforeLeaseExpires(t *testing.T) {
 	}
 }
 
+// TestRegister_KeepsLeaseWhenWriteTimesOut withholds the response to a write. The write may have
+// been applied, so the registry must repeat it under the same lease.
+func TestRegister_KeepsLeaseWhenWriteTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd, cfg := startFakeEtcd(t)
+		etcd.dropResponse.Store(true)
+		if _, err := run(t, cfg).RegisterServer(t.Context(), regions.Server{ID: "cs-1", Cell: "eu-1"}); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(time.Minute)
+		if grants, writes := etcd.grants.Load(), etcd.writes.Load(); grants != 1 || writes < 2 {
+			t.Errorf("registry requested %d leases and wrote %d times, want one lease and a repeated write", grants, writes)
+		}
+		if gap := etcd.recordRenewal(); gap >= regions.DefaultLeaseTTL {
+			t.Errorf("lease was not renewed for %v; its TTL is %v", gap, regions.DefaultLeaseTTL)
+		}
+	})
+}
+
 // fakeEtcd is an empty in-memory etcd cluster that records lease renewals.
 type fakeEtcd struct {
-	grants  atomic.Int64
-	renewer atomic.Pointer[fakeMember] // served the latest renewal
+	grants, writes atomic.Int64
+	renewer        atomic.Pointer[fakeMember] // served the latest renewal
+	dropResponse   atomic.Bool                // the next write gets no response
 
 	mu         sync.Mutex
 	renewed    time.Time
@@ -116,7 +136,12 @@ func (*fakeMember) Range(_ context.Context, req *pb.RangeRequest) (*pb.RangeResp
 	return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}}, nil
 }
 
-func (*fakeMember) Txn(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error) {
+func (m *fakeMember) Txn(ctx context.Context, _ *pb.TxnRequest) (*pb.TxnResponse, error) {
+	m.etcd.writes.Add(1)
+	if m.etcd.dropResponse.Swap(false) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	return &pb.TxnResponse{Succeeded: true}, nil
 }
 

@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"parley/internal/failpoint"
 	"parley/internal/problem"
@@ -39,11 +42,15 @@ func (g *Registration) set(v any, inc topology.Incarnation) error {
 	g.mu.Lock()
 	g.value, g.inc = b, inc
 	g.mu.Unlock()
+	g.requestWrite()
+	return nil
+}
+
+func (g *Registration) requestWrite() {
 	select {
 	case g.wake <- struct{}{}:
 	default: // a signal is already pending, and the receiver will read the new value
 	}
-	return nil
 }
 
 func (g *Registration) get() ([]byte, topology.Incarnation) {
@@ -202,19 +209,46 @@ func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registrat
 	}
 	for {
 		if !written {
-			if err := r.putLeased(ctx, g, lease); err != nil {
-				if ctx.Err() == nil {
-					r.revoke(ctx, g, lease)
-				}
+			if err := r.write(ctx, g, lease, wait); err != nil {
 				return err
 			}
-			*wait = backoffMin
 		}
 		if err := r.awaitUpdate(ctx, conn, g, alive); err != nil {
 			return err
 		}
 		written = false
 	}
+}
+
+// write stores g's entry. After a transient failure it schedules another write and keeps the lease,
+// because the entry may exist, and revoking the lease would deregister a healthy process. After any
+// other failure it revokes the lease and returns the error.
+func (r *Registry) write(ctx context.Context, g *Registration, lease clientv3.LeaseID, wait *time.Duration) error {
+	err := r.putLeased(ctx, g, lease)
+	switch {
+	case err == nil:
+		*wait = backoffMin
+	case ctx.Err() != nil:
+		return err
+	case isTransientWrite(err):
+		r.log.Warn("failed to write registration; retrying", "entry", g.key, "err", err)
+		time.AfterFunc(*wait, g.requestWrite)
+		*wait = min(*wait*2, backoffMax)
+	default:
+		r.revoke(ctx, g, lease)
+		return err
+	}
+	return nil
+}
+
+// errEntryChanged indicates a concurrent write, which can be an earlier attempt that timed out.
+var errEntryChanged = errors.New("the entry was modified concurrently")
+
+func isTransientWrite(err error) bool {
+	if e, ok := errors.AsType[rpctypes.EtcdError](err); ok {
+		return e.Code() == codes.Unavailable // no leader, or a timeout within etcd
+	}
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errEntryChanged) || status.Code(err) == codes.Unavailable
 }
 
 // awaitUpdate returns nil when g's value changes. It returns an error if the lease is lost, the
@@ -280,7 +314,7 @@ func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv
 		return err
 	}
 	if !resp.Succeeded {
-		return problem.New(problem.Conflict, "entry %s was modified concurrently by another process", g.key)
+		return errEntryChanged
 	}
 	return nil
 }
