@@ -28,3 +28,8 @@ func (a *api) PromoteEtcdMember(context.Context, *connect.Request[controlv1.Prom
 func (a *api) RemoveEtcdMember(context.Context, *connect.Request[controlv1.RemoveEtcdMemberRequest]) (*connect.Response[controlv1.RemoveEtcdMemberResponse], error) {
 	return nil, problem.New(problem.Unsupported, "not implemented")
 }
+
+// ClaimEtcd implements ControlService.
+func (a *api) ClaimEtcd(context.Context, *connect.Request[controlv1.ClaimEtcdRequest]) (*connect.Response[controlv1.ClaimEtcdResponse], error) {
+	return nil, problem.New(problem.Unsupported, "not implemented")
+}

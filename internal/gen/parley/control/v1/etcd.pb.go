@@ -21,15 +21,243 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// EtcdStatus describes a region's etcd cluster as the control plane leader sees it.
+type EtcdStatus struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Region string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	// ID of the etcd cluster in use, in hexadecimal; empty if no endpoint responded.
+	EtcdClusterId string `protobuf:"bytes,2,opt,name=etcd_cluster_id,json=etcdClusterId,proto3" json:"etcd_cluster_id,omitempty"`
+	HasQuorum     bool   `protobuf:"varint,3,opt,name=has_quorum,json=hasQuorum,proto3" json:"has_quorum,omitempty"`
+	// The members, followed by the region's endpoints that belong to no member.
+	Members []*EtcdMember `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	// ID of the Parley cluster that publishes to this etcd; empty if none is recorded.
+	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// What needs attention, with the remedy. Empty if the etcd cluster is healthy.
+	Problems      []string `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EtcdStatus) Reset() {
+	*x = EtcdStatus{}
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EtcdStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EtcdStatus) ProtoMessage() {}
+
+func (x *EtcdStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EtcdStatus.ProtoReflect.Descriptor instead.
+func (*EtcdStatus) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *EtcdStatus) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *EtcdStatus) GetEtcdClusterId() string {
+	if x != nil {
+		return x.EtcdClusterId
+	}
+	return ""
+}
+
+func (x *EtcdStatus) GetHasQuorum() bool {
+	if x != nil {
+		return x.HasQuorum
+	}
+	return false
+}
+
+func (x *EtcdStatus) GetMembers() []*EtcdMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *EtcdStatus) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *EtcdStatus) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+type EtcdMember struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// etcd's member ID in hexadecimal; empty for an endpoint that belongs to no member.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Empty until the member has started.
+	Name     string   `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	PeerUrls []string `protobuf:"bytes,3,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	// Client address as host:port; empty until the member has started.
+	Endpoint string `protobuf:"bytes,4,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Learner  bool   `protobuf:"varint,5,opt,name=learner,proto3" json:"learner,omitempty"`
+	Leader   bool   `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	Healthy  bool   `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
+	// Why the member is not healthy.
+	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	// ID of the etcd cluster that responded at the endpoint, in hexadecimal.
+	EtcdClusterId string `protobuf:"bytes,9,opt,name=etcd_cluster_id,json=etcdClusterId,proto3" json:"etcd_cluster_id,omitempty"`
+	// Number of log entries that the member has yet to apply.
+	Lag           uint64 `protobuf:"varint,10,opt,name=lag,proto3" json:"lag,omitempty"`
+	Version       string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
+	DbBytes       int64  `protobuf:"varint,12,opt,name=db_bytes,json=dbBytes,proto3" json:"db_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EtcdMember) Reset() {
+	*x = EtcdMember{}
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EtcdMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EtcdMember) ProtoMessage() {}
+
+func (x *EtcdMember) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EtcdMember.ProtoReflect.Descriptor instead.
+func (*EtcdMember) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EtcdMember) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *EtcdMember) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetLearner() bool {
+	if x != nil {
+		return x.Learner
+	}
+	return false
+}
+
+func (x *EtcdMember) GetLeader() bool {
+	if x != nil {
+		return x.Leader
+	}
+	return false
+}
+
+func (x *EtcdMember) GetHealthy() bool {
+	if x != nil {
+		return x.Healthy
+	}
+	return false
+}
+
+func (x *EtcdMember) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetEtcdClusterId() string {
+	if x != nil {
+		return x.EtcdClusterId
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetLag() uint64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *EtcdMember) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *EtcdMember) GetDbBytes() int64 {
+	if x != nil {
+		return x.DbBytes
+	}
+	return 0
+}
+
 type ListEtcdMembersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Region        string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListEtcdMembersRequest) Reset() {
 	*x = ListEtcdMembersRequest{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[0]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -41,7 +269,7 @@ func (x *ListEtcdMembersRequest) String() string {
 func (*ListEtcdMembersRequest) ProtoMessage() {}
 
 func (x *ListEtcdMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[0]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -54,18 +282,26 @@ func (x *ListEtcdMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEtcdMembersRequest.ProtoReflect.Descriptor instead.
 func (*ListEtcdMembersRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{0}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListEtcdMembersRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
 }
 
 type ListEtcdMembersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Status        *EtcdStatus            `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListEtcdMembersResponse) Reset() {
 	*x = ListEtcdMembersResponse{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[1]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -77,7 +313,7 @@ func (x *ListEtcdMembersResponse) String() string {
 func (*ListEtcdMembersResponse) ProtoMessage() {}
 
 func (x *ListEtcdMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[1]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -90,19 +326,30 @@ func (x *ListEtcdMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEtcdMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListEtcdMembersResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{1}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{3}
 }
 
+func (x *ListEtcdMembersResponse) GetStatus() *EtcdStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+// AddEtcdMemberRequest adds a learner, which does not count toward the quorum.
 type AddEtcdMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	PeerUrl       string                 `protobuf:"bytes,4,opt,name=peer_url,json=peerUrl,proto3" json:"peer_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AddEtcdMemberRequest) Reset() {
 	*x = AddEtcdMemberRequest{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[2]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +361,7 @@ func (x *AddEtcdMemberRequest) String() string {
 func (*AddEtcdMemberRequest) ProtoMessage() {}
 
 func (x *AddEtcdMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[2]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +374,7 @@ func (x *AddEtcdMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEtcdMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddEtcdMemberRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{2}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AddEtcdMemberRequest) GetMutation() *Mutation {
@@ -137,16 +384,41 @@ func (x *AddEtcdMemberRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *AddEtcdMemberRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *AddEtcdMemberRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AddEtcdMemberRequest) GetPeerUrl() string {
+	if x != nil {
+		return x.PeerUrl
+	}
+	return ""
+}
+
 type AddEtcdMemberResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Done    *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	Changed bool                   `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	Member  *EtcdMember            `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
+	// Value of the new member's initial-cluster setting.
+	InitialCluster string `protobuf:"bytes,4,opt,name=initial_cluster,json=initialCluster,proto3" json:"initial_cluster,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AddEtcdMemberResponse) Reset() {
 	*x = AddEtcdMemberResponse{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[3]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +430,7 @@ func (x *AddEtcdMemberResponse) String() string {
 func (*AddEtcdMemberResponse) ProtoMessage() {}
 
 func (x *AddEtcdMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[3]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +443,7 @@ func (x *AddEtcdMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEtcdMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddEtcdMemberResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AddEtcdMemberResponse) GetDone() *Done {
@@ -181,16 +453,41 @@ func (x *AddEtcdMemberResponse) GetDone() *Done {
 	return nil
 }
 
+func (x *AddEtcdMemberResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *AddEtcdMemberResponse) GetMember() *EtcdMember {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *AddEtcdMemberResponse) GetInitialCluster() string {
+	if x != nil {
+		return x.InitialCluster
+	}
+	return ""
+}
+
+// PromoteEtcdMemberRequest makes a learner a voter and adds it to the region's endpoints.
 type PromoteEtcdMemberRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Mutation *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Region   string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// Name, ID, peer URL or endpoint.
+	Member        string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromoteEtcdMemberRequest) Reset() {
 	*x = PromoteEtcdMemberRequest{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[4]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +499,7 @@ func (x *PromoteEtcdMemberRequest) String() string {
 func (*PromoteEtcdMemberRequest) ProtoMessage() {}
 
 func (x *PromoteEtcdMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[4]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +512,7 @@ func (x *PromoteEtcdMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteEtcdMemberRequest.ProtoReflect.Descriptor instead.
 func (*PromoteEtcdMemberRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{4}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PromoteEtcdMemberRequest) GetMutation() *Mutation {
@@ -225,16 +522,35 @@ func (x *PromoteEtcdMemberRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *PromoteEtcdMemberRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *PromoteEtcdMemberRequest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
 type PromoteEtcdMemberResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Done    *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	Changed bool                   `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	Member  *EtcdMember            `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
+	// Why the learner cannot be promoted yet. If it is set, repeat the request later.
+	WaitingFor    string   `protobuf:"bytes,4,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	EtcdEndpoints []string `protobuf:"bytes,5,rep,name=etcd_endpoints,json=etcdEndpoints,proto3" json:"etcd_endpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromoteEtcdMemberResponse) Reset() {
 	*x = PromoteEtcdMemberResponse{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[5]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -246,7 +562,7 @@ func (x *PromoteEtcdMemberResponse) String() string {
 func (*PromoteEtcdMemberResponse) ProtoMessage() {}
 
 func (x *PromoteEtcdMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[5]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -259,7 +575,7 @@ func (x *PromoteEtcdMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteEtcdMemberResponse.ProtoReflect.Descriptor instead.
 func (*PromoteEtcdMemberResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{5}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PromoteEtcdMemberResponse) GetDone() *Done {
@@ -269,16 +585,48 @@ func (x *PromoteEtcdMemberResponse) GetDone() *Done {
 	return nil
 }
 
+func (x *PromoteEtcdMemberResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *PromoteEtcdMemberResponse) GetMember() *EtcdMember {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *PromoteEtcdMemberResponse) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
+func (x *PromoteEtcdMemberResponse) GetEtcdEndpoints() []string {
+	if x != nil {
+		return x.EtcdEndpoints
+	}
+	return nil
+}
+
+// RemoveEtcdMemberRequest removes a member from etcd and from the region's endpoints.
 type RemoveEtcdMemberRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Mutation *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Region   string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// Name, ID, peer URL or endpoint.
+	Member        string `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveEtcdMemberRequest) Reset() {
 	*x = RemoveEtcdMemberRequest{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[6]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +638,7 @@ func (x *RemoveEtcdMemberRequest) String() string {
 func (*RemoveEtcdMemberRequest) ProtoMessage() {}
 
 func (x *RemoveEtcdMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[6]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +651,7 @@ func (x *RemoveEtcdMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEtcdMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveEtcdMemberRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{6}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveEtcdMemberRequest) GetMutation() *Mutation {
@@ -313,16 +661,33 @@ func (x *RemoveEtcdMemberRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *RemoveEtcdMemberRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *RemoveEtcdMemberRequest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
 type RemoveEtcdMemberResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	Changed       bool                   `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	Member        *EtcdMember            `protobuf:"bytes,3,opt,name=member,proto3" json:"member,omitempty"`
+	EtcdEndpoints []string               `protobuf:"bytes,4,rep,name=etcd_endpoints,json=etcdEndpoints,proto3" json:"etcd_endpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveEtcdMemberResponse) Reset() {
 	*x = RemoveEtcdMemberResponse{}
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[7]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +699,7 @@ func (x *RemoveEtcdMemberResponse) String() string {
 func (*RemoveEtcdMemberResponse) ProtoMessage() {}
 
 func (x *RemoveEtcdMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_etcd_proto_msgTypes[7]
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +712,7 @@ func (x *RemoveEtcdMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEtcdMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveEtcdMemberResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{7}
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveEtcdMemberResponse) GetDone() *Done {
@@ -357,25 +722,233 @@ func (x *RemoveEtcdMemberResponse) GetDone() *Done {
 	return nil
 }
 
+func (x *RemoveEtcdMemberResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *RemoveEtcdMemberResponse) GetMember() *EtcdMember {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *RemoveEtcdMemberResponse) GetEtcdEndpoints() []string {
+	if x != nil {
+		return x.EtcdEndpoints
+	}
+	return nil
+}
+
+// ClaimEtcdRequest makes this cluster the owner of a region's etcd. The control plane then replaces
+// all routes, cells and signing keys in it.
+type ClaimEtcdRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimEtcdRequest) Reset() {
+	*x = ClaimEtcdRequest{}
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimEtcdRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimEtcdRequest) ProtoMessage() {}
+
+func (x *ClaimEtcdRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimEtcdRequest.ProtoReflect.Descriptor instead.
+func (*ClaimEtcdRequest) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ClaimEtcdRequest) GetMutation() *Mutation {
+	if x != nil {
+		return x.Mutation
+	}
+	return nil
+}
+
+func (x *ClaimEtcdRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+type ClaimEtcdResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Done    *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	Changed bool                   `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// ID of this cluster.
+	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// ID of the previous owner; empty if none was recorded.
+	PreviousOwner string `protobuf:"bytes,4,opt,name=previous_owner,json=previousOwner,proto3" json:"previous_owner,omitempty"`
+	// Number of routes in etcd that this control plane does not know and will delete.
+	UnknownRoutes int64 `protobuf:"varint,5,opt,name=unknown_routes,json=unknownRoutes,proto3" json:"unknown_routes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimEtcdResponse) Reset() {
+	*x = ClaimEtcdResponse{}
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimEtcdResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimEtcdResponse) ProtoMessage() {}
+
+func (x *ClaimEtcdResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_etcd_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimEtcdResponse.ProtoReflect.Descriptor instead.
+func (*ClaimEtcdResponse) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_etcd_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ClaimEtcdResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *ClaimEtcdResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *ClaimEtcdResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ClaimEtcdResponse) GetPreviousOwner() string {
+	if x != nil {
+		return x.PreviousOwner
+	}
+	return ""
+}
+
+func (x *ClaimEtcdResponse) GetUnknownRoutes() int64 {
+	if x != nil {
+		return x.UnknownRoutes
+	}
+	return 0
+}
+
 var File_parley_control_v1_etcd_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_etcd_proto_rawDesc = "" +
 	"\n" +
-	"\x1cparley/control/v1/etcd.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\x18\n" +
-	"\x16ListEtcdMembersRequest\"\x19\n" +
-	"\x17ListEtcdMembersResponse\"O\n" +
+	"\x1cparley/control/v1/etcd.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xd6\x01\n" +
+	"\n" +
+	"EtcdStatus\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x12&\n" +
+	"\x0fetcd_cluster_id\x18\x02 \x01(\tR\retcdClusterId\x12\x1d\n" +
+	"\n" +
+	"has_quorum\x18\x03 \x01(\bR\thasQuorum\x127\n" +
+	"\amembers\x18\x04 \x03(\v2\x1d.parley.control.v1.EtcdMemberR\amembers\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bproblems\x18\x06 \x03(\tR\bproblems\"\xba\x02\n" +
+	"\n" +
+	"EtcdMember\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
+	"\tpeer_urls\x18\x03 \x03(\tR\bpeerUrls\x12\x1a\n" +
+	"\bendpoint\x18\x04 \x01(\tR\bendpoint\x12\x18\n" +
+	"\alearner\x18\x05 \x01(\bR\alearner\x12\x16\n" +
+	"\x06leader\x18\x06 \x01(\bR\x06leader\x12\x18\n" +
+	"\ahealthy\x18\a \x01(\bR\ahealthy\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12&\n" +
+	"\x0fetcd_cluster_id\x18\t \x01(\tR\retcdClusterId\x12\x10\n" +
+	"\x03lag\x18\n" +
+	" \x01(\x04R\x03lag\x12\x18\n" +
+	"\aversion\x18\v \x01(\tR\aversion\x12\x19\n" +
+	"\bdb_bytes\x18\f \x01(\x03R\adbBytes\"0\n" +
+	"\x16ListEtcdMembersRequest\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\"P\n" +
+	"\x17ListEtcdMembersResponse\x125\n" +
+	"\x06status\x18\x01 \x01(\v2\x1d.parley.control.v1.EtcdStatusR\x06status\"\x96\x01\n" +
 	"\x14AddEtcdMemberRequest\x127\n" +
-	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"D\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x19\n" +
+	"\bpeer_url\x18\x04 \x01(\tR\apeerUrl\"\xbe\x01\n" +
 	"\x15AddEtcdMemberResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"S\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x125\n" +
+	"\x06member\x18\x03 \x01(\v2\x1d.parley.control.v1.EtcdMemberR\x06member\x12'\n" +
+	"\x0finitial_cluster\x18\x04 \x01(\tR\x0einitialCluster\"\x83\x01\n" +
 	"\x18PromoteEtcdMemberRequest\x127\n" +
-	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"H\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x16\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\"\xe1\x01\n" +
 	"\x19PromoteEtcdMemberResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"R\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x125\n" +
+	"\x06member\x18\x03 \x01(\v2\x1d.parley.control.v1.EtcdMemberR\x06member\x12\x1f\n" +
+	"\vwaiting_for\x18\x04 \x01(\tR\n" +
+	"waitingFor\x12%\n" +
+	"\x0eetcd_endpoints\x18\x05 \x03(\tR\retcdEndpoints\"\x82\x01\n" +
 	"\x17RemoveEtcdMemberRequest\x127\n" +
-	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"G\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x16\n" +
+	"\x06member\x18\x03 \x01(\tR\x06member\"\xbf\x01\n" +
 	"\x18RemoveEtcdMemberResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04doneB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x125\n" +
+	"\x06member\x18\x03 \x01(\v2\x1d.parley.control.v1.EtcdMemberR\x06member\x12%\n" +
+	"\x0eetcd_endpoints\x18\x04 \x03(\tR\retcdEndpoints\"c\n" +
+	"\x10ClaimEtcdRequest\x127\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\"\xc7\x01\n" +
+	"\x11ClaimEtcdResponse\x12+\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12%\n" +
+	"\x0eprevious_owner\x18\x04 \x01(\tR\rpreviousOwner\x12%\n" +
+	"\x0eunknown_routes\x18\x05 \x01(\x03R\runknownRoutesB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_etcd_proto_rawDescOnce sync.Once
@@ -389,31 +962,42 @@ func file_parley_control_v1_etcd_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_etcd_proto_rawDescData
 }
 
-var file_parley_control_v1_etcd_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_parley_control_v1_etcd_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_parley_control_v1_etcd_proto_goTypes = []any{
-	(*ListEtcdMembersRequest)(nil),    // 0: parley.control.v1.ListEtcdMembersRequest
-	(*ListEtcdMembersResponse)(nil),   // 1: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberRequest)(nil),      // 2: parley.control.v1.AddEtcdMemberRequest
-	(*AddEtcdMemberResponse)(nil),     // 3: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberRequest)(nil),  // 4: parley.control.v1.PromoteEtcdMemberRequest
-	(*PromoteEtcdMemberResponse)(nil), // 5: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberRequest)(nil),   // 6: parley.control.v1.RemoveEtcdMemberRequest
-	(*RemoveEtcdMemberResponse)(nil),  // 7: parley.control.v1.RemoveEtcdMemberResponse
-	(*Mutation)(nil),                  // 8: parley.control.v1.Mutation
-	(*Done)(nil),                      // 9: parley.control.v1.Done
+	(*EtcdStatus)(nil),                // 0: parley.control.v1.EtcdStatus
+	(*EtcdMember)(nil),                // 1: parley.control.v1.EtcdMember
+	(*ListEtcdMembersRequest)(nil),    // 2: parley.control.v1.ListEtcdMembersRequest
+	(*ListEtcdMembersResponse)(nil),   // 3: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberRequest)(nil),      // 4: parley.control.v1.AddEtcdMemberRequest
+	(*AddEtcdMemberResponse)(nil),     // 5: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberRequest)(nil),  // 6: parley.control.v1.PromoteEtcdMemberRequest
+	(*PromoteEtcdMemberResponse)(nil), // 7: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberRequest)(nil),   // 8: parley.control.v1.RemoveEtcdMemberRequest
+	(*RemoveEtcdMemberResponse)(nil),  // 9: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdRequest)(nil),          // 10: parley.control.v1.ClaimEtcdRequest
+	(*ClaimEtcdResponse)(nil),         // 11: parley.control.v1.ClaimEtcdResponse
+	(*Mutation)(nil),                  // 12: parley.control.v1.Mutation
+	(*Done)(nil),                      // 13: parley.control.v1.Done
 }
 var file_parley_control_v1_etcd_proto_depIdxs = []int32{
-	8, // 0: parley.control.v1.AddEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
-	9, // 1: parley.control.v1.AddEtcdMemberResponse.done:type_name -> parley.control.v1.Done
-	8, // 2: parley.control.v1.PromoteEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
-	9, // 3: parley.control.v1.PromoteEtcdMemberResponse.done:type_name -> parley.control.v1.Done
-	8, // 4: parley.control.v1.RemoveEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
-	9, // 5: parley.control.v1.RemoveEtcdMemberResponse.done:type_name -> parley.control.v1.Done
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	1,  // 0: parley.control.v1.EtcdStatus.members:type_name -> parley.control.v1.EtcdMember
+	0,  // 1: parley.control.v1.ListEtcdMembersResponse.status:type_name -> parley.control.v1.EtcdStatus
+	12, // 2: parley.control.v1.AddEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
+	13, // 3: parley.control.v1.AddEtcdMemberResponse.done:type_name -> parley.control.v1.Done
+	1,  // 4: parley.control.v1.AddEtcdMemberResponse.member:type_name -> parley.control.v1.EtcdMember
+	12, // 5: parley.control.v1.PromoteEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
+	13, // 6: parley.control.v1.PromoteEtcdMemberResponse.done:type_name -> parley.control.v1.Done
+	1,  // 7: parley.control.v1.PromoteEtcdMemberResponse.member:type_name -> parley.control.v1.EtcdMember
+	12, // 8: parley.control.v1.RemoveEtcdMemberRequest.mutation:type_name -> parley.control.v1.Mutation
+	13, // 9: parley.control.v1.RemoveEtcdMemberResponse.done:type_name -> parley.control.v1.Done
+	1,  // 10: parley.control.v1.RemoveEtcdMemberResponse.member:type_name -> parley.control.v1.EtcdMember
+	12, // 11: parley.control.v1.ClaimEtcdRequest.mutation:type_name -> parley.control.v1.Mutation
+	13, // 12: parley.control.v1.ClaimEtcdResponse.done:type_name -> parley.control.v1.Done
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_etcd_proto_init() }
@@ -428,7 +1012,7 @@ func file_parley_control_v1_etcd_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_etcd_proto_rawDesc), len(file_parley_control_v1_etcd_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
