@@ -23,6 +23,9 @@ type change struct {
 	reset    bool // a snapshot was restored, so anything may have changed
 }
 
+// kindCluster is the kind of the change that assigns the cluster ID.
+const kindCluster = "cluster"
+
 // changesMax is the minimum number of changes retained; the maximum is twice that. A reader that
 // falls further behind must reload the full state.
 const changesMax = 10_000
@@ -58,10 +61,14 @@ func (f *fsm) Apply(l *raft.Log) any {
 		close(f.halt)
 		return applyResult{f.stopped}
 	}
+	clusterID := f.state.ClusterID()
 	if err := f.state.Apply(l.Index, e); err != nil {
 		return applyResult{err}
 	}
 	if e.Type == state.Note {
+		if id := f.state.ClusterID(); id != clusterID {
+			f.recordChange(change{index: l.Index, kind: kindCluster, action: "assign", id: id})
+		}
 		return applyResult{} // audit-only entries are not sent to watchers
 	}
 	kind, action, _ := strings.Cut(string(e.Type), ".")

@@ -32,7 +32,7 @@ func appliers() map[Type]applier {
 		BeginMove: withBody(beginMove), AheadMove: withBody(beginMove), AdvanceMove: withBody(advanceMove), DropMove: withBody(dropMove), TuneMove: withBody(tuneMove),
 		SetPolicy: withBody(setPolicy), HaltPolicy: withBody(haltPolicy),
 		CreateToken: withBody(createToken), LimitToken: withBody(createToken), TokensUsed: withBody(tokensUsed), RevokeToken: withBody(revokeToken), AddKey: withBody(addKey), DropKey: withBody(dropKey),
-		Note: withBody(auditOnly),
+		Note: withBody(note),
 	}
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
@@ -379,6 +379,9 @@ func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 	return b.ID, nil
 }
 
-func auditOnly(_ *State, _ uint64, _ int64, b NoteBody) (string, error) {
+func note(s *State, _ uint64, _ int64, b NoteBody) (string, error) {
+	if b.Cluster != nil {
+		s.Cluster = *b.Cluster
+	}
 	return b.Action + " " + b.Object, nil
 }

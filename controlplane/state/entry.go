@@ -52,7 +52,7 @@ const (
 	RevokeToken     Type = "operator_token.revoke"
 	AddKey          Type = "signing_key.add"
 	DropKey         Type = "signing_key.drop"
-	Note            Type = "note" // only adds an audit record
+	Note            Type = "note" // adds an audit record, and may set State.Cluster
 )
 
 // Entry is a Raft log entry.
@@ -145,5 +145,7 @@ type (
 	NoteBody struct {
 		Action string `json:"action"`
 		Object string `json:"object"`
+		// Cluster, if set, replaces State.Cluster.
+		Cluster *Cluster `json:"cluster,omitempty"`
 	}
 )

@@ -153,6 +153,7 @@ type State struct {
 	Moves      map[uint64]migration.Move `json:"moves,omitempty"` // by number
 	Policy     *Policy                   `json:"policy,omitempty"`
 	Restore    *Restore                  `json:"restore,omitempty"`
+	Cluster    Cluster                   `json:"cluster,omitzero"`
 
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
@@ -246,7 +247,7 @@ func (s *State) Clone() *State {
 		Tokens: maps.Clone(s.Tokens), Keys: maps.Clone(s.Keys), Audits: slices.Clone(s.Audits),
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
-		Restore: s.Restore,
+		Restore: s.Restore, Cluster: s.Cluster,
 	}
 }
 
