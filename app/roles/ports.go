@@ -14,11 +14,14 @@ import (
 // listener is a listen address and the config key that sets it.
 type listener struct{ setting, protocol, addr string }
 
-func (p Process) listeners() []listener {
-	if p.Admin == "" {
-		return nil
+func (p Process) listeners() (all []listener) {
+	if p.Admin != "" {
+		all = append(all, listener{"admin", "tcp", p.Admin})
 	}
-	return []listener{{"admin", "tcp", p.Admin}}
+	if p.MetricsListen != "" {
+		all = append(all, listener{"metrics_listen", "tcp", p.MetricsListen})
+	}
+	return all
 }
 
 func (c Control) listeners() []listener {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,8 +23,9 @@ import (
 // Process holds the settings common to all roles.
 type Process struct {
 	Dir           string        `yaml:"dir" doc:"data directory (required)"`
-	CertDir       string        `yaml:"cert_dir" doc:"directory with ca.pem, cert.pem and key.pem of this role (required)"`
+	CertDir       string        `yaml:"cert_dir" doc:"directory with this role's ca.pem, cert.pem and key.pem, or ca.crt, tls.crt and tls.key (required)"`
 	Admin         string        `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
+	MetricsListen string        `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`
 	DrainMax      time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, 0 to 5m; a low value drops the remaining clients, and a high value slows down deployments"`
 	TraceEndpoint string        `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318; if empty, tracing is off unless a standard variable such as OTEL_EXPORTER_OTLP_ENDPOINT is set"`
 	// Net is the network used to reach other roles. The zero value is the OS network.
@@ -58,6 +60,9 @@ func (p Process) validate(f *validator) {
 	if p.Admin != "" {
 		f.addr("admin", p.Admin)
 	}
+	if p.MetricsListen != "" {
+		f.addr("metrics_listen", p.MetricsListen)
+	}
 	if err := tracing.Check(p.TraceEndpoint); err != nil {
 		f.check(false, "trace_endpoint", "%v", err)
 	}
@@ -74,7 +79,7 @@ func (p Process) tracer(service, instance string, oneIn int, log *slog.Logger) (
 // risks returns warnings about valid but potentially unsafe settings.
 func (p Process) risks() (out []string) {
 	if p.Admin != "" && !isLoopback(p.Admin) {
-		out = append(out, "admin: "+p.Admin+" is reachable from other machines, and any client can stop components of this process and read its memory; bind it to 127.0.0.1")
+		out = append(out, "admin: "+p.Admin+" is reachable from other machines, and any client can stop components of this process and read its memory; bind it to 127.0.0.1 and use metrics_listen for monitoring")
 	}
 	return out
 }
@@ -117,11 +122,26 @@ func (c Edge) Risks() []string {
 
 // serve starts the admin server and then runs the role's components.
 func (p Process) serve(ctx context.Context, ready func(), a *admin.Server, log *slog.Logger, parts []lifecycle.Part) error {
-	a.Addr = p.Admin
+	a.Addr, a.MetricsAddr = p.Admin, p.MetricsListen
 	stop := context.AfterFunc(ctx, a.MarkDraining)
 	defer stop()
 	all := append([]lifecycle.Part{{Name: "admin", Run: a.Run}}, parts...)
 	return lifecycle.Run(ctx, func() { a.MarkReady(); ready() }, p.DrainMax, log, all...)
+}
+
+// serveStarting runs a provisional admin server while a role does slow work before it calls serve,
+// such as a data migration. Probes then see a process that is alive but not ready. The caller must
+// call stop before serve, and may call it again.
+func (p Process) serveStarting(ctx context.Context, log *slog.Logger) (stop func()) {
+	a := &admin.Server{Addr: p.Admin, MetricsAddr: p.MetricsListen, Metrics: newMetrics()}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := a.Run(ctx, func() {}); err != nil && ctx.Err() == nil {
+			log.Warn("failed to serve health checks during startup", "err", err)
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // newMetrics returns a registry with the Go runtime and process collectors.

@@ -1,6 +1,7 @@
 // Package admin serves a process's admin endpoints: liveness, readiness, metrics, profiles, and
 // stopping and starting its components (parts). It has no authentication, so bind it to loopback or
-// a management network.
+// a management network. A second, read-only listener serves only health checks and metrics, and can
+// be exposed to probes and scrapers.
 package admin
 
 import (
@@ -15,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"golang.org/x/sync/errgroup"
 
 	"parley/internal/failpoint"
 	"parley/internal/lifecycle"
@@ -23,9 +25,10 @@ import (
 
 // Server is a process's admin listener.
 type Server struct {
-	Addr     string // TCP host:port; empty disables the listener
-	Metrics  prometheus.Gatherer
-	Switches func() []*lifecycle.Switch // nil = none
+	Addr        string // TCP host:port; empty disables the listener
+	MetricsAddr string // TCP host:port of the read-only listener; empty disables it
+	Metrics     prometheus.Gatherer
+	Switches    func() []*lifecycle.Switch // nil = none
 	// Check is an optional readiness check. The role is ready once MarkReady has been called and
 	// Check returns nil.
 	Check func() error
@@ -49,6 +52,7 @@ func (s *Server) set(st lifecycle.State) {
 const (
 	shutdownTimeout = 2 * time.Second
 	headerTimeout   = 5 * time.Second
+	idleTimeout     = 5 * time.Minute // longer than any usual scrape interval
 	commandTimeout  = time.Minute
 )
 
@@ -56,19 +60,33 @@ const (
 // to stop.
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	s.set(lifecycle.Starting)
-	if s.Addr == "" {
-		ready()
-		<-ctx.Done()
-		return nil
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	for _, l := range []struct {
+		setting, addr string
+		handler       http.Handler
+	}{{"admin", s.Addr, s.routes()}, {"metrics_listen", s.MetricsAddr, s.readOnlyRoutes()}} {
+		if l.addr == "" {
+			continue
+		}
+		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", l.addr)
+		if err != nil {
+			cancel()
+			return errors.Join(problem.Wrap(err, problem.Unavailable, "%s: cannot listen on %s: is another process using it?", l.setting, l.addr), g.Wait())
+		}
+		g.Go(func() error { return serve(ctx, ln, l.handler) })
 	}
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", s.Addr)
-	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "admin: cannot listen on %s: is another process using it?", s.Addr)
-	}
-	srv := &http.Server{Handler: s.routes(), ReadHeaderTimeout: headerTimeout}
+	ready()
+	<-ctx.Done()
+	return g.Wait()
+}
+
+// serve serves HTTP requests on ln until ctx is done.
+func serve(ctx context.Context, ln net.Listener, h http.Handler) error {
+	srv := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
-	ready()
 	select {
 	case err := <-served:
 		return err
@@ -85,11 +103,17 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-func (s *Server) routes() http.Handler {
+// readOnlyRoutes returns the endpoints that neither change the process nor reveal its memory.
+func (s *Server) readOnlyRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, map[string]string{"status": "ok"}) })
 	mux.HandleFunc("GET /readyz", s.handleReady)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.Metrics, promhttp.HandlerOpts{}))
+	return mux
+}
+
+func (s *Server) routes() http.Handler {
+	mux := s.readOnlyRoutes()
 	mux.HandleFunc("GET /parts", s.handleParts)
 	mux.HandleFunc("POST /parts/{name}/{order}", s.handleCommand)
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
