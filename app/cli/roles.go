@@ -69,6 +69,7 @@ func (r role[C]) command() *cobra.Command {
 	check := f.Bool("check-config", false, "validate the configuration and the servers it refers to, report all errors, and exit")
 	level := f.String("log", "info", "log level: debug, info, warn or error")
 	format := f.String("log-format", "json", "log format: text or json")
+	settings.AddExpandFlag(f)
 	settings.AddFlags(f, &c)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		name := *file

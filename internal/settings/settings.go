@@ -97,6 +97,11 @@ func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) 
 		if err := loadFile(file, into); err != nil {
 			return err
 		}
+		if expand, _ := flags.GetBool(expandFlag); expand { // false if the command lacks the flag
+			if err := expandStrings(reflect.ValueOf(into), "", env); err != nil {
+				return err
+			}
+		}
 	}
 	var errs []error
 	for _, f := range fields(into) {

@@ -36,6 +36,7 @@ func load(t *testing.T, file, env string, args ...string) (config, error) {
 	t.Helper()
 	c := config{Wait: time.Second, Count: 3}
 	fs := pflag.NewFlagSet("test", pflag.ContinueOnError)
+	settings.AddExpandFlag(fs)
 	settings.AddFlags(fs, &c)
 	if err := fs.Parse(args); err != nil {
 		t.Fatal(err)
