@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -30,7 +28,7 @@ type keyMaterial struct {
 }
 
 func newBundle(ca, cert, key []byte) (*Bundle, error) {
-	p, err := newKeyMaterial(ca, cert, key)
+	p, err := newKeyMaterial(roleLayouts()[0], ca, cert, key)
 	if err != nil {
 		return nil, err
 	}
@@ -39,14 +37,14 @@ func newBundle(ca, cert, key []byte) (*Bundle, error) {
 	return b, nil
 }
 
-func newKeyMaterial(ca, cert, key []byte) (*keyMaterial, error) {
+func newKeyMaterial(names layout, ca, cert, key []byte) (*keyMaterial, error) {
 	p := &keyMaterial{ca: ca, cert: cert, key: key, pool: x509.NewCertPool()}
 	if !p.pool.AppendCertsFromPEM(ca) {
-		return nil, problem.New(problem.Invalid, "%s contains no certificate", caFile)
+		return nil, problem.New(problem.Invalid, "%s contains no certificate", names.ca)
 	}
 	var err error
 	if p.keyPair, err = tls.X509KeyPair(cert, key); err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s and %s are not a matching certificate and key", certFile, keyFile)
+		return nil, names.mismatchError(err)
 	}
 	if p.identity, err = identityOf(p.keyPair.Leaf); err != nil {
 		return nil, err
@@ -54,7 +52,7 @@ func newKeyMaterial(ca, cert, key []byte) (*keyMaterial, error) {
 	return p, nil
 }
 
-// LoadBundle loads a bundle from the files that Write creates.
+// LoadBundle loads a bundle from the files that Write creates, or from a Kubernetes TLS Secret.
 func LoadBundle(dir string) (*Bundle, error) {
 	p, err := loadKeyMaterial(dir)
 	if err != nil {
@@ -66,14 +64,15 @@ func LoadBundle(dir string) (*Bundle, error) {
 }
 
 func loadKeyMaterial(dir string) (*keyMaterial, error) {
-	var parts [3][]byte
-	for i, name := range []string{caFile, certFile, keyFile} {
-		var err error
-		if parts[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
-			return nil, problem.Wrap(err, problem.Invalid, "cannot read %s; specify the directory that contains this role's certificate", filepath.Join(dir, name))
-		}
+	names, err := findLayout(dir, roleLayouts())
+	if err != nil {
+		return nil, err
 	}
-	return newKeyMaterial(parts[0], parts[1], parts[2])
+	files, err := readFiles(dir, names.ca, names.cert, names.key)
+	if err != nil {
+		return nil, err
+	}
+	return newKeyMaterial(names, files[0], files[1], files[2])
 }
 
 // Renew reloads the files and reports whether they changed. If they are invalid, partially written
@@ -167,15 +166,22 @@ func (b *Bundle) Public() *tls.Config {
 }
 
 // Open is like Public but accepts an optional client certificate, which must be issued by the
-// trusted CA.
+// trusted CA. The certificate request names that CA, because a browser that receives a request
+// without names asks its user to choose from all installed certificates.
 func (b *Bundle) Open() *tls.Config {
 	c := b.Public()
+	c.NextProtos = []string{"h2", "http/1.1"} // net/http adds these only to its own copy of c
 	c.ClientAuth = tls.RequestClientCert
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
 		if len(cs.PeerCertificates) == 0 {
 			return nil
 		}
 		return b.verifyChain(cs, x509.ExtKeyUsageClientAuth)
+	}
+	c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		current := c.Clone()
+		current.ClientCAs = b.CAPool() // changes when the CA is rotated
+		return current, nil
 	}
 	return c
 }

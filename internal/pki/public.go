@@ -1,12 +1,11 @@
 package pki
 
 import (
+	"bytes"
 	"crypto/tls"
-	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
-
-	"parley/internal/problem"
 )
 
 // PublicCert is a public-facing server certificate and key, issued by an external CA and presented to
@@ -16,7 +15,8 @@ type PublicCert struct {
 	current atomic.Pointer[tls.Certificate]
 }
 
-// LoadPublicCert reads cert.pem and key.pem in a directory.
+// LoadPublicCert reads a certificate and key from a directory, under the file names that Parley,
+// cert-manager or certbot uses.
 func LoadPublicCert(dir string) (*PublicCert, error) {
 	s := &PublicCert{dir: dir}
 	_, err := s.Renew()
@@ -26,12 +26,20 @@ func LoadPublicCert(dir string) (*PublicCert, error) {
 // Renew reloads the files and reports whether they changed. If they are invalid or partially
 // written, it returns an error and keeps the current certificate.
 func (s *PublicCert) Renew() (renewed bool, err error) {
-	cert, err := tls.LoadX509KeyPair(filepath.Join(s.dir, certFile), filepath.Join(s.dir, keyFile))
+	names, err := findLayout(s.dir, publicLayouts())
 	if err != nil {
-		return false, problem.Wrap(err, problem.Invalid, "cannot load a certificate from %s", s.dir)
+		return false, err
+	}
+	files, err := readFiles(s.dir, names.cert, names.key)
+	if err != nil {
+		return false, err
+	}
+	cert, err := tls.X509KeyPair(files[0], files[1])
+	if err != nil {
+		return false, names.mismatchError(err)
 	}
 	was := s.current.Load()
-	if was != nil && was.Leaf.Equal(cert.Leaf) && len(was.Certificate) == len(cert.Certificate) {
+	if was != nil && slices.EqualFunc(was.Certificate, cert.Certificate, bytes.Equal) {
 		return false, nil
 	}
 	s.current.Store(&cert)
