@@ -36,6 +36,10 @@ type Config struct {
 	Liveness    link.Liveness // failure detection for gateway links
 	Net         network.Network
 
+	// ProxyProtocolFrom lists the load balancers whose connections must start with a PROXY protocol
+	// header. Other peers cannot send one [none].
+	ProxyProtocolFrom []netip.Prefix
+
 	ColdCells []CellSeed
 	ColdKeys  []token.Key   // public signing keys trusted in addition to the registry's
 	ColdEvery time.Duration // retry interval for bootstrapping from ColdCells [2 s]

@@ -77,10 +77,12 @@ type Edge struct {
 	transfers         *transfers
 	tickets           token.Tickets
 	signIns           signInCache
-	edgeOrigins       sync.Map              // origins of all edges that are or have been registered
-	authLimiter       *rateLimiter[string]  // authentication failures, per IP address
-	requestLimiter    *rateLimiter[userKey] // API requests, per user
-	credentialLimiter *rateLimiter[userKey] // tickets, sign-in links and session keys, per user
+	edgeOrigins       sync.Map                           // origins of all edges that are or have been registered
+	authLimiter       *rateLimiter[string]               // authentication failures, per IP address
+	lookupLimiter     *rateLimiter[topology.WorkspaceID] // credential lookups from addresses over that limit
+	warnLimiter       *rateLimiter[warning]              // log lines that clients can cause
+	requestLimiter    *rateLimiter[userKey]              // API requests, per user
+	credentialLimiter *rateLimiter[userKey]              // tickets, sign-in links and session keys, per user
 	metrics           *metrics
 	log               *slog.Logger
 	tracer            *tracing.Tracer
@@ -105,6 +107,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e := &Edge{
 		cfg: cfg, routes: newRouteTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
 		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
+		lookupLimiter: newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS), warnLimiter: newRateLimiter[warning](warningsPerS, warningsBurst),
 		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}),
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
@@ -131,6 +134,9 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	ln, err := e.cfg.Net.ListenTCP(ctx, e.cfg.Listen)
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "cannot listen on edge address %s; check whether another process is using it", e.cfg.Listen)
+	}
+	if len(e.cfg.ProxyProtocolFrom) > 0 {
+		ln = proxyListener{ln, e}
 	}
 	e.addr = ln.Addr().String()
 	close(e.bound)

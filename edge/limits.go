@@ -17,8 +17,14 @@ import (
 // because an office of 5,000 users may share one.
 const (
 	authFailuresPerS, authFailuresBurst = 20, 5000
-	requestsPerS, requestsBurst         = 200, 2000
-	ticketsPerS, ticketsBurst           = 5, 100
+	// Valid and invalid session credentials look the same until a cell has checked them. Lookups
+	// from addresses over the failure limit therefore wait in a queue per workspace, which holds
+	// suspectLookupsPerS × suspectLookupWait = 1,000 requests.
+	suspectLookupsPerS, suspectLookupWait = 200, 5 * time.Second
+	// Clients can cause each kind of warning at most every ten seconds, after a short burst.
+	warningsPerS, warningsBurst = 0.1, 3
+	requestsPerS, requestsBurst = 200, 2000
+	ticketsPerS, ticketsBurst   = 5, 100
 	// socketsPerUser is far more than one user's tabs, phones and scripts need.
 	socketsPerUser = 1000
 	// bucketsMax limits the keys tracked by a rate limiter. The least recently used are evicted
@@ -40,6 +46,13 @@ func newRateLimiter[K comparable](perS, burst float64) *rateLimiter[K] {
 
 // consume takes one token for key, or returns an Exhausted error with a retry delay.
 func (l *rateLimiter[K]) consume(key K, now time.Time) error {
+	_, err := l.reserve(key, now, 0)
+	return err
+}
+
+// reserve takes one token for key that is available within maxWait, and returns the time until
+// then. Callers are served in order. If there is no such token, it returns an Exhausted error.
+func (l *rateLimiter[K]) reserve(key K, now time.Time, maxWait time.Duration) (time.Duration, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b, ok := l.young[key]
@@ -52,10 +65,15 @@ func (l *rateLimiter[K]) consume(key K, now time.Time) error {
 		}
 		l.young[key] = b
 	}
-	if ok, wait := b.allow(now); !ok {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: max(wait, time.Second)}
+	switch ok, wait := b.allow(now); {
+	case ok:
+		return 0, nil
+	case wait < maxWait:
+		b.tokens-- // a negative balance counts the callers that are waiting
+		return wait, nil
+	default:
+		return 0, &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: max(wait, time.Second)}
 	}
-	return nil
 }
 
 // check returns an Exhausted error if key has no tokens left. It does not consume a token.
@@ -78,7 +96,22 @@ type userKey struct {
 	user      topology.UserID
 }
 
-// clientIP returns the client's address, following X-Forwarded-For through trusted proxies.
+// warning is a kind of log line that is rate limited.
+type warning int
+
+const (
+	authFailureWarning warning = iota
+	proxyHeaderWarning
+)
+
+// inRanges reports whether one of the ranges contains ip.
+func inRanges(ranges []netip.Prefix, ip netip.Addr) bool {
+	ip = ip.Unmap().WithZone("")
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(ip) })
+}
+
+// clientIP returns the client's address. It starts from the connection's peer, which a PROXY
+// protocol header may have named, and follows X-Forwarded-For through trusted proxies.
 func (e *Edge) clientIP(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -87,7 +120,7 @@ func (e *Edge) clientIP(r *http.Request) string {
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
 	for _, hop := range slices.Backward(hops) {
 		ip, err := netip.ParseAddr(host)
-		if err != nil || !slices.ContainsFunc(e.cfg.Proxies, func(p netip.Prefix) bool { return p.Contains(ip.Unmap()) }) {
+		if err != nil || !inRanges(e.cfg.Proxies, ip) {
 			break
 		}
 		if hop = strings.TrimSpace(hop); hop == "" {
@@ -104,8 +137,39 @@ func (e *Edge) limitAuthFailure(r *http.Request, err error) error {
 	if !problem.Is(err, problem.Unauthentic) {
 		return err
 	}
-	if limited := e.authLimiter.consume(e.clientIP(r), time.Now()); limited != nil {
-		return limited
+	client, now := e.clientIP(r), time.Now()
+	limited := e.authLimiter.consume(client, now)
+	if limited == nil {
+		e.log.Debug("authentication failed", "client", client, "err", err)
+		return err
 	}
-	return err
+	if e.warnLimiter.consume(authFailureWarning, now) == nil {
+		e.log.Warn("too many authentication failures from one address; if it is a load balancer, set trusted_proxies or proxy_protocol_from", "client", client)
+	}
+	return limited
+}
+
+// admitLookup waits until the edge may ask a workspace's cell to check a credential that it has not
+// seen before. It returns at once unless the client's address is over the failure limit. Such a
+// client is delayed rather than refused, because it may share its address with the one that failed.
+func (e *Edge) admitLookup(r *http.Request, ws topology.WorkspaceID) error {
+	now := time.Now()
+	if e.authLimiter.check(e.clientIP(r), now) == nil {
+		return nil
+	}
+	if _, known := e.routes.Route(ws); !known {
+		ws = "" // invented IDs share one queue
+	}
+	wait, err := e.lookupLimiter.reserve(ws, now, suspectLookupWait)
+	if err != nil || wait == 0 {
+		return err
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-r.Context().Done():
+		return r.Context().Err()
+	}
 }

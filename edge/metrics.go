@@ -25,6 +25,8 @@ type metrics struct {
 	refused    *prometheus.CounterVec
 	signIns    *prometheus.CounterVec
 	pauses     *pauseTracker
+
+	proxyHeaderErrors prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -51,7 +53,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			[]string{"kind"}),
 		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),
 			[]string{"outcome"}),
-		pauses: newPauseTracker(),
+		pauses:            newPauseTracker(),
+		proxyHeaderErrors: counter("proxy_header_errors_total", "Total load balancer connections closed because their PROXY protocol header was missing or invalid."),
 	}
 	for _, k := range []problem.Kind{problem.Unavailable, problem.Unknown, problem.Internal, problem.Full} {
 		m.refused.WithLabelValues(string(k)) // start the series used by alerts at 0, so the first error shows as an increase
@@ -59,7 +62,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	if r != nil {
 		for _, c := range []prometheus.Collector{
 			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.transfers, m.refused, m.signIns,
-			pauses.NewCollector(time.Now, m.pauses.list),
+			m.proxyHeaderErrors, pauses.NewCollector(time.Now, m.pauses.list),
 		} {
 			_ = r.Register(c) // a second edge in the same process does not export its metrics
 		}

@@ -97,8 +97,10 @@ func (e *Edge) lookupSignIn(r *http.Request, c cellapi.Credential) (cellapi.Sign
 	if ok && now.Sub(cached.fetchedAt) < signInCacheTTL {
 		return cached.SignIn, nil
 	}
-	if err := e.authLimiter.check(e.clientIP(r), now); err != nil {
-		return cellapi.SignIn{}, err
+	if !ok { // a cached credential is not a guess
+		if err := e.admitLookup(r, c.Workspace); err != nil {
+			return cellapi.SignIn{}, err
+		}
 	}
 	signIn, err := callCell[cellapi.SignIn](r.Context(), e, c.Workspace, cellapi.PathSignInBy, c)
 	e.metrics.signIns.WithLabelValues(outcome(err)).Inc()
@@ -241,9 +243,9 @@ func credentials(r *http.Request) (out []cellapi.Credential) {
 	return out
 }
 
-// readLink decodes the JSON body into dst and parses the sign-in link. link must point to the link
-// field of dst.
-func readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws topology.WorkspaceID, secret string, err error) {
+// readLink decodes the JSON body into dst, parses the sign-in link and waits until the edge may look
+// it up. link must point to the link field of dst.
+func (e *Edge) readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws topology.WorkspaceID, secret string, err error) {
 	body, err := readBody(w, r)
 	if err != nil {
 		return "", "", err
@@ -255,28 +257,28 @@ func readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws
 	if !ok {
 		return "", "", problem.Field("link", "is not a valid sign-in link; copy the whole link, including the part after #in=")
 	}
-	return ws, secret, nil
+	return ws, secret, e.admitLookup(r, ws)
 }
 
-// serveRateLimited calls do and writes its result as JSON. Every call counts against the
-// per-address authentication limit, to slow down link guessing.
-func (e *Edge) serveRateLimited(w http.ResponseWriter, r *http.Request, status int, do func() (any, error)) {
-	err := e.authLimiter.consume(e.clientIP(r), time.Now())
-	var v any
-	if err == nil {
-		v, err = do()
-	}
-	if err != nil {
+// serveLink calls do, which uses a sign-in link, and writes its result as JSON. Every call counts
+// against the per-address authentication limit, but only a failed one is refused because of it.
+func (e *Edge) serveLink(w http.ResponseWriter, r *http.Request, status int, do func() (any, error)) {
+	v, err := do()
+	limited := e.authLimiter.consume(e.clientIP(r), time.Now())
+	switch {
+	case err == nil:
+		writeJSON(w, status, v)
+	case limited != nil:
+		problem.Write(w, limited)
+	default:
 		problem.Write(w, err)
-		return
 	}
-	writeJSON(w, status, v)
 }
 
 func (e *Edge) previewLink(w http.ResponseWriter, r *http.Request) {
-	e.serveRateLimited(w, r, http.StatusOK, func() (any, error) {
+	e.serveLink(w, r, http.StatusOK, func() (any, error) {
 		var in chat.LinkLookRequest
-		ws, secret, err := readLink(w, r, &in, &in.Link)
+		ws, secret, err := e.readLink(w, r, &in, &in.Link)
 		if err != nil {
 			return nil, err
 		}
@@ -287,12 +289,12 @@ func (e *Edge) previewLink(w http.ResponseWriter, r *http.Request) {
 // createSession redeems a sign-in link and sets a session cookie. It checks the origin to prevent
 // login CSRF.
 func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
-	e.serveRateLimited(w, r, http.StatusCreated, func() (any, error) {
+	e.serveLink(w, r, http.StatusCreated, func() (any, error) {
 		if err := e.checkOrigin(r); err != nil {
 			return nil, err
 		}
 		var in chat.SessionRequest
-		ws, secret, err := readLink(w, r, &in, &in.Link)
+		ws, secret, err := e.readLink(w, r, &in, &in.Link)
 		if err != nil {
 			return nil, err
 		}
@@ -312,6 +314,7 @@ func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
 		cookie.Value, cookie.MaxAge = c.String(), int(cookieTTL.Seconds())
 		http.SetCookie(w, cookie)
 		e.signIns.put(c, signIn, time.Now())
+		e.log.Info("user signed in", "workspace", string(ws), "user", string(signIn.Session.User.ID), "session", c.Session, "client", e.clientIP(r))
 		signIn.Session.Here = true
 		return signIn.Session, nil
 	})
@@ -371,6 +374,7 @@ func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 				found[i] = &signIn.Session
 			case problem.Is(err, problem.Unauthentic):
 				invalid[i] = true
+				_ = e.limitAuthFailure(r, err) // counts the failure; the other sessions are still listed
 			default: // keep the session listed, so that an outage does not make the user sign in again
 				found[i] = &chat.Session{ID: c.Session, Workspace: chat.SessionWorkspace{ID: c.Workspace}, Away: true}
 			}

@@ -3,7 +3,6 @@ package edge
 import (
 	"html/template"
 	"net/http"
-	"time"
 
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
@@ -61,7 +60,7 @@ func (e *Edge) unsubscribe(r *http.Request) unsubscribePage {
 	if r.Method != http.MethodPost {
 		return unsubscribePage{status: http.StatusOK, Title: "Unsubscribe", Text: "Stop receiving email about unread messages in this workspace?", Form: true}
 	}
-	err := e.authLimiter.check(e.clientIP(r), time.Now())
+	err := e.admitLookup(r, link.Workspace)
 	if err == nil {
 		_, err = callCell[struct{}](r.Context(), e, link.Workspace, cellapi.PathUnsubscribe, link)
 		err = e.limitAuthFailure(r, err)

@@ -21,20 +21,21 @@ import (
 
 // Edge configures an edge.
 type Edge struct {
-	Process     `yaml:",inline"`
-	ID          topology.EdgeID   `yaml:"id" doc:"name of the edge (required)"`
-	Region      topology.RegionID `yaml:"region" doc:"region of the edge (required)"`
-	Listen      string            `yaml:"listen" doc:"listen address (host:port) for clients (required)"`
-	URL         string            `yaml:"url" doc:"public URL that clients connect to (required)"`
-	PlainHTTP   bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
-	PublicCerts string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem; defaults to cert_dir"`
-	Etcd        []string          `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
-	Origins     []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own"`
-	Proxies     []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted"`
-	DrainSpread time.Duration     `yaml:"drain_spread" doc:"period over which clients are asked to reconnect elsewhere during shutdown, at most drain_max; 0 selects the default"`
-	SocketsMax  int               `yaml:"sockets_max" doc:"maximum concurrent client connections, 1 to 1000000; 0 selects the default"`
-	TraceOneIn  int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
-	ColdCells   []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
+	Process           `yaml:",inline"`
+	ID                topology.EdgeID   `yaml:"id" doc:"name of the edge (required)"`
+	Region            topology.RegionID `yaml:"region" doc:"region of the edge (required)"`
+	Listen            string            `yaml:"listen" doc:"listen address (host:port) for clients (required)"`
+	URL               string            `yaml:"url" doc:"public URL that clients connect to (required)"`
+	PlainHTTP         bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
+	PublicCerts       string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem, tls.crt and tls.key, or fullchain.pem and privkey.pem; defaults to cert_dir"`
+	Etcd              []string          `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
+	Origins           []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own"`
+	Proxies           []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted"`
+	ProxyProtocolFrom []string          `yaml:"proxy_protocol_from" doc:"IP addresses or CIDR ranges of load balancers that start every connection with a PROXY protocol header (version 1 or 2); empty disables the protocol"`
+	DrainSpread       time.Duration     `yaml:"drain_spread" doc:"period over which clients are asked to reconnect elsewhere during shutdown, at most drain_max; 0 selects the default"`
+	SocketsMax        int               `yaml:"sockets_max" doc:"maximum concurrent client connections, 1 to 1000000; 0 selects the default"`
+	TraceOneIn        int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
+	ColdCells         []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
 }
 
 // ColdCell holds a cell's static gateway addresses.
@@ -67,14 +68,29 @@ func (c Edge) Validate() error {
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
 	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000, or 0 for the default")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
-	for _, p := range c.Proxies {
-		_, err := parsePrefix(p)
-		f.check(err == nil, "trusted_proxies", "%q is not an IP address (10.0.0.1) or CIDR range (10.0.0.0/8)", p)
-	}
+	f.prefixes("trusted_proxies", c.Proxies)
+	f.prefixes("proxy_protocol_from", c.ProxyProtocolFrom)
 	for _, cell := range c.ColdCells {
 		f.check(len(cell.APIAddrs) == len(cell.LinkAddrs), "cold_cells", "cell %s has %d api_addrs and %d link_addrs; the counts must match", cell.Cell, len(cell.APIAddrs), len(cell.LinkAddrs))
 	}
 	return f.err()
+}
+
+func (f *validator) prefixes(field string, list []string) {
+	for _, p := range list {
+		_, err := parsePrefix(p)
+		f.check(err == nil, field, "%q is not an IP address (10.0.0.1) or CIDR range (10.0.0.0/8)", p)
+	}
+}
+
+// parsePrefixes parses a list that Validate has checked.
+func parsePrefixes(list []string) (out []netip.Prefix) {
+	for _, s := range list {
+		if p, err := parsePrefix(s); err == nil {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // parsePrefix parses an IP address or CIDR range.
@@ -147,6 +163,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	cfg := edge.Config{
 		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL,
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
+		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom),
 	}
 	certs := certificatesOf(identity)
 	if !c.PlainHTTP {
@@ -156,11 +173,6 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		}
 		cfg.TLS = cert.Public()
 		certs = append(certs, certificate{"clients", "public_cert_dir", cert.Ends, cert.Renew})
-	}
-	for _, p := range c.Proxies {
-		if in, err := parsePrefix(p); err == nil { // already checked by Validate
-			cfg.Proxies = append(cfg.Proxies, in)
-		}
 	}
 	for _, cell := range c.ColdCells {
 		cfg.ColdCells = append(cfg.ColdCells, edge.CellSeed(cell))
