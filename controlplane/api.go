@@ -47,7 +47,6 @@ const (
 type api struct {
 	n        *Node
 	errors   *connect.ErrorWriter
-	proxy    *http.Transport
 	scopes   map[string]state.Scope // by RPC name
 	stopping chan struct{}          // closed at shutdown to end open streams
 	plans    planCache
@@ -67,15 +66,19 @@ func KindOf(err error) problem.Kind { return operator.KindOf(err) }
 func (n *Node) newAPI() *api {
 	a := &api{
 		n: n, errors: connect.NewErrorWriter(), scopes: requiredScopes(), stopping: make(chan struct{}), batches: batchList{next: make(chan *migrationBatch)},
-		proxy: &http.Transport{
-			TLSClientConfig: n.deps.Identity.Client(pki.RoleControl), ForceAttemptHTTP2: true,
-			DialContext: n.dial, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout,
-			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // detects a leader whose host has failed
-		},
 	}
 	_, service := controlv1connect.NewControlServiceHandler(a, n.handlerOptions()...)
 	a.service = a.authenticate(service)
 	return a
+}
+
+// newPeerTransport returns the transport for requests to other nodes.
+func (n *Node) newPeerTransport() *http.Transport {
+	return &http.Transport{
+		TLSClientConfig: n.deps.Identity.Client(pki.RoleControl), ForceAttemptHTTP2: true,
+		DialContext: n.dial, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // detects a leader whose host has failed
+	}
 }
 
 func (n *Node) handlerOptions() []connect.HandlerOption {
@@ -89,7 +92,6 @@ func (n *Node) dial(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 func (a *api) run(ctx context.Context, listening func()) error {
-	defer a.proxy.CloseIdleConnections()
 	tlsConfig := a.n.deps.Identity.Open()
 	l, err := a.n.deps.Net.ListenTCP(ctx, a.n.cfg.APIAddr)
 	if err != nil {

@@ -266,7 +266,7 @@ func (a *api) isNodeOrigin(origin string) bool {
 	if a.n.cfg.PlainHTTP {
 		origin = strings.Replace(origin, "http://", "https://", 1)
 	}
-	return origin != "" && slices.ContainsFunc(a.n.cfg.Peers, func(p Peer) bool { return strings.TrimSuffix(p.APIURL, "/") == origin })
+	return origin != "" && slices.ContainsFunc(a.n.APIURLs(), func(url string) bool { return strings.TrimSuffix(url, "/") == origin })
 }
 
 // withCORS allows requests from console pages served by other control nodes, so that a page can

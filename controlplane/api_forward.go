@@ -55,15 +55,15 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		p, ok := a.n.cfg.peer(string(id))
+		p, ok := a.n.members().find(string(id))
 		target, err := url.Parse(p.APIURL)
 		_, forwarded := forwardedFor(r) // prevents a loop between two nodes that each consider the other the leader
-		if !ok || err != nil || forwarded {
+		if !ok || p.APIURL == "" || err != nil || forwarded {
 			a.writeError(w, r, problem.New(problem.Unavailable, "there is no leader at the moment; try again"))
 			return
 		}
 		proxy := httputil.ReverseProxy{
-			Transport: a.proxy, FlushInterval: -1,
+			Transport: a.n.peerHTTP, FlushInterval: -1,
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.SetURL(target)
 				p.Out.Header.Set(headerFrom, clientAddr(p.In))

@@ -17,10 +17,11 @@ import (
 func (a *api) GetStatus(context.Context, *connect.Request[controlv1.GetStatusRequest]) (*connect.Response[controlv1.GetStatusResponse], error) {
 	_, leader := a.n.raft.LeaderWithID()
 	var applied uint64 // Raft's applied index can be ahead of the state, so a watch from it could miss changes
-	a.n.fsm.read(func(s *state.State) { applied = s.Index })
+	var clusterID string
+	a.n.fsm.read(func(s *state.State) { applied, clusterID = s.Index, s.ClusterID() })
 	return connect.NewResponse(&controlv1.GetStatusResponse{
 		Node: a.n.cfg.ID, Leader: string(leader), Role: a.n.raft.State().String(), AppliedIndex: applied,
-		Published: a.n.lead.publishedIndexes(),
+		Published: a.n.lead.publishedIndexes(), ClusterId: clusterID,
 	}), nil
 }
 
@@ -104,8 +105,12 @@ func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.T
 	if to == a.n.cfg.ID {
 		return nil, problem.New(problem.Conflict, "node %s is already the leader", to)
 	}
-	if _, ok := a.n.cfg.peer(to); to != "" && !ok {
+	p, ok := a.n.members().find(to)
+	switch {
+	case to != "" && !ok:
 		return nil, problem.New(problem.NotFound, "node %.80q not found", to)
+	case ok && !p.voter:
+		return nil, problem.New(problem.Conflict, "node %s is not a voter yet", to)
 	}
 	if _, _, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.transfer_leader", Object: to}); err != nil {
 		return nil, err
@@ -114,7 +119,6 @@ func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.T
 	if to == "" {
 		f = a.n.raft.LeadershipTransfer()
 	} else {
-		p, _ := a.n.cfg.peer(to) // checked above
 		f = a.n.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(p.RaftAddr))
 	}
 	if err := f.Error(); err != nil {
@@ -153,7 +157,7 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 		}
 		for _, c := range changes {
 			at = c.index
-			if c.kind == "init" || c.kind == "signing_key" {
+			if c.kind == "init" || c.kind == "signing_key" || c.kind == kindCluster {
 				continue
 			}
 			err := to.Send(&controlv1.WatchResponse{Index: c.index, Kind: c.kind, Id: c.id, Action: c.action})

@@ -81,7 +81,7 @@ func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	if err != nil {
 		return unreachable
 	}
-	res, err := a.proxy.RoundTrip(r)
+	res, err := a.n.peerHTTP.RoundTrip(r)
 	if err != nil {
 		return unreachable
 	}

@@ -3,6 +3,7 @@ package controlplane
 import (
 	"context"
 	"net/http"
+	"sync"
 
 	"parley/controlplane/state"
 	"parley/internal/problem"
@@ -24,38 +25,45 @@ func (a *api) handleEntrySupport(w http.ResponseWriter, r *http.Request) {
 // Unreachable nodes are ignored if a majority supports t: one that returns with an old build stops
 // with an error and does not affect the others.
 func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
-	type result struct {
-		status int
-		err    error
+	members := a.n.members()
+	confirmed, err := a.n.supporters(ctx, members, t)
+	if err == nil && len(confirmed.voters()) < members.quorum() {
+		return problem.New(problem.Unavailable, "too few nodes confirmed that they support this change; try again")
 	}
-	results := make([]chan result, len(a.n.cfg.Peers))
-	for i, p := range a.n.cfg.Peers {
-		results[i] = make(chan result, 1)
-		if p.ID == a.n.cfg.ID {
-			results[i] <- result{status: http.StatusOK}
+	return err
+}
+
+// allSupport is like checkEntrySupport, but also fails if a member is unreachable. It is for
+// entries that no operator has requested, which must not stop a node that is down during an upgrade.
+func (n *Node) allSupport(ctx context.Context, t state.Type) error {
+	members := n.members()
+	confirmed, err := n.supporters(ctx, members, t)
+	if err == nil && len(confirmed) < len(members) {
+		return problem.New(problem.Unavailable, "not every node confirmed that it supports this change; try again")
+	}
+	return err
+}
+
+// supporters returns the members that confirm support for entry type t, or an error if one reports
+// that it does not support it.
+func (n *Node) supporters(ctx context.Context, members memberList, t state.Type) (confirmed memberList, err error) {
+	statuses := make([]int, len(members))
+	var all sync.WaitGroup
+	for i, m := range members {
+		if m.ID == n.cfg.ID {
+			statuses[i] = http.StatusOK
 			continue
 		}
-		go func() { // finishes within probeTimeout and is awaited below
-			status, err := a.probePeer(ctx, p, pathKnows+string(t))
-			results[i] <- result{status, err}
-		}()
+		all.Go(func() { statuses[i], _ = n.probePeer(ctx, m.Peer, pathKnows+string(t)) }) // 0 if unreachable
 	}
-	yes, old := 0, ""
-	for i, p := range a.n.cfg.Peers {
-		switch got := <-results[i]; {
-		case got.err != nil:
-		case got.status == http.StatusOK:
-			yes++
-		case got.status == http.StatusNotFound:
-			old = p.ID
+	all.Wait()
+	for i, m := range members {
+		switch statuses[i] {
+		case http.StatusOK:
+			confirmed = append(confirmed, m)
+		case http.StatusNotFound:
+			return nil, problem.New(problem.Precond, "node %s runs an older build that does not support this change and would stop; upgrade it first", m.ID)
 		}
 	}
-	switch {
-	case old != "":
-		return problem.New(problem.Precond, "node %s runs an older build that does not support this change and would stop; upgrade it first", old)
-	case yes <= len(a.n.cfg.Peers)/2:
-		return problem.New(problem.Unavailable, "too few nodes confirmed that they support this change; try again")
-	default:
-		return nil
-	}
+	return confirmed, nil
 }

@@ -32,7 +32,7 @@ func (a *api) admit(ctx context.Context) error {
 	if full == nil {
 		return nil
 	}
-	for _, p := range a.n.cfg.Peers {
+	for _, p := range a.n.members().voters().peers() {
 		if p.ID == a.n.cfg.ID || !a.peerHasDiskSpace(ctx, p) {
 			continue
 		}
@@ -59,19 +59,19 @@ func (a *api) handleDiskSpace(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (a *api) peerHasDiskSpace(ctx context.Context, p Peer) bool {
-	status, err := a.probePeer(ctx, p, pathDiskSpace)
+	status, err := a.n.probePeer(ctx, p, pathDiskSpace)
 	return err == nil && status == http.StatusOK
 }
 
 // probePeer sends a GET request to another node and returns the HTTP status.
-func (a *api) probePeer(ctx context.Context, p Peer, path string) (status int, err error) {
+func (n *Node) probePeer(ctx context.Context, p Peer, path string) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.APIURL+path, nil)
 	if err != nil {
 		return 0, err
 	}
-	res, err := a.proxy.RoundTrip(r)
+	res, err := n.peerHTTP.RoundTrip(r)
 	if err != nil {
 		return 0, err
 	}

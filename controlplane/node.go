@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -35,6 +36,7 @@ type Node struct {
 	up        atomic.Bool // raft is set
 	startedAt time.Time   // set by Run
 	contacts  contactTracker
+	peerHTTP  *http.Transport // for requests to other nodes
 	// caughtUp is the last term in which this node, as leader, applied all entries committed in
 	// earlier terms.
 	caughtUp atomic.Uint64
@@ -55,7 +57,9 @@ func New(cfg Config, deps Deps) (*Node, error) {
 	if err := cfg.validate(deps); err != nil {
 		return nil, err
 	}
-	return &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics()}, nil
+	n := &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics()}
+	n.peerHTTP = n.newPeerTransport()
+	return n, nil
 }
 
 // Raft limits and timeouts.
@@ -77,6 +81,7 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stopRaft()) }()
+	defer n.peerHTTP.CloseIdleConnections()
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	n.startedAt = n.deps.Now()
 	n.contacts.watch(n.raft)
@@ -159,7 +164,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	return func() error {
 		unwatch()
 		<-watcher
-		if n.raft.State() == raft.Leader && len(n.cfg.Peers) > 1 {
+		if n.raft.State() == raft.Leader && len(n.members().voters()) > 1 {
 			if err := n.await(n.raft.LeadershipTransfer()); err != nil {
 				n.log.Info("failed to transfer leadership", "err", err)
 			}

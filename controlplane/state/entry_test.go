@@ -247,7 +247,7 @@ func TestSnapshotsThatBreakRules(t *testing.T) {
 		}
 	}
 	var newer bytes.Buffer
-	newer.Write(bytes.Replace(saved(t, begun(t)), []byte(`{"v":1,`), []byte(`{"v":5,`), 1))
+	newer.Write(bytes.Replace(saved(t, begun(t)), []byte(`{"v":1,`), []byte(`{"v":6,`), 1))
 	if _, err := state.Read(&newer); !problem.Is(err, problem.Unsupported) {
 		t.Errorf("version 5: %v", err)
 	}

@@ -14,8 +14,8 @@ import (
 // SnapshotVersion is the highest format version that Read accepts. A snapshot is one line of JSON
 // followed by a line with its hex SHA-256. Write uses the lowest version that can represent the
 // state, so that an older build rejects a snapshot only if it would lose data: tombstones, moves,
-// operator settings or an unreconciled restore. State.Cluster and Cell.Store do not count, because
-// the leader records them again after an upgrade.
+// operator settings, retired stores or an unreconciled restore. State.Cluster and Cell.Store do not
+// count, because the leader records them again after an upgrade.
 const (
 	SnapshotVersion         = 5
 	snapshotWithoutRestore  = 4
@@ -34,7 +34,7 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
-	case s != nil && s.Restore != nil:
+	case s != nil && (s.Restore != nil || len(s.Retired) > 0):
 	case s.hasSettings():
 		v = snapshotWithoutRestore
 	case s == nil || len(s.Deleted) == 0 && len(s.Moves) == 0:

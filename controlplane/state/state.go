@@ -49,6 +49,13 @@ type Cell struct {
 	Store     string            `json:"store,omitempty"`     // ID of the cell's data store; empty until the cell reports it
 }
 
+// RetiredCell lists the stores of the lost cells that were removed under one name. They must never
+// serve again.
+type RetiredCell struct {
+	Region string   `json:"region"`
+	Stores []string `json:"stores"`
+}
+
 // States of a workspace.
 const (
 	WorkspaceCreating = "creating" // placed; its cell has not opened it yet
@@ -154,6 +161,7 @@ type State struct {
 	Policy     *Policy                   `json:"policy,omitempty"`
 	Restore    *Restore                  `json:"restore,omitempty"`
 	Cluster    Cluster                   `json:"cluster,omitzero"`
+	Retired    map[string]RetiredCell    `json:"retired,omitempty"` // by cell; replaced, never modified in place
 
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
@@ -247,7 +255,7 @@ func (s *State) Clone() *State {
 		Tokens: maps.Clone(s.Tokens), Keys: maps.Clone(s.Keys), Audits: slices.Clone(s.Audits),
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
-		Restore: s.Restore, Cluster: s.Cluster,
+		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
 	}
 }
 

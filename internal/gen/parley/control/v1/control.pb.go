@@ -315,8 +315,12 @@ type Cell struct {
 	Protected bool `protobuf:"varint,10,opt,name=protected,proto3" json:"protected,omitempty"`
 	// Average load over about the last minute, and peak load in the last 24 hours; unset if there is
 	// no recent report.
-	Usual         *Load `protobuf:"bytes,11,opt,name=usual,proto3" json:"usual,omitempty"`
-	Peak          *Load `protobuf:"bytes,12,opt,name=peak,proto3" json:"peak,omitempty"`
+	Usual *Load `protobuf:"bytes,11,opt,name=usual,proto3" json:"usual,omitempty"`
+	Peak  *Load `protobuf:"bytes,12,opt,name=peak,proto3" json:"peak,omitempty"`
+	// ID of the cell's data store; empty until the cell has reported it.
+	StoreId string `protobuf:"bytes,13,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	// Why the cell cannot serve from its store; empty unless it has lost its data.
+	StoreFault    string `protobuf:"bytes,14,opt,name=store_fault,json=storeFault,proto3" json:"store_fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -433,6 +437,20 @@ func (x *Cell) GetPeak() *Load {
 		return x.Peak
 	}
 	return nil
+}
+
+func (x *Cell) GetStoreId() string {
+	if x != nil {
+		return x.StoreId
+	}
+	return ""
+}
+
+func (x *Cell) GetStoreFault() string {
+	if x != nil {
+		return x.StoreFault
+	}
+	return ""
 }
 
 type Labels struct {
@@ -1228,15 +1246,18 @@ type Peer struct {
 	Leader  bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	Voter   bool                   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
 	// One of: well (healthy), apart (no contact with a leader), behind (lags by more than 1,000
-	// entries), stalled (disk writes hang), full (disk is nearly full), silent (unreachable).
+	// entries), stalled (disk writes hang), full (disk is nearly full), silent (unreachable), joining
+	// (started with an empty directory and has not caught up), foreign (has another cluster's data).
 	Health string `protobuf:"bytes,6,opt,name=health,proto3" json:"health,omitempty"`
 	// The node's start time or, if it is unreachable, the leader's last contact with it; 0 = unknown.
 	SinceUs int64 `protobuf:"varint,7,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
 	// Index of the last applied entry, and the number of committed entries not yet applied.
-	AppliedIndex  uint64 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Behind        uint64 `protobuf:"varint,9,opt,name=behind,proto3" json:"behind,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AppliedIndex uint64 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	Behind       uint64 `protobuf:"varint,9,opt,name=behind,proto3" json:"behind,omitempty"`
+	// How the peers list that the node started with differs from the members; empty if it matches.
+	ConfigDifference string `protobuf:"bytes,10,opt,name=config_difference,json=configDifference,proto3" json:"config_difference,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
@@ -1330,6 +1351,13 @@ func (x *Peer) GetBehind() uint64 {
 		return x.Behind
 	}
 	return 0
+}
+
+func (x *Peer) GetConfigDifference() string {
+	if x != nil {
+		return x.ConfigDifference
+	}
+	return ""
 }
 
 type AuditEntry struct {
@@ -3837,7 +3865,9 @@ type GetStatusResponse struct {
 	Role         string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	AppliedIndex uint64 `protobuf:"varint,4,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// The Raft index published to each region's etcd. Set only by the leader.
-	Published     map[string]uint64 `protobuf:"bytes,5,rep,name=published,proto3" json:"published,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Published map[string]uint64 `protobuf:"bytes,5,rep,name=published,proto3" json:"published,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Empty until a leader that supports cluster IDs has been elected.
+	ClusterId     string `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3905,6 +3935,13 @@ func (x *GetStatusResponse) GetPublished() map[string]uint64 {
 		return x.Published
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 type ListRegionsRequest struct {
@@ -6399,9 +6436,12 @@ type ListPeersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Peers []*Peer                `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
 	// The leader's value of GetStatusResponse.published.
-	Published     map[string]uint64 `protobuf:"bytes,2,rep,name=published,proto3" json:"published,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Published map[string]uint64 `protobuf:"bytes,2,rep,name=published,proto3" json:"published,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	ClusterId string            `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// A hash of the members, their addresses and their voting rights.
+	MembershipVersion uint64 `protobuf:"varint,4,opt,name=membership_version,json=membershipVersion,proto3" json:"membership_version,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListPeersResponse) Reset() {
@@ -6448,6 +6488,258 @@ func (x *ListPeersResponse) GetPublished() map[string]uint64 {
 	return nil
 }
 
+func (x *ListPeersResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ListPeersResponse) GetMembershipVersion() uint64 {
+	if x != nil {
+		return x.MembershipVersion
+	}
+	return 0
+}
+
+type AddPeerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The node's raft_addr, as host:port.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	ApiUrl  string `protobuf:"bytes,3,opt,name=api_url,json=apiUrl,proto3" json:"api_url,omitempty"`
+	// expected_version is compared with membership_version of ListPeersResponse.
+	Mutation      *Mutation `protobuf:"bytes,4,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPeerRequest) Reset() {
+	*x = AddPeerRequest{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPeerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPeerRequest) ProtoMessage() {}
+
+func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPeerRequest.ProtoReflect.Descriptor instead.
+func (*AddPeerRequest) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *AddPeerRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AddPeerRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *AddPeerRequest) GetApiUrl() string {
+	if x != nil {
+		return x.ApiUrl
+	}
+	return ""
+}
+
+func (x *AddPeerRequest) GetMutation() *Mutation {
+	if x != nil {
+		return x.Mutation
+	}
+	return nil
+}
+
+type AddPeerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	// One of: added, replaced (a member had this ID), unchanged.
+	Outcome string `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The voters after the node has been promoted.
+	Voters        []string `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPeerResponse) Reset() {
+	*x = AddPeerResponse{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPeerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPeerResponse) ProtoMessage() {}
+
+func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPeerResponse.ProtoReflect.Descriptor instead.
+func (*AddPeerResponse) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *AddPeerResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *AddPeerResponse) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *AddPeerResponse) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+type RemovePeerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// expected_version is compared with membership_version of ListPeersResponse.
+	Mutation      *Mutation `protobuf:"bytes,2,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovePeerRequest) Reset() {
+	*x = RemovePeerRequest{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovePeerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovePeerRequest) ProtoMessage() {}
+
+func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
+func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *RemovePeerRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RemovePeerRequest) GetMutation() *Mutation {
+	if x != nil {
+		return x.Mutation
+	}
+	return nil
+}
+
+type RemovePeerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	// The voters that remain.
+	Voters        []string `protobuf:"bytes,2,rep,name=voters,proto3" json:"voters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovePeerResponse) Reset() {
+	*x = RemovePeerResponse{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovePeerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovePeerResponse) ProtoMessage() {}
+
+func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
+func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *RemovePeerResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *RemovePeerResponse) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
 type TransferLeaderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Target node; empty = the most up-to-date follower.
@@ -6458,7 +6750,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6470,7 +6762,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6483,7 +6775,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -6502,7 +6794,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6806,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6819,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -6545,7 +6837,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6849,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6570,7 +6862,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 type SaveSnapshotResponse struct {
@@ -6582,7 +6874,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6886,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6899,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -6626,7 +6918,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6638,7 +6930,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6651,7 +6943,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -6671,7 +6963,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6683,7 +6975,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6696,7 +6988,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RestoreSnapshotResponse) GetDone() *Done {
@@ -6722,7 +7014,7 @@ type CompareSnapshotRequest struct {
 
 func (x *CompareSnapshotRequest) Reset() {
 	*x = CompareSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6734,7 +7026,7 @@ func (x *CompareSnapshotRequest) String() string {
 func (*CompareSnapshotRequest) ProtoMessage() {}
 
 func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6747,7 +7039,7 @@ func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CompareSnapshotRequest) GetData() []byte {
@@ -6771,7 +7063,7 @@ type CompareSnapshotResponse struct {
 
 func (x *CompareSnapshotResponse) Reset() {
 	*x = CompareSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6783,7 +7075,7 @@ func (x *CompareSnapshotResponse) String() string {
 func (*CompareSnapshotResponse) ProtoMessage() {}
 
 func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6796,7 +7088,7 @@ func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CompareSnapshotResponse) GetIndex() uint64 {
@@ -6850,7 +7142,7 @@ type SnapshotDifference struct {
 
 func (x *SnapshotDifference) Reset() {
 	*x = SnapshotDifference{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7154,7 @@ func (x *SnapshotDifference) String() string {
 func (*SnapshotDifference) ProtoMessage() {}
 
 func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7167,7 @@ func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDifference.ProtoReflect.Descriptor instead.
 func (*SnapshotDifference) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SnapshotDifference) GetKind() string {
@@ -6962,7 +7254,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7266,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7279,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ListAuditRequest) GetPage() *Page {
@@ -7049,7 +7341,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7353,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7366,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -7100,7 +7392,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7404,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7417,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WatchRequest) GetAfterIndex() uint64 {
@@ -7148,7 +7440,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7452,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7465,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -7231,7 +7523,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\vreported_us\x18\x04 \x01(\x03R\n" +
 	"reportedUs\x12$\n" +
 	"\x0esearches_per_s\x18\x05 \x01(\x01R\fsearchesPerS\x12!\n" +
-	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xf5\x03\n" +
+	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xb1\x04\n" +
 	"\x04Cell\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x14\n" +
@@ -7248,7 +7540,10 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\tprotected\x18\n" +
 	" \x01(\bR\tprotected\x12-\n" +
 	"\x05usual\x18\v \x01(\v2\x17.parley.control.v1.LoadR\x05usual\x12+\n" +
-	"\x04peak\x18\f \x01(\v2\x17.parley.control.v1.LoadR\x04peak\x1a9\n" +
+	"\x04peak\x18\f \x01(\v2\x17.parley.control.v1.LoadR\x04peak\x12\x19\n" +
+	"\bstore_id\x18\r \x01(\tR\astoreId\x12\x1f\n" +
+	"\vstore_fault\x18\x0e \x01(\tR\n" +
+	"storeFault\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -7321,7 +7616,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"E\n" +
 	"\x16DropSigningKeyResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xe7\x01\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x94\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
@@ -7331,7 +7626,9 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06health\x18\x06 \x01(\tR\x06health\x12\x19\n" +
 	"\bsince_us\x18\a \x01(\x03R\asinceUs\x12#\n" +
 	"\rapplied_index\x18\b \x01(\x04R\fappliedIndex\x12\x16\n" +
-	"\x06behind\x18\t \x01(\x04R\x06behind\"\xc8\x01\n" +
+	"\x06behind\x18\t \x01(\x04R\x06behind\x12+\n" +
+	"\x11config_difference\x18\n" +
+	" \x01(\tR\x10configDifference\"\xc8\x01\n" +
 	"\n" +
 	"AuditEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
@@ -7525,13 +7822,15 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x19FinalizeMigrationResponse\x12:\n" +
 	"\tmigration\x18\x01 \x01(\v2\x1c.parley.control.v1.MigrationR\tmigration\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x12\n" +
-	"\x10GetStatusRequest\"\x89\x02\n" +
+	"\x10GetStatusRequest\"\xa8\x02\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12#\n" +
 	"\rapplied_index\x18\x04 \x01(\x04R\fappliedIndex\x12Q\n" +
-	"\tpublished\x18\x05 \x03(\v23.parley.control.v1.GetStatusResponse.PublishedEntryR\tpublished\x1a<\n" +
+	"\tpublished\x18\x05 \x03(\v23.parley.control.v1.GetStatusResponse.PublishedEntryR\tpublished\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x06 \x01(\tR\tclusterId\x1a<\n" +
 	"\x0ePublishedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"A\n" +
@@ -7691,13 +7990,31 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"J\n" +
 	"\x1bRevokeOperatorTokenResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x12\n" +
-	"\x10ListPeersRequest\"\xd3\x01\n" +
+	"\x10ListPeersRequest\"\xa1\x02\n" +
 	"\x11ListPeersResponse\x12-\n" +
 	"\x05peers\x18\x01 \x03(\v2\x17.parley.control.v1.PeerR\x05peers\x12Q\n" +
-	"\tpublished\x18\x02 \x03(\v23.parley.control.v1.ListPeersResponse.PublishedEntryR\tpublished\x1a<\n" +
+	"\tpublished\x18\x02 \x03(\v23.parley.control.v1.ListPeersResponse.PublishedEntryR\tpublished\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12-\n" +
+	"\x12membership_version\x18\x04 \x01(\x04R\x11membershipVersion\x1a<\n" +
 	"\x0ePublishedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"'\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8c\x01\n" +
+	"\x0eAddPeerRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
+	"\aapi_url\x18\x03 \x01(\tR\x06apiUrl\x127\n" +
+	"\bmutation\x18\x04 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"p\n" +
+	"\x0fAddPeerResponse\x12+\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x18\n" +
+	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06voters\x18\x03 \x03(\tR\x06voters\"\\\n" +
+	"\x11RemovePeerRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
+	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"Y\n" +
+	"\x12RemovePeerResponse\x12+\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x16\n" +
+	"\x06voters\x18\x02 \x03(\tR\x06voters\"'\n" +
 	"\x15TransferLeaderRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"0\n" +
 	"\x16TransferLeaderResponse\x12\x16\n" +
@@ -7745,7 +8062,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xf3*\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xcb+\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -7758,6 +8075,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\rAddEtcdMember\x12'.parley.control.v1.AddEtcdMemberRequest\x1a(.parley.control.v1.AddEtcdMemberResponse\x12n\n" +
 	"\x11PromoteEtcdMember\x12+.parley.control.v1.PromoteEtcdMemberRequest\x1a,.parley.control.v1.PromoteEtcdMemberResponse\x12k\n" +
 	"\x10RemoveEtcdMember\x12*.parley.control.v1.RemoveEtcdMemberRequest\x1a+.parley.control.v1.RemoveEtcdMemberResponse\x12V\n" +
+	"\tClaimEtcd\x12#.parley.control.v1.ClaimEtcdRequest\x1a$.parley.control.v1.ClaimEtcdResponse\x12V\n" +
 	"\tListCells\x12#.parley.control.v1.ListCellsRequest\x1a$.parley.control.v1.ListCellsResponse\x12P\n" +
 	"\aGetCell\x12!.parley.control.v1.GetCellRequest\x1a\".parley.control.v1.GetCellResponse\x12Y\n" +
 	"\n" +
@@ -7821,7 +8139,7 @@ func file_parley_control_v1_control_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_control_proto_rawDescData
 }
 
-var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
+var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
 var file_parley_control_v1_control_proto_goTypes = []any{
 	(*Page)(nil),                        // 0: parley.control.v1.Page
 	(*Region)(nil),                      // 1: parley.control.v1.Region
@@ -7927,269 +8245,281 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*RevokeOperatorTokenResponse)(nil), // 101: parley.control.v1.RevokeOperatorTokenResponse
 	(*ListPeersRequest)(nil),            // 102: parley.control.v1.ListPeersRequest
 	(*ListPeersResponse)(nil),           // 103: parley.control.v1.ListPeersResponse
-	(*TransferLeaderRequest)(nil),       // 104: parley.control.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),      // 105: parley.control.v1.TransferLeaderResponse
-	(*SaveSnapshotRequest)(nil),         // 106: parley.control.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 107: parley.control.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),      // 108: parley.control.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),     // 109: parley.control.v1.RestoreSnapshotResponse
-	(*CompareSnapshotRequest)(nil),      // 110: parley.control.v1.CompareSnapshotRequest
-	(*CompareSnapshotResponse)(nil),     // 111: parley.control.v1.CompareSnapshotResponse
-	(*SnapshotDifference)(nil),          // 112: parley.control.v1.SnapshotDifference
-	(*ListAuditRequest)(nil),            // 113: parley.control.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),           // 114: parley.control.v1.ListAuditResponse
-	(*WatchRequest)(nil),                // 115: parley.control.v1.WatchRequest
-	(*WatchResponse)(nil),               // 116: parley.control.v1.WatchResponse
-	nil,                                 // 117: parley.control.v1.Cell.LabelsEntry
-	nil,                                 // 118: parley.control.v1.Labels.AllEntry
-	nil,                                 // 119: parley.control.v1.GetStatusResponse.PublishedEntry
-	nil,                                 // 120: parley.control.v1.ListPeersResponse.PublishedEntry
-	(*Mutation)(nil),                    // 121: parley.control.v1.Mutation
-	(*Done)(nil),                        // 122: parley.control.v1.Done
-	(*RestoreReport)(nil),               // 123: parley.control.v1.RestoreReport
-	(*GetHealthRequest)(nil),            // 124: parley.control.v1.GetHealthRequest
-	(*ListEtcdMembersRequest)(nil),      // 125: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 126: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 127: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 128: parley.control.v1.RemoveEtcdMemberRequest
-	(*RemoveLostCellRequest)(nil),       // 129: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 130: parley.control.v1.GetCellContentsRequest
-	(*ReconcileRequest)(nil),            // 131: parley.control.v1.ReconcileRequest
-	(*GetHealthResponse)(nil),           // 132: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 133: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 134: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 135: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 136: parley.control.v1.RemoveEtcdMemberResponse
-	(*RemoveLostCellResponse)(nil),      // 137: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 138: parley.control.v1.GetCellContentsResponse
-	(*ReconcileResponse)(nil),           // 139: parley.control.v1.ReconcileResponse
+	(*AddPeerRequest)(nil),              // 104: parley.control.v1.AddPeerRequest
+	(*AddPeerResponse)(nil),             // 105: parley.control.v1.AddPeerResponse
+	(*RemovePeerRequest)(nil),           // 106: parley.control.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),          // 107: parley.control.v1.RemovePeerResponse
+	(*TransferLeaderRequest)(nil),       // 108: parley.control.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),      // 109: parley.control.v1.TransferLeaderResponse
+	(*SaveSnapshotRequest)(nil),         // 110: parley.control.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 111: parley.control.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),      // 112: parley.control.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),     // 113: parley.control.v1.RestoreSnapshotResponse
+	(*CompareSnapshotRequest)(nil),      // 114: parley.control.v1.CompareSnapshotRequest
+	(*CompareSnapshotResponse)(nil),     // 115: parley.control.v1.CompareSnapshotResponse
+	(*SnapshotDifference)(nil),          // 116: parley.control.v1.SnapshotDifference
+	(*ListAuditRequest)(nil),            // 117: parley.control.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),           // 118: parley.control.v1.ListAuditResponse
+	(*WatchRequest)(nil),                // 119: parley.control.v1.WatchRequest
+	(*WatchResponse)(nil),               // 120: parley.control.v1.WatchResponse
+	nil,                                 // 121: parley.control.v1.Cell.LabelsEntry
+	nil,                                 // 122: parley.control.v1.Labels.AllEntry
+	nil,                                 // 123: parley.control.v1.GetStatusResponse.PublishedEntry
+	nil,                                 // 124: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Mutation)(nil),                    // 125: parley.control.v1.Mutation
+	(*Done)(nil),                        // 126: parley.control.v1.Done
+	(*RestoreReport)(nil),               // 127: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 128: parley.control.v1.GetHealthRequest
+	(*ListEtcdMembersRequest)(nil),      // 129: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 130: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 131: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 132: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 133: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 134: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 135: parley.control.v1.GetCellContentsRequest
+	(*ReconcileRequest)(nil),            // 136: parley.control.v1.ReconcileRequest
+	(*GetHealthResponse)(nil),           // 137: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 138: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 139: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 140: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 141: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 142: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 143: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 144: parley.control.v1.GetCellContentsResponse
+	(*ReconcileResponse)(nil),           // 145: parley.control.v1.ReconcileResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
 	3,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
-	117, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
+	121, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
 	3,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
 	3,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	118, // 5: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	122, // 5: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
 	11,  // 6: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	121, // 7: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	122, // 8: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	121, // 9: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 7: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 8: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	125, // 9: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 10: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	122, // 11: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	126, // 11: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
 	9,   // 12: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
 	21,  // 13: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
 	24,  // 14: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
 	25,  // 15: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
 	21,  // 16: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
 	26,  // 17: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	121, // 18: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 18: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
 	26,  // 19: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
 	18,  // 20: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
 	26,  // 21: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	121, // 22: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 22: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
 	26,  // 23: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	121, // 24: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 24: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 25: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
 	35,  // 26: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
 	36,  // 27: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
 	39,  // 28: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	122, // 29: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	126, // 29: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
 	0,   // 30: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
 	18,  // 31: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
 	18,  // 32: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	121, // 33: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 33: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 34: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	122, // 35: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	121, // 36: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 35: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	125, // 36: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 37: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	122, // 38: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	121, // 39: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 38: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	125, // 39: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 40: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	122, // 41: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	119, // 42: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	126, // 41: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	123, // 42: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
 	0,   // 43: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
 	1,   // 44: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
 	1,   // 45: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
 	1,   // 46: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	121, // 47: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 47: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
 	1,   // 48: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	122, // 49: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	121, // 50: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 49: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	125, // 50: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
 	1,   // 51: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	122, // 52: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	121, // 53: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	122, // 54: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	126, // 52: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	125, // 53: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 54: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
 	0,   // 55: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
 	4,   // 56: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
 	4,   // 57: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
 	4,   // 58: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	121, // 59: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 59: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
 	4,   // 60: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	122, // 61: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	121, // 62: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 61: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	125, // 62: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
 	4,   // 63: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	122, // 64: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	126, // 64: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
 	2,   // 65: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
 	5,   // 66: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	121, // 67: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 67: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
 	4,   // 68: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	122, // 69: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	121, // 70: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	122, // 71: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	126, // 69: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	125, // 70: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 71: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
 	0,   // 72: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
 	7,   // 73: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
 	7,   // 74: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
 	7,   // 75: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	121, // 76: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 76: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	7,   // 77: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	122, // 78: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	126, // 78: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
 	9,   // 79: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
 	6,   // 80: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	121, // 81: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 81: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	7,   // 82: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	122, // 83: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	121, // 84: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 83: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	125, // 84: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	7,   // 85: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	122, // 86: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	126, // 86: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
 	8,   // 87: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
 	8,   // 88: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	121, // 89: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 89: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
 	8,   // 90: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	122, // 91: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	126, // 91: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
 	7,   // 92: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
 	9,   // 93: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	122, // 94: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	126, // 94: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
 	0,   // 95: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
 	10,  // 96: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	121, // 97: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	125, // 97: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
 	10,  // 98: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	122, // 99: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	121, // 100: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	122, // 101: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	126, // 99: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	125, // 100: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 101: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
 	16,  // 102: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	120, // 103: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	122, // 104: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	123, // 105: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	112, // 106: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	123, // 107: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	0,   // 108: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 109: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	54,  // 110: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	124, // 111: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	56,  // 112: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	58,  // 113: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	60,  // 114: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	62,  // 115: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	64,  // 116: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	125, // 117: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	126, // 118: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	127, // 119: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	128, // 120: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	66,  // 121: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	68,  // 122: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	70,  // 123: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	72,  // 124: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	74,  // 125: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	76,  // 126: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	129, // 127: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	130, // 128: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	78,  // 129: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	80,  // 130: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	82,  // 131: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	84,  // 132: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	86,  // 133: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 134: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	22,  // 135: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	88,  // 136: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	90,  // 137: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	92,  // 138: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	94,  // 139: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	44,  // 140: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	46,  // 141: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	48,  // 142: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	50,  // 143: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	52,  // 144: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	27,  // 145: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	29,  // 146: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	31,  // 147: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	33,  // 148: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	37,  // 149: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	40,  // 150: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	42,  // 151: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	96,  // 152: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	98,  // 153: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	100, // 154: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 155: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 156: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	102, // 157: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	104, // 158: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	106, // 159: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	108, // 160: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	110, // 161: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	131, // 162: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	113, // 163: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	115, // 164: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 165: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	132, // 166: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 167: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 168: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 169: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 170: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 171: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	133, // 172: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	134, // 173: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	135, // 174: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	136, // 175: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	67,  // 176: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 177: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 178: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 179: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 180: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 181: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	137, // 182: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	138, // 183: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 184: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 185: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 186: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 187: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 188: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 189: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	23,  // 190: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 191: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 192: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 193: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 194: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 195: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 196: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 197: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 198: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 199: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 200: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 201: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 202: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 203: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 204: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 205: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 206: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 207: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 208: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 209: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 210: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 211: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 212: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 213: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	107, // 214: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	109, // 215: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	111, // 216: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	139, // 217: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	114, // 218: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	116, // 219: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	165, // [165:220] is the sub-list for method output_type
-	110, // [110:165] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	124, // 103: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	125, // 104: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 105: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	125, // 106: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	126, // 107: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	126, // 108: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	127, // 109: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	116, // 110: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	127, // 111: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	0,   // 112: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 113: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	54,  // 114: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	128, // 115: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	56,  // 116: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	58,  // 117: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	60,  // 118: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	62,  // 119: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	64,  // 120: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	129, // 121: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	130, // 122: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	131, // 123: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	132, // 124: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	133, // 125: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	66,  // 126: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	68,  // 127: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	70,  // 128: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	72,  // 129: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	74,  // 130: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	76,  // 131: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	134, // 132: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	135, // 133: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	78,  // 134: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	80,  // 135: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	82,  // 136: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	84,  // 137: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	86,  // 138: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 139: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	22,  // 140: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	88,  // 141: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	90,  // 142: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	92,  // 143: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	94,  // 144: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	44,  // 145: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	46,  // 146: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	48,  // 147: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	50,  // 148: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	52,  // 149: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	27,  // 150: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	29,  // 151: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	31,  // 152: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	33,  // 153: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	37,  // 154: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	40,  // 155: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	42,  // 156: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	96,  // 157: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	98,  // 158: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	100, // 159: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 160: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 161: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	102, // 162: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	108, // 163: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	110, // 164: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	112, // 165: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	114, // 166: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	136, // 167: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	117, // 168: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	119, // 169: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 170: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	137, // 171: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 172: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 173: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 174: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 175: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 176: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	138, // 177: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	139, // 178: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	140, // 179: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	141, // 180: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	142, // 181: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	67,  // 182: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 183: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 184: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 185: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 186: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 187: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	143, // 188: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	144, // 189: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 190: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 191: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 192: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 193: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 194: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 195: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	23,  // 196: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 197: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 198: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 199: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 200: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 201: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 202: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 203: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 204: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 205: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 206: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 207: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 208: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 209: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 210: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 211: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 212: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 213: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 214: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 215: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 216: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 217: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 218: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	109, // 219: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	111, // 220: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	113, // 221: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	115, // 222: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	145, // 223: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	118, // 224: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	120, // 225: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	170, // [170:226] is the sub-list for method output_type
+	114, // [114:170] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -8211,7 +8541,7 @@ func file_parley_control_v1_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_control_proto_rawDesc), len(file_parley_control_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   121,
+			NumMessages:   125,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -73,6 +73,9 @@ const (
 	// ControlServiceRemoveEtcdMemberProcedure is the fully-qualified name of the ControlService's
 	// RemoveEtcdMember RPC.
 	ControlServiceRemoveEtcdMemberProcedure = "/parley.control.v1.ControlService/RemoveEtcdMember"
+	// ControlServiceClaimEtcdProcedure is the fully-qualified name of the ControlService's ClaimEtcd
+	// RPC.
+	ControlServiceClaimEtcdProcedure = "/parley.control.v1.ControlService/ClaimEtcd"
 	// ControlServiceListCellsProcedure is the fully-qualified name of the ControlService's ListCells
 	// RPC.
 	ControlServiceListCellsProcedure = "/parley.control.v1.ControlService/ListCells"
@@ -222,6 +225,8 @@ type ControlServiceClient interface {
 	AddEtcdMember(context.Context, *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error)
 	PromoteEtcdMember(context.Context, *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error)
 	RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error)
+	// ClaimEtcd takes over an etcd that another cluster has published to.
+	ClaimEtcd(context.Context, *connect.Request[v1.ClaimEtcdRequest]) (*connect.Response[v1.ClaimEtcdResponse], error)
 	ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error)
 	GetCell(context.Context, *connect.Request[v1.GetCellRequest]) (*connect.Response[v1.GetCellResponse], error)
 	CreateCell(context.Context, *connect.Request[v1.CreateCellRequest]) (*connect.Response[v1.CreateCellResponse], error)
@@ -383,6 +388,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceRemoveEtcdMemberProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("RemoveEtcdMember")),
+			connect.WithClientOptions(opts...),
+		),
+		claimEtcd: connect.NewClient[v1.ClaimEtcdRequest, v1.ClaimEtcdResponse](
+			httpClient,
+			baseURL+ControlServiceClaimEtcdProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ClaimEtcd")),
 			connect.WithClientOptions(opts...),
 		),
 		listCells: connect.NewClient[v1.ListCellsRequest, v1.ListCellsResponse](
@@ -665,6 +676,7 @@ type controlServiceClient struct {
 	addEtcdMember       *connect.Client[v1.AddEtcdMemberRequest, v1.AddEtcdMemberResponse]
 	promoteEtcdMember   *connect.Client[v1.PromoteEtcdMemberRequest, v1.PromoteEtcdMemberResponse]
 	removeEtcdMember    *connect.Client[v1.RemoveEtcdMemberRequest, v1.RemoveEtcdMemberResponse]
+	claimEtcd           *connect.Client[v1.ClaimEtcdRequest, v1.ClaimEtcdResponse]
 	listCells           *connect.Client[v1.ListCellsRequest, v1.ListCellsResponse]
 	getCell             *connect.Client[v1.GetCellRequest, v1.GetCellResponse]
 	createCell          *connect.Client[v1.CreateCellRequest, v1.CreateCellResponse]
@@ -764,6 +776,11 @@ func (c *controlServiceClient) PromoteEtcdMember(ctx context.Context, req *conne
 // RemoveEtcdMember calls parley.control.v1.ControlService.RemoveEtcdMember.
 func (c *controlServiceClient) RemoveEtcdMember(ctx context.Context, req *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error) {
 	return c.removeEtcdMember.CallUnary(ctx, req)
+}
+
+// ClaimEtcd calls parley.control.v1.ControlService.ClaimEtcd.
+func (c *controlServiceClient) ClaimEtcd(ctx context.Context, req *connect.Request[v1.ClaimEtcdRequest]) (*connect.Response[v1.ClaimEtcdResponse], error) {
+	return c.claimEtcd.CallUnary(ctx, req)
 }
 
 // ListCells calls parley.control.v1.ControlService.ListCells.
@@ -1004,6 +1021,8 @@ type ControlServiceHandler interface {
 	AddEtcdMember(context.Context, *connect.Request[v1.AddEtcdMemberRequest]) (*connect.Response[v1.AddEtcdMemberResponse], error)
 	PromoteEtcdMember(context.Context, *connect.Request[v1.PromoteEtcdMemberRequest]) (*connect.Response[v1.PromoteEtcdMemberResponse], error)
 	RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error)
+	// ClaimEtcd takes over an etcd that another cluster has published to.
+	ClaimEtcd(context.Context, *connect.Request[v1.ClaimEtcdRequest]) (*connect.Response[v1.ClaimEtcdResponse], error)
 	ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error)
 	GetCell(context.Context, *connect.Request[v1.GetCellRequest]) (*connect.Response[v1.GetCellResponse], error)
 	CreateCell(context.Context, *connect.Request[v1.CreateCellRequest]) (*connect.Response[v1.CreateCellResponse], error)
@@ -1161,6 +1180,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceRemoveEtcdMemberProcedure,
 		svc.RemoveEtcdMember,
 		connect.WithSchema(controlServiceMethods.ByName("RemoveEtcdMember")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceClaimEtcdHandler := connect.NewUnaryHandler(
+		ControlServiceClaimEtcdProcedure,
+		svc.ClaimEtcd,
+		connect.WithSchema(controlServiceMethods.ByName("ClaimEtcd")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListCellsHandler := connect.NewUnaryHandler(
@@ -1451,6 +1476,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServicePromoteEtcdMemberHandler.ServeHTTP(w, r)
 		case ControlServiceRemoveEtcdMemberProcedure:
 			controlServiceRemoveEtcdMemberHandler.ServeHTTP(w, r)
+		case ControlServiceClaimEtcdProcedure:
+			controlServiceClaimEtcdHandler.ServeHTTP(w, r)
 		case ControlServiceListCellsProcedure:
 			controlServiceListCellsHandler.ServeHTTP(w, r)
 		case ControlServiceGetCellProcedure:
@@ -1590,6 +1617,10 @@ func (UnimplementedControlServiceHandler) PromoteEtcdMember(context.Context, *co
 
 func (UnimplementedControlServiceHandler) RemoveEtcdMember(context.Context, *connect.Request[v1.RemoveEtcdMemberRequest]) (*connect.Response[v1.RemoveEtcdMemberResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RemoveEtcdMember is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ClaimEtcd(context.Context, *connect.Request[v1.ClaimEtcdRequest]) (*connect.Response[v1.ClaimEtcdResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ClaimEtcd is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListCells(context.Context, *connect.Request[v1.ListCellsRequest]) (*connect.Response[v1.ListCellsResponse], error) {
