@@ -9,6 +9,7 @@ import (
 
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/topology"
 )
 
 // engine abstracts the differences between SQLite and Postgres. They share all other SQL and the
@@ -24,6 +25,8 @@ type engine interface {
 	// of workspace $1 and generation $2 whose column equals value, an expression over the preceding
 	// table. If many users share a value, it may return only two of them.
 	joinUsers(column, value string) string
+	// setFolded stores the folded names of one or more users, without scanning the workspace.
+	setFolded(ctx context.Context, tx *txn, p topology.Place, ids, folded []string) error
 	// classify maps a database error to an error with a problem kind.
 	classify(err error) error
 	// rolledBack reports whether a failed COMMIT definitely had no effect.

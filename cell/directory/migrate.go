@@ -14,7 +14,10 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// migrate applies pending schema migrations.
+// schemaStep names the schema migration in the log.
+const schemaStep = "directory schema"
+
+// migrate applies pending schema migrations, each in its own transaction.
 func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS, options ...goose.ProviderOption) error {
 	sub, err := fs.Sub(withRowTriggers(from, dialect), "migrations")
 	if err != nil {

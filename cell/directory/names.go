@@ -2,9 +2,6 @@ package directory
 
 import (
 	"context"
-	"slices"
-	"strconv"
-	"strings"
 
 	"parley/internal/topology"
 	"parley/internal/wire/markup"
@@ -74,79 +71,4 @@ func (d *Directory) resolveNames(ctx context.Context, p topology.Place, names []
 		out[string(u.ID)] = nameMatch{u.ID, true}
 	}
 	return out, nil
-}
-
-// unfoldedUser is a user whose name was stored without its folded form.
-type unfoldedUser struct {
-	topology.Place
-	id   topology.UserID
-	name string
-}
-
-func scanUnfolded(s scanner) (u unfoldedUser, err error) {
-	err = s.Scan(&u.Workspace, &u.Generation, &u.id, &u.name)
-	return u, err
-}
-
-// backfillNames derives the folded names and the search index for users created by older versions.
-func (d *Directory) backfillNames(ctx context.Context) error {
-	if err := d.foldNames(ctx); err != nil {
-		return err
-	}
-	return d.indexAllUsers(ctx)
-}
-
-// foldNames backfills folded names for users created by older versions. Folding is deterministic,
-// so several starting processes may run it concurrently. Locking the counter row keeps them from
-// deadlocking on user rows.
-func (d *Directory) foldNames(ctx context.Context) error {
-	for more := true; more; {
-		err := d.tx(ctx, func(tx *txn) error {
-			var locked uint64
-			if err := tx.QueryRowContext(ctx, `SELECT value FROM counters WHERE name = 'outbox'`+tx.forUpdate).Scan(&locked); err != nil {
-				return err
-			}
-			us, err := queryRows(ctx, tx, scanUnfolded,
-				`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL ORDER BY workspace, generation, id LIMIT $1`, maxQueryValues)
-			more = len(us) == maxQueryValues
-			if err != nil {
-				return err
-			}
-			return storeFoldedNames(ctx, tx, us)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// foldWorkspaceNames backfills folded names in one locked workspace, where a process running an
-// older version may have added users since startup.
-func foldWorkspaceNames(ctx context.Context, tx *txn, p topology.Place) error {
-	us, err := queryRows(ctx, tx, scanUnfolded,
-		`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL AND workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
-	if err != nil {
-		return err
-	}
-	return storeFoldedNames(ctx, tx, us)
-}
-
-func storeFoldedNames(ctx context.Context, tx *txn, us []unfoldedUser) error {
-	for part := range slices.Chunk(us, maxQueryValues) {
-		var args []any
-		var rows []string
-		for _, u := range part {
-			args = append(args, u.Workspace, int64(u.Generation), u.id, markup.Fold(u.name)) //nolint:gosec // the value was read from a BIGINT column
-			n := len(args)
-			rows = append(rows, `($`+strconv.Itoa(n-3)+`, CAST($`+strconv.Itoa(n-2)+` AS BIGINT), $`+strconv.Itoa(n-1)+`, $`+strconv.Itoa(n)+`)`)
-		}
-		// Both databases name the columns of VALUES column1, column2 and so on.
-		_, err := tx.ExecContext(ctx, `UPDATE users SET folded = v.column4 FROM (VALUES `+strings.Join(rows, ", ")+`) AS v
-			WHERE users.workspace = v.column1 AND users.generation = v.column2 AND users.id = v.column3`, args...)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

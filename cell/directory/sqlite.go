@@ -13,6 +13,8 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"parley/internal/problem"
+	"parley/internal/progress"
+	"parley/internal/topology"
 )
 
 // uriPathEscaper escapes the characters that are special in the path of a file URI.
@@ -38,9 +40,9 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
 	d.write.SetMaxOpenConns(1) // SQLite has one writer
-	if err := migrate(ctx, goose.DialectSQLite3, d.write, migrations); err != nil {
+	if err := migrateSQLite(ctx, d.write, file, log); err != nil {
 		_ = d.write.Close() // report the original error
-		return nil, problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
+		return nil, err
 	}
 	if d.read, err = sql.Open("sqlite", dsn+"&_pragma=query_only(1)&_pragma=cache_size(-256)"); err != nil {
 		_ = d.write.Close() // report the original error
@@ -53,6 +55,35 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
+}
+
+// migrateSQLite applies pending schema migrations. It refuses a schema from a newer release.
+func migrateSQLite(ctx context.Context, db *sql.DB, file string, log *slog.Logger) error {
+	version, err := sqliteVersion(ctx, db)
+	if version > schemaVersion {
+		return problem.New(problem.Precond, "directory database %s has schema version %d from a newer Parley, and this build supports up to %d; upgrade Parley",
+			file, version, schemaVersion)
+	}
+	if err == nil && version < schemaVersion {
+		err = progress.Run(log.With("from", version, "to", schemaVersion), schemaStep, 0, func(func(int)) error {
+			return migrate(ctx, goose.DialectSQLite3, db, migrations)
+		})
+	}
+	if err != nil {
+		return problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
+	}
+	return nil
+}
+
+// sqliteVersion returns the schema version, or 0 if there are no tables yet.
+func sqliteVersion(ctx context.Context, db *sql.DB) (version int64, err error) {
+	var tables int
+	err = db.QueryRowContext(ctx, `SELECT COUNT(*) FROM sqlite_schema WHERE name = $1`, goose.DefaultTablename).Scan(&tables)
+	if err != nil || tables == 0 {
+		return 0, err
+	}
+	err = db.QueryRowContext(ctx, `SELECT COALESCE(MAX(version_id), 0) FROM `+goose.DefaultTablename).Scan(&version)
+	return version, err
 }
 
 // sqliteEngine implements engine for SQLite.
@@ -70,6 +101,22 @@ func (sqliteEngine) inList(column, values string) (from, and string) {
 // joinUsers uses CROSS JOIN, which fixes the join order.
 func (sqliteEngine) joinUsers(column, value string) string {
 	return ` CROSS JOIN users WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + value
+}
+
+// setFolded runs one statement per user, which is cheap in the same process. For a join with a list
+// of values, SQLite would compare every user in the table with every value.
+func (sqliteEngine) setFolded(ctx context.Context, tx *txn, p topology.Place, ids, folded []string) error {
+	update, err := tx.PrepareContext(ctx, `UPDATE users SET folded = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = update.Close() }() // the commit reports any failure
+	for i, id := range ids {
+		if _, err := update.ExecContext(ctx, p.Workspace, p.Generation, id, folded[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // rolledBack always returns true: SQLite rolls back a commit that it cannot write.

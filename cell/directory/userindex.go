@@ -16,27 +16,9 @@ func (n userNames) words() []string { return searchWords(n.displayName + " " + n
 // unindexedUsers selects the users who have no rows in user_prefixes yet. A partial index covers it.
 const unindexedUsers = ` FROM users WHERE indexed_generation <> generation`
 
-// indexAllUsers adds the users created by older versions to the search index.
-func (d *Directory) indexAllUsers(ctx context.Context) error {
-	scan := func(s scanner) (p topology.Place, err error) {
-		err = s.Scan(&p.Workspace, &p.Generation)
-		return p, err
-	}
-	places, err := queryAll(ctx, d, scan, `SELECT DISTINCT workspace, generation`+unindexedUsers)
-	if err != nil {
-		return err
-	}
-	for _, p := range places {
-		if err := d.indexWorkspace(ctx, p); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // indexWorkspace indexes a workspace's unindexed users, one batch per transaction. The index is not
 // copied, so it may be written during a move. A generation that is being purged is skipped.
-func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place) error {
+func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place, advance func(int)) error {
 	var more bool
 	err := d.call(ctx, func(ctx context.Context) error {
 		users, err := nextUnindexed(ctx, d.queries, p)
@@ -44,13 +26,19 @@ func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place) error 
 		return err
 	})
 	for err == nil && more {
-		err = d.tx(ctx, func(tx *txn) (err error) {
-			more, err = exists(ctx, tx, `SELECT 1 FROM workspaces WHERE id = $1 AND generation = $2 AND state <> $3`+tx.forUpdate, p.Workspace, p.Generation, StateDeleted)
-			if err == nil && more {
-				more, err = indexBatch(ctx, tx, p)
+		var indexed int
+		err = d.tx(ctx, func(tx *txn) error {
+			indexed = 0
+			live, err := exists(ctx, tx, `SELECT 1 FROM workspaces WHERE id = $1 AND generation = $2 AND state <> $3`+tx.forUpdate, p.Workspace, p.Generation, StateDeleted)
+			if err == nil && live {
+				indexed, err = indexBatch(ctx, tx, p)
 			}
 			return err
 		})
+		if err == nil {
+			advance(indexed)
+		}
+		more = indexed == maxQueryValues
 	}
 	return err
 }
@@ -61,14 +49,14 @@ func nextUnindexed(ctx context.Context, db querier, p topology.Place) ([]userNam
 		ORDER BY indexed_generation, name LIMIT $3`, p.Workspace, p.Generation, maxQueryValues)
 }
 
-// indexBatch indexes some users of a locked workspace and reports whether more may remain.
-func indexBatch(ctx context.Context, tx *txn, p topology.Place) (more bool, err error) {
+// indexBatch indexes up to maxQueryValues users of a locked workspace and returns their number.
+func indexBatch(ctx context.Context, tx *txn, p topology.Place) (int, error) {
 	users, err := nextUnindexed(ctx, tx, p)
 	if err != nil || len(users) == 0 {
-		return false, err
+		return 0, err
 	}
 	if err := insertPrefixes(ctx, tx, p, users); err != nil {
-		return false, err
+		return 0, err
 	}
 	names := make([]string, len(users))
 	for i, u := range users {
@@ -77,7 +65,7 @@ func indexBatch(ctx context.Context, tx *txn, p topology.Place) (more bool, err 
 	args := []any{p.Workspace, p.Generation}
 	from, and := tx.inList("name", placeholders(&args, names))
 	_, err = tx.ExecContext(ctx, `UPDATE users SET indexed_generation = generation`+from+` WHERE workspace = $1 AND generation = $2`+and, args...)
-	return len(users) == maxQueryValues, err
+	return len(users), err
 }
 
 // indexCopiedUsers updates the search index after PutTable replaced the users in have with those in
@@ -93,7 +81,7 @@ func indexCopiedUsers(ctx context.Context, tx *txn, p topology.Place, have, want
 		}
 	}
 	for {
-		if more, err := indexBatch(ctx, tx, p); err != nil || !more {
+		if n, err := indexBatch(ctx, tx, p); err != nil || n < maxQueryValues {
 			return err
 		}
 	}

@@ -72,7 +72,7 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		if err := foldWorkspaceNames(ctx, tx, p); err != nil {
+		if err := d.foldWorkspaceNames(ctx, tx, p); err != nil {
 			return err
 		}
 		c, err := newUserMatcher(ctx, tx, p, users)

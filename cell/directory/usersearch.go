@@ -18,7 +18,7 @@ func (d *Directory) FindUsers(ctx context.Context, p topology.Place, query strin
 		return nil, nil
 	}
 	if d.watcher != nil { // a process running an older version may share the database
-		if err := d.indexWorkspace(ctx, p); err != nil {
+		if err := d.indexWorkspace(ctx, p, func(int) {}); err != nil {
 			return nil, err
 		}
 	}
