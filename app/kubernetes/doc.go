@@ -1,0 +1,24 @@
+// Package kubernetes implements the tasks that the Helm chart and the Terraform modules run next to
+// Parley's roles: preparing an etcd member's start, issuing certificates into Secrets, and bringing
+// the cluster's members, region and cells in line with a deployment.
+package kubernetes
+
+import (
+	"context"
+	"time"
+)
+
+// retryDelay is the time between two attempts of a task that waits for other pods.
+const retryDelay = 500 * time.Millisecond
+
+// pause waits for retryDelay, and reports whether ctx is still active.
+func pause(ctx context.Context) bool {
+	t := time.NewTimer(retryDelay)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
