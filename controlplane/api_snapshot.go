@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
@@ -26,10 +27,7 @@ func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.Sav
 	if _, _, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.snapshot_save"}); err != nil {
 		return err
 	}
-	var s *state.State
-	a.n.fsm.read(func(now *state.State) {
-		s = now.WithoutSeeds(func(k state.SigningKey) []byte { return tokenKey(k).Public })
-	})
+	s := a.n.exportState()
 	r, w := io.Pipe()
 	go func() { _ = w.CloseWithError(s.Write(w)) }() // CloseWithError always returns nil
 	defer func() { _ = r.Close() }()                 // unblocks the writer
@@ -48,6 +46,14 @@ func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.Sav
 			return err
 		}
 	}
+}
+
+// exportState returns a copy of the state without private keys.
+func (n *Node) exportState() (s *state.State) {
+	n.fsm.read(func(now *state.State) {
+		s = now.WithoutSeeds(func(k state.SigningKey) []byte { return tokenKey(k).Public })
+	})
+	return s
 }
 
 // snapshotBytesMax limits the size of an uploaded snapshot. A million workspaces take about 400 MB.
@@ -184,6 +190,13 @@ func removeRestoreFiles(dir string) error {
 // restoreIndexGap is the distance from the end of the log to the index of a restored state. Entries
 // proposed before Raft installs the snapshot must fit in the gap.
 const restoreIndexGap = 1 << 16
+
+// markRestored prepares a recovered state for installation after a log that ends at lastIndex. It
+// skips the index ahead and makes the next leader reconcile with the cells.
+func markRestored(s *state.State, lastIndex uint64, now time.Time) {
+	s.BeginReconciliation(now.UnixMicro(), "a recovery from lost quorum")
+	s.Index = max(s.Index, lastIndex) + restoreIndexGap
+}
 
 // restore installs s on all nodes, at an index higher than any used by this cluster or by the
 // snapshot's source. Watchers and publishers therefore see the index advance, and no object version

@@ -23,6 +23,7 @@ func (a *API) registerInternal(mux *http.ServeMux) {
 	mux.HandleFunc("PUT "+cellapi.PathWorkspaces+"/{id}", a.putWorkspace)
 	mux.HandleFunc("GET "+cellapi.PathWorkspaces, a.listWorkspaces)
 	mux.HandleFunc("GET "+cellapi.PathKeys, a.listKeys)
+	mux.HandleFunc("GET "+cellapi.PathInventory, a.listInventory)
 }
 
 func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {

@@ -31,6 +31,8 @@ type control struct {
 	headroom   *float64          // the placement policy's headroom
 	refuses    string            // if set, every cell rejects workspaces with this reason
 	atOnce     int               // peak number of concurrent moves
+
+	contents map[string]*controlv1.GetCellContentsResponse // what cells report; empty by default
 }
 
 func (c *control) cell(id, region string, most int64) *control {
@@ -77,6 +79,13 @@ func (c *control) GetCell(_ context.Context, r *connect.Request[controlv1.GetCel
 		return connect.NewResponse(&controlv1.GetCellResponse{Cell: at}), nil
 	}
 	return nil, refuse(connect.CodeNotFound, "there is no cell %q", r.Msg.GetId())
+}
+
+func (c *control) GetCellContents(_ context.Context, r *connect.Request[controlv1.GetCellContentsRequest]) (*connect.Response[controlv1.GetCellContentsResponse], error) {
+	if contents := c.contents[r.Msg.GetCell()]; contents != nil {
+		return connect.NewResponse(contents), nil
+	}
+	return connect.NewResponse(&controlv1.GetCellContentsResponse{}), nil
 }
 
 func (c *control) GetRegion(_ context.Context, r *connect.Request[controlv1.GetRegionRequest]) (*connect.Response[controlv1.GetRegionResponse], error) {

@@ -90,7 +90,8 @@ const pollInterval = 100 * time.Millisecond
 
 // Run cordons the cells being drained and moves all workspaces, one source cell at a time. It calls
 // progress, never concurrently, for each completed or aborted move. When ctx is done it starts no
-// more moves. Running moves continue, and planning the same drain again picks them up.
+// more moves. Running moves continue, and planning the same drain again picks them up. A
+// drain succeeds only if the drained cells confirm that they are empty.
 func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv1.Migration)) error {
 	if err := p.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
 		return err
@@ -120,9 +121,11 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 		return ctx.Err()
 	case len(r.errs) > 0:
 		return &Halt{r.errs}
-	default:
-		return nil
 	}
+	if err := p.checkSources(ctx, false); err != nil {
+		return &Halt{[]error{err}}
+	}
+	return nil
 }
 
 // moveRequest builds the request that starts a workspace's move.

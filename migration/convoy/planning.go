@@ -77,6 +77,9 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	if err := p.checkCapacity(); err != nil {
 		return nil, err
 	}
+	if err := p.checkSources(ctx, len(p.Moves) > 0); err != nil {
+		return nil, err
+	}
 	return p.Plan, nil
 }
 

@@ -21,10 +21,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// RestoreReport describes the effects of a snapshot restore beyond replacing the state.
 type RestoreReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if the replaced state knew what was revoked after the snapshot. If false, the operator
+	// must repeat the revocations of operator tokens.
+	RevocationsKnown bool `protobuf:"varint,1,opt,name=revocations_known,json=revocationsKnown,proto3" json:"revocations_known,omitempty"`
+	// What the restore keeps from the current state, and which revocations it may undo.
+	Findings []*ReconcileFinding `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The reconciliation that the restore started. Not set for a dry run.
+	Reconciliation *Reconciliation `protobuf:"bytes,3,opt,name=reconciliation,proto3" json:"reconciliation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreReport) Reset() {
@@ -57,15 +65,188 @@ func (*RestoreReport) Descriptor() ([]byte, []int) {
 	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *RestoreReport) GetRevocationsKnown() bool {
+	if x != nil {
+		return x.RevocationsKnown
+	}
+	return false
+}
+
+func (x *RestoreReport) GetFindings() []*ReconcileFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *RestoreReport) GetReconciliation() *Reconciliation {
+	if x != nil {
+		return x.Reconciliation
+	}
+	return nil
+}
+
+// Reconciliation is the progress or result of correcting the control plane's records from the cells.
+type Reconciliation struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Reason    string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	StartedUs int64                  `protobuf:"varint,2,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`
+	// 0 while the reconciliation is pending.
+	FinishedUs int64 `protobuf:"varint,3,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`
+	// What the reconciliation is waiting for, with the cause.
+	Waiting  []string            `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Findings []*ReconcileFinding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Number of findings that are not listed.
+	Omitted       int64 `protobuf:"varint,6,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reconciliation) Reset() {
+	*x = Reconciliation{}
+	mi := &file_parley_control_v1_restore_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reconciliation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reconciliation) ProtoMessage() {}
+
+func (x *Reconciliation) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_restore_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reconciliation.ProtoReflect.Descriptor instead.
+func (*Reconciliation) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Reconciliation) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Reconciliation) GetStartedUs() int64 {
+	if x != nil {
+		return x.StartedUs
+	}
+	return 0
+}
+
+func (x *Reconciliation) GetFinishedUs() int64 {
+	if x != nil {
+		return x.FinishedUs
+	}
+	return 0
+}
+
+func (x *Reconciliation) GetWaiting() []string {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Reconciliation) GetFindings() []*ReconcileFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *Reconciliation) GetOmitted() int64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+// ReconcileFinding is a correction, or a problem that an operator must resolve.
+type ReconcileFinding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The kind and name of the object, for example "workspace acme".
+	Object string `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
+	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// What the operator must do, if anything.
+	Action        string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReconcileFinding) Reset() {
+	*x = ReconcileFinding{}
+	mi := &file_parley_control_v1_restore_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReconcileFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReconcileFinding) ProtoMessage() {}
+
+func (x *ReconcileFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_restore_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReconcileFinding.ProtoReflect.Descriptor instead.
+func (*ReconcileFinding) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReconcileFinding) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *ReconcileFinding) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *ReconcileFinding) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
 type GetCellContentsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cell          string                 `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCellContentsRequest) Reset() {
 	*x = GetCellContentsRequest{}
-	mi := &file_parley_control_v1_restore_proto_msgTypes[1]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -77,7 +258,7 @@ func (x *GetCellContentsRequest) String() string {
 func (*GetCellContentsRequest) ProtoMessage() {}
 
 func (x *GetCellContentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_restore_proto_msgTypes[1]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -90,18 +271,33 @@ func (x *GetCellContentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellContentsRequest.ProtoReflect.Descriptor instead.
 func (*GetCellContentsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{1}
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GetCellContentsRequest) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
 }
 
 type GetCellContentsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the cell could not be asked. If it is set, the cell must not be considered empty.
+	Unreachable string `protobuf:"bytes,1,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// Number of workspaces whose newest copy is in the cell, and the first 100 of their names.
+	Workspaces int64    `protobuf:"varint,2,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	Names      []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	// The same for those of them that the control plane does not list in this cell.
+	Unlisted      int64    `protobuf:"varint,4,opt,name=unlisted,proto3" json:"unlisted,omitempty"`
+	UnlistedNames []string `protobuf:"bytes,5,rep,name=unlisted_names,json=unlistedNames,proto3" json:"unlisted_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCellContentsResponse) Reset() {
 	*x = GetCellContentsResponse{}
-	mi := &file_parley_control_v1_restore_proto_msgTypes[2]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -113,7 +309,7 @@ func (x *GetCellContentsResponse) String() string {
 func (*GetCellContentsResponse) ProtoMessage() {}
 
 func (x *GetCellContentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_restore_proto_msgTypes[2]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -126,19 +322,56 @@ func (x *GetCellContentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellContentsResponse.ProtoReflect.Descriptor instead.
 func (*GetCellContentsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{2}
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GetCellContentsResponse) GetUnreachable() string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return ""
+}
+
+func (x *GetCellContentsResponse) GetWorkspaces() int64 {
+	if x != nil {
+		return x.Workspaces
+	}
+	return 0
+}
+
+func (x *GetCellContentsResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *GetCellContentsResponse) GetUnlisted() int64 {
+	if x != nil {
+		return x.Unlisted
+	}
+	return 0
+}
+
+func (x *GetCellContentsResponse) GetUnlistedNames() []string {
+	if x != nil {
+		return x.UnlistedNames
+	}
+	return nil
 }
 
 type ReconcileRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Mutation *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	// Only report the pending or most recent reconciliation.
+	StatusOnly    bool `protobuf:"varint,2,opt,name=status_only,json=statusOnly,proto3" json:"status_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReconcileRequest) Reset() {
 	*x = ReconcileRequest{}
-	mi := &file_parley_control_v1_restore_proto_msgTypes[3]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -150,7 +383,7 @@ func (x *ReconcileRequest) String() string {
 func (*ReconcileRequest) ProtoMessage() {}
 
 func (x *ReconcileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_restore_proto_msgTypes[3]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -163,7 +396,7 @@ func (x *ReconcileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileRequest.ProtoReflect.Descriptor instead.
 func (*ReconcileRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReconcileRequest) GetMutation() *Mutation {
@@ -173,16 +406,25 @@ func (x *ReconcileRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *ReconcileRequest) GetStatusOnly() bool {
+	if x != nil {
+		return x.StatusOnly
+	}
+	return false
+}
+
 type ReconcileResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	// Not set if status_only is true and no reconciliation has run.
+	Reconciliation *Reconciliation `protobuf:"bytes,2,opt,name=reconciliation,proto3" json:"reconciliation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReconcileResponse) Reset() {
 	*x = ReconcileResponse{}
-	mi := &file_parley_control_v1_restore_proto_msgTypes[4]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -194,7 +436,7 @@ func (x *ReconcileResponse) String() string {
 func (*ReconcileResponse) ProtoMessage() {}
 
 func (x *ReconcileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_restore_proto_msgTypes[4]
+	mi := &file_parley_control_v1_restore_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -207,7 +449,7 @@ func (x *ReconcileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcileResponse.ProtoReflect.Descriptor instead.
 func (*ReconcileResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{4}
+	return file_parley_control_v1_restore_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReconcileResponse) GetDone() *Done {
@@ -217,18 +459,52 @@ func (x *ReconcileResponse) GetDone() *Done {
 	return nil
 }
 
+func (x *ReconcileResponse) GetReconciliation() *Reconciliation {
+	if x != nil {
+		return x.Reconciliation
+	}
+	return nil
+}
+
 var File_parley_control_v1_restore_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_restore_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/restore.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\x0f\n" +
-	"\rRestoreReport\"\x18\n" +
-	"\x16GetCellContentsRequest\"\x19\n" +
-	"\x17GetCellContentsResponse\"K\n" +
+	"\x1fparley/control/v1/restore.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xc8\x01\n" +
+	"\rRestoreReport\x12+\n" +
+	"\x11revocations_known\x18\x01 \x01(\bR\x10revocationsKnown\x12?\n" +
+	"\bfindings\x18\x02 \x03(\v2#.parley.control.v1.ReconcileFindingR\bfindings\x12I\n" +
+	"\x0ereconciliation\x18\x03 \x01(\v2!.parley.control.v1.ReconciliationR\x0ereconciliation\"\xdd\x01\n" +
+	"\x0eReconciliation\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"started_us\x18\x02 \x01(\x03R\tstartedUs\x12\x1f\n" +
+	"\vfinished_us\x18\x03 \x01(\x03R\n" +
+	"finishedUs\x12\x18\n" +
+	"\awaiting\x18\x04 \x03(\tR\awaiting\x12?\n" +
+	"\bfindings\x18\x05 \x03(\v2#.parley.control.v1.ReconcileFindingR\bfindings\x12\x18\n" +
+	"\aomitted\x18\x06 \x01(\x03R\aomitted\"Z\n" +
+	"\x10ReconcileFinding\x12\x16\n" +
+	"\x06object\x18\x01 \x01(\tR\x06object\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\",\n" +
+	"\x16GetCellContentsRequest\x12\x12\n" +
+	"\x04cell\x18\x01 \x01(\tR\x04cell\"\xb4\x01\n" +
+	"\x17GetCellContentsResponse\x12 \n" +
+	"\vunreachable\x18\x01 \x01(\tR\vunreachable\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x02 \x01(\x03R\n" +
+	"workspaces\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\x12\x1a\n" +
+	"\bunlisted\x18\x04 \x01(\x03R\bunlisted\x12%\n" +
+	"\x0eunlisted_names\x18\x05 \x03(\tR\runlistedNames\"l\n" +
 	"\x10ReconcileRequest\x127\n" +
-	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"@\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x1f\n" +
+	"\vstatus_only\x18\x02 \x01(\bR\n" +
+	"statusOnly\"\x8b\x01\n" +
 	"\x11ReconcileResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04doneB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12I\n" +
+	"\x0ereconciliation\x18\x02 \x01(\v2!.parley.control.v1.ReconciliationR\x0ereconciliationB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_restore_proto_rawDescOnce sync.Once
@@ -242,24 +518,30 @@ func file_parley_control_v1_restore_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_restore_proto_rawDescData
 }
 
-var file_parley_control_v1_restore_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_parley_control_v1_restore_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_parley_control_v1_restore_proto_goTypes = []any{
 	(*RestoreReport)(nil),           // 0: parley.control.v1.RestoreReport
-	(*GetCellContentsRequest)(nil),  // 1: parley.control.v1.GetCellContentsRequest
-	(*GetCellContentsResponse)(nil), // 2: parley.control.v1.GetCellContentsResponse
-	(*ReconcileRequest)(nil),        // 3: parley.control.v1.ReconcileRequest
-	(*ReconcileResponse)(nil),       // 4: parley.control.v1.ReconcileResponse
-	(*Mutation)(nil),                // 5: parley.control.v1.Mutation
-	(*Done)(nil),                    // 6: parley.control.v1.Done
+	(*Reconciliation)(nil),          // 1: parley.control.v1.Reconciliation
+	(*ReconcileFinding)(nil),        // 2: parley.control.v1.ReconcileFinding
+	(*GetCellContentsRequest)(nil),  // 3: parley.control.v1.GetCellContentsRequest
+	(*GetCellContentsResponse)(nil), // 4: parley.control.v1.GetCellContentsResponse
+	(*ReconcileRequest)(nil),        // 5: parley.control.v1.ReconcileRequest
+	(*ReconcileResponse)(nil),       // 6: parley.control.v1.ReconcileResponse
+	(*Mutation)(nil),                // 7: parley.control.v1.Mutation
+	(*Done)(nil),                    // 8: parley.control.v1.Done
 }
 var file_parley_control_v1_restore_proto_depIdxs = []int32{
-	5, // 0: parley.control.v1.ReconcileRequest.mutation:type_name -> parley.control.v1.Mutation
-	6, // 1: parley.control.v1.ReconcileResponse.done:type_name -> parley.control.v1.Done
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 0: parley.control.v1.RestoreReport.findings:type_name -> parley.control.v1.ReconcileFinding
+	1, // 1: parley.control.v1.RestoreReport.reconciliation:type_name -> parley.control.v1.Reconciliation
+	2, // 2: parley.control.v1.Reconciliation.findings:type_name -> parley.control.v1.ReconcileFinding
+	7, // 3: parley.control.v1.ReconcileRequest.mutation:type_name -> parley.control.v1.Mutation
+	8, // 4: parley.control.v1.ReconcileResponse.done:type_name -> parley.control.v1.Done
+	1, // 5: parley.control.v1.ReconcileResponse.reconciliation:type_name -> parley.control.v1.Reconciliation
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_restore_proto_init() }
@@ -274,7 +556,7 @@ func file_parley_control_v1_restore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_restore_proto_rawDesc), len(file_parley_control_v1_restore_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

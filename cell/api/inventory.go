@@ -1,0 +1,34 @@
+package api
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// listInventory serves cellapi.PathInventory. It reads the database, not the cache, because the
+// control plane decides ownership from the result.
+func (a *API) listInventory(w http.ResponseWriter, r *http.Request) {
+	if err := requireRole(r, pki.RoleControl); err != nil {
+		problem.Write(w, err)
+		return
+	}
+	rows, err := a.directory.Workspaces(r.Context(), topology.WorkspaceID(r.URL.Query().Get("after")), cellapi.InventoryPage)
+	if err != nil {
+		problem.Write(w, err)
+		return
+	}
+	out := make([]cellapi.Holding, len(rows))
+	for i, row := range rows {
+		out[i] = cellapi.Holding{
+			Workspace: row.ID, Slug: row.Slug, Name: row.Name, State: string(row.State), Epoch: row.Epoch, Generation: row.Generation,
+			Move: row.Move, Owner: row.Owner, Reader: row.Reader, Reading: row.Reading,
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(out) // fails only if the peer has disconnected
+}

@@ -1,0 +1,173 @@
+package controlplane
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/migration/convoy"
+	"parley/regions"
+)
+
+var (
+	// errNoInventory indicates a cell from before cellapi.PathInventory.
+	errNoInventory = errors.New("its build cannot list its workspaces; upgrade it")
+	errNoGateway   = errors.New("it has no registered gateway")
+)
+
+// inventoryPageBytesMax limits one page of a cell's inventory.
+const inventoryPageBytesMax = 4 << 20
+
+// cellClient returns the client for requests to cells.
+func (l *leader) cellClient() (*http.Client, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.orders == nil {
+		return nil, errNotLeader(nil)
+	}
+	return l.orders.client, nil
+}
+
+// cellInventory asks a cell for all its workspace rows. An older cell reports only the ID and epoch
+// of its open workspaces.
+func (l *leader) cellInventory(ctx context.Context, cell string) ([]cellapi.Holding, error) {
+	web, err := l.cellClient()
+	if err != nil {
+		return nil, err
+	}
+	_, gateways, _, _ := l.liveEndpoints()
+	rows, err := listHoldings(ctx, web, gateways[topology.CellID(cell)], cellapi.PathInventory)
+	if errors.Is(err, errNoInventory) {
+		rows, err = listHoldings(ctx, web, gateways[topology.CellID(cell)], cellapi.PathWorkspaces)
+		for i := range rows {
+			rows[i].State = cellapi.StateOpen
+		}
+	}
+	return rows, err
+}
+
+// listHoldings reads all pages of path from the first gateway that serves them.
+func listHoldings(ctx context.Context, web *http.Client, gateways []regions.Gateway, path string) (rows []cellapi.Holding, err error) {
+	err = errNoGateway
+	for _, g := range gateways {
+		rows = nil
+		for after := topology.WorkspaceID(""); ; after = rows[len(rows)-1].Workspace {
+			var page []cellapi.Holding
+			if page, err = getHoldings(ctx, web, g, path+"?after="+url.QueryEscape(string(after))); err != nil {
+				break
+			}
+			if rows = append(rows, page...); len(page) < cellapi.InventoryPage {
+				return rows, nil
+			}
+			if rows[len(rows)-1].Workspace == after {
+				return nil, problem.New(problem.Internal, "gateway %s repeated a page of its workspaces", g.ID)
+			}
+		}
+	}
+	return nil, err
+}
+
+func getHoldings(ctx context.Context, web *http.Client, g regions.Gateway, path string) (page []cellapi.Holding, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+g.APIAddr+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	res, err := web.Do(req)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "gateway %s did not respond", g.ID)
+	}
+	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading
+	if err := verifyResponder(res, g.Cell); err != nil {
+		return nil, err
+	}
+	switch res.StatusCode {
+	case http.StatusOK:
+		err = json.NewDecoder(io.LimitReader(res.Body, inventoryPageBytesMax)).Decode(&page)
+		return page, err
+	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnauthorized, http.StatusForbidden: // an older cell treats the path as a client request
+		return nil, errNoInventory
+	default:
+		return nil, problem.New(problem.Unavailable, "gateway %s returned %s", g.ID, res.Status)
+	}
+}
+
+// causeText returns the part of an error that is suitable for an operator.
+func causeText(err error) string {
+	if p, ok := errors.AsType[*problem.Error](err); ok {
+		return p.Msg
+	}
+	return err.Error()
+}
+
+// cellContentsNamesMax limits the names in a GetCellContentsResponse.
+const cellContentsNamesMax = 100
+
+// GetCellContents implements ControlService.
+func (a *api) GetCellContents(ctx context.Context, r *connect.Request[controlv1.GetCellContentsRequest]) (*connect.Response[controlv1.GetCellContentsResponse], error) {
+	out, err := a.cellContents(ctx, r.Msg.GetCell())
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(out), nil
+}
+
+func (a *api) cellContents(ctx context.Context, id string) (*controlv1.GetCellContentsResponse, error) {
+	err := a.n.linearizable()
+	if err == nil {
+		a.n.fsm.read(func(s *state.State) { err = s.CheckReconciled() })
+	}
+	if err == nil {
+		_, err = a.n.lead.cellClient()
+	}
+	if err != nil {
+		return nil, err
+	}
+	cell, err := a.cell(id)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := a.n.lead.cellInventory(ctx, id)
+	neverRan := errors.Is(err, errNoGateway) && cell.Store == ""
+	if err != nil && !neverRan {
+		return &controlv1.GetCellContentsResponse{Unreachable: causeText(err)}, nil
+	}
+	var all, unlisted []string
+	a.n.fsm.read(func(s *state.State) {
+		for _, h := range rows {
+			name, newest, listed := s.Classify(id, h)
+			if newest {
+				all = append(all, name)
+			}
+			if newest && !listed {
+				unlisted = append(unlisted, name)
+			}
+		}
+	})
+	slices.Sort(all)
+	slices.Sort(unlisted)
+	return &controlv1.GetCellContentsResponse{
+		Workspaces: int64(len(all)), Names: all[:min(len(all), cellContentsNamesMax)],
+		Unlisted: int64(len(unlisted)), UnlistedNames: unlisted[:min(len(unlisted), cellContentsNamesMax)],
+	}, nil
+}
+
+// checkCellEmpty returns an error unless the cell itself confirms that it does not have the newest
+// copy of any workspace.
+func (a *api) checkCellEmpty(ctx context.Context, cell string) error {
+	contents, err := a.cellContents(ctx, cell)
+	if err != nil {
+		return err
+	}
+	return convoy.CheckEmpty(cell, contents)
+}

@@ -1,0 +1,37 @@
+package cellapi
+
+import "parley/internal/topology"
+
+// PathInventory lists every workspace row of a cell, in any state, as an array of Holding. It is
+// paginated by ID with ?after=, and a page shorter than InventoryPage is the last.
+const PathInventory = "/internal/v1/inventory"
+
+// InventoryPage is the number of rows in a full page of PathInventory.
+const InventoryPage = 1000
+
+// Workspace states that only a move sets.
+const (
+	StateCopy    = "copy"
+	StateClosing = "closing"
+	StateFenced  = "fenced"
+	StateMoved   = "moved"
+)
+
+// Holding is a cell's record of one workspace.
+type Holding struct {
+	Workspace  topology.WorkspaceID `json:"workspace"`
+	Slug       string               `json:"slug"`
+	Name       string               `json:"name"`
+	State      string               `json:"state"`
+	Epoch      topology.Epoch       `json:"epoch"`
+	Generation topology.Generation  `json:"generation"`        // 0 if the cell has dropped its copy
+	Move       topology.Move        `json:"move,omitempty"`    // the latest move that changed the row
+	Owner      topology.CellID      `json:"owner,omitempty"`   // the owning cell, if it is another one
+	Reader     topology.CellID      `json:"reader,omitempty"`  // the target of the latest move out of this cell
+	Reading    topology.Move        `json:"reading,omitempty"` // that move
+}
+
+// Owns reports whether the cell serves the workspace, or has paused it for a cutover.
+func (h Holding) Owns() bool {
+	return h.State == StateOpen || h.State == StateClosing || h.State == StateFenced
+}

@@ -1,0 +1,52 @@
+package convoy
+
+import (
+	"context"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+)
+
+// CheckEmpty returns a Conflict error with a remedy unless contents shows that the cell is empty.
+func CheckEmpty(cell string, contents *controlv1.GetCellContentsResponse) error {
+	switch {
+	case contents.GetUnreachable() != "":
+		return problem.New(problem.Conflict, "cannot confirm that cell %s is empty: %s; start the cell or, if it is permanently lost, run: parley cell remove-lost %s", cell, contents.GetUnreachable(), cell)
+	case contents.GetUnlisted() > 0:
+		return problem.New(problem.Conflict, "cell %s stores %d workspace(s) that the control plane does not list there (%s); to correct the records, run: parley raft reconcile",
+			cell, contents.GetUnlisted(), firstNames(contents.GetUnlistedNames()))
+	case contents.GetWorkspaces() > 0:
+		return problem.New(problem.Conflict, "cell %s still stores %d workspace(s) (%s); run: parley cell drain %s", cell, contents.GetWorkspaces(), firstNames(contents.GetNames()), cell)
+	default:
+		return nil
+	}
+}
+
+func firstNames(names []string) string {
+	if len(names) > maxListed {
+		return strings.Join(names[:maxListed], ", ") + " and others"
+	}
+	return strings.Join(names, ", ")
+}
+
+// checkSources asks the drained cells what they store. If the drain has moves left, it fails only
+// for workspaces that those moves would leave behind.
+func (p *Plan) checkSources(ctx context.Context, movesLeft bool) error {
+	for _, cell := range p.sources {
+		r, err := p.Client.GetCellContents(ctx, connect.NewRequest(&controlv1.GetCellContentsRequest{Cell: cell}))
+		// An older control plane lacks the RPC, and denies unknown RPCs to tokens with limited scopes.
+		if code := connect.CodeOf(err); code == connect.CodeUnimplemented || code == connect.CodePermissionDenied {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := CheckEmpty(cell, r.Msg); err != nil && (!movesLeft || r.Msg.GetUnlisted() > 0) {
+			return err
+		}
+	}
+	return nil
+}
