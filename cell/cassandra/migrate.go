@@ -15,6 +15,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"parley/internal/problem"
+	progresslog "parley/internal/progress"
 )
 
 //go:embed migrations/*.cql
@@ -107,12 +108,14 @@ func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error
 	if have > len(all) {
 		return errSchemaTooNew(cfg.Keyspace, have, len(all))
 	}
-	unlock, err := m.lock(ctx, len(all))
-	if err != nil || unlock == nil {
-		return err
-	}
-	defer unlock()
-	return m.run(ctx, all)
+	return progresslog.Run(log.With("from", have, "to", len(all)), "Cassandra schema", 0, func(func(int)) error {
+		unlock, err := m.lock(ctx, len(all))
+		if err != nil || unlock == nil {
+			return err
+		}
+		defer unlock()
+		return m.run(ctx, all)
+	})
 }
 
 // adminSession opens a session for schema changes.

@@ -4,12 +4,14 @@ package upgrade
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"parley/cell/purge"
 	"parley/cell/search"
+	"parley/internal/progress"
 	"parley/internal/topology"
 )
 
@@ -22,6 +24,7 @@ type Store interface {
 // Index combines the new index with the old one until the migration finishes.
 type Index struct {
 	Store
+	Log *slog.Logger // receives the progress of Finish; New sets one that discards it
 
 	old      Store
 	finished atomic.Bool // the old index is no longer used
@@ -30,7 +33,9 @@ type Index struct {
 var _ Store = (*Index)(nil)
 
 // New returns an Index that reads from both indexes and writes to the new one.
-func New(index, old Store) *Index { return &Index{Store: index, old: old} }
+func New(index, old Store) *Index {
+	return &Index{Store: index, Log: slog.New(slog.DiscardHandler), old: old}
+}
 
 // Find implements search.Index by merging the hits of both indexes. Hits from the old index may be
 // stale, as with any lagging index.
@@ -113,11 +118,14 @@ func (x *Index) EachIndexed(ctx context.Context, found func(topology.ChannelRef)
 }
 
 // Finish rebuilds each workspace generation of the old index in the new one and then deletes it
-// from the old one. The caller should retry after an error.
+// from the old one. The caller should retry after an error. A retry, also after a crash, skips the
+// generations that are complete.
 func (x *Index) Finish(ctx context.Context, rebuild func(context.Context, topology.Place) error) error {
 	var places []topology.Place
+	seen := map[topology.Place]bool{}
 	err := x.old.EachIndexed(ctx, func(ch topology.ChannelRef) error {
-		if !slices.Contains(places, ch.Place) {
+		if !seen[ch.Place] {
+			seen[ch.Place] = true
 			places = append(places, ch.Place)
 		}
 		return nil
@@ -125,14 +133,17 @@ func (x *Index) Finish(ctx context.Context, rebuild func(context.Context, topolo
 	if err != nil {
 		return err
 	}
-	for _, p := range places {
-		if err := rebuild(ctx, p); err != nil {
-			return err
+	return progress.Run(x.Log, "search index of each workspace", len(places), func(advance func(int)) error {
+		for _, p := range places {
+			if err := rebuild(ctx, p); err != nil {
+				return err
+			}
+			if err := x.old.ForgetDocs(ctx, p, nil); err != nil {
+				return err
+			}
+			advance(1)
 		}
-		if err := x.old.ForgetDocs(ctx, p, nil); err != nil {
-			return err
-		}
-	}
-	x.finished.Store(true)
-	return nil
+		x.finished.Store(true)
+		return nil
+	})
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +61,8 @@ func TestFinish(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := upgrade.New(index, old)
+	var log strings.Builder
+	x.Log = slog.New(slog.NewTextHandler(&log, nil))
 	all := func(when string) {
 		t.Helper()
 		for _, ws := range []topology.WorkspaceID{"W0", "W1"} {
@@ -104,6 +108,9 @@ func TestFinish(t *testing.T) {
 		t.Fatal(err)
 	}
 	all("after")
+	if !strings.Contains(log.String(), `finished" step="search index of each workspace" total=1 `) {
+		t.Errorf("the retry should log that it rebuilt the one remaining workspace:\n%s", &log)
+	}
 	err := old.EachIndexed(t.Context(), func(ch topology.ChannelRef) error { return fmt.Errorf("%v is left", ch) })
 	if err != nil {
 		t.Errorf("in the old index: %v", err)
