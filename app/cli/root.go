@@ -84,7 +84,7 @@ func newRoot() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand())
+	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand(), kubernetesCommand())
 	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
 	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), retentionCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
 	addExamples(root)
