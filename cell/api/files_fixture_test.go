@@ -21,6 +21,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/throttle"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -34,6 +35,8 @@ type fileFixture struct {
 	blobs     *faultyBlobs
 	commits   *faultyChannels
 	fileClock atomic.Int64 // offset from the real time
+
+	usersPosting atomic.Bool // throttles downloads
 }
 
 func (c *cell) addFiles(deps *api.Deps, db *pebbledb.DB) {
@@ -42,7 +45,8 @@ func (c *cell) addFiles(deps *api.Deps, db *pebbledb.DB) {
 	c.blobs, c.commits = &faultyBlobs{Store: dir}, &faultyChannels{Channels: deps.Channels}
 	c.files = files.New(files.Config{FileBytesMax: testFileBytesMax, QuotaBytes: 4 * testFileBytesMax}, files.Deps{
 		Directory: c.cached, Blobs: c.blobs, Channels: c.commits, Changes: worker.FromLog(db.Log()), Log: deps.Log,
-		Now: func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) },
+		Now:     func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) },
+		Limiter: throttle.New(func() bool { return !c.usersPosting.Load() }),
 	})
 	deps.Files = c.files
 }
