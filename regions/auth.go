@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -35,7 +34,7 @@ func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []
 	if !slices.ContainsFunc(holders, func(h Holder) bool { return h.Role == pki.RoleControl }) {
 		return problem.Field("certs", "must include a control node's certificate, which is needed to publish routes")
 	}
-	c, err := dial(endpoints, conf, network.Network{})
+	c, err := dialOneCluster(ctx, endpoints, conf)
 	if err != nil {
 		return err
 	}
@@ -62,12 +61,35 @@ func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []
 
 // Unguard disables access control, so that any client with a valid certificate can write every key.
 func Unguard(ctx context.Context, endpoints []string, conf *tls.Config) error {
-	c, err := dial(endpoints, conf, network.Network{})
+	c, err := dialOneCluster(ctx, endpoints, conf)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // the request has finished
 	return ignoreExists(c.AuthDisable(ctx))
+}
+
+// dialOneCluster connects to the endpoints that can serve requests. It fails if they belong to
+// different etcd clusters, because each cluster would receive only some of the changes.
+func dialOneCluster(ctx context.Context, endpoints []string, conf *tls.Config) (*clientv3.Client, error) {
+	if err := checkEndpoints(endpoints); err != nil {
+		return nil, err
+	}
+	d := dialer{tls: conf}
+	states := d.survey(ctx, endpoints, 0)
+	if split := describeSplit(states); split != "" {
+		return nil, problem.New(problem.Conflict, "nothing was changed, because %s; %s", split, splitRemedy)
+	}
+	var serving []string
+	for _, s := range states {
+		if s.err == nil {
+			serving = append(serving, s.endpoint)
+		}
+	}
+	if len(serving) == 0 {
+		return nil, problem.Wrap(states[0].err, problem.Unavailable, "cannot read from the region's etcd at %s: %v", states[0].endpoint, states[0].err)
+	}
+	return dial(serving, d.tls, d.net)
 }
 
 // ignoreExists wraps the error of an etcd auth request, treating "already exists" as success.

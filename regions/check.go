@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -23,20 +24,24 @@ const minEtcdVersion = "3.4"
 
 // Check runs a read-only diagnosis of each etcd endpoint. It separates unavailable endpoints from
 // faults that an operator must fix, such as an endpoint that is not etcd or that rejects the
-// certificate.
+// certificate, or endpoints that belong to different etcd clusters.
 func Check(ctx context.Context, endpoints []string, conf *tls.Config) (unavailable, faults []error) {
-	errs := make([]error, len(endpoints))
+	states := make([]endpointState, len(endpoints))
 	var all sync.WaitGroup
 	for i, e := range endpoints {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 			defer cancel()
-			errs[i] = checkEndpoint(ctx, e, conf)
+			states[i].endpoint = e
+			states[i].cluster, states[i].err = checkEndpoint(ctx, e, conf)
 		})
 	}
 	all.Wait()
-	for _, err := range errs {
-		switch {
+	if split := describeSplit(states); split != "" {
+		faults = append(faults, problem.New(problem.Invalid, "%s; %s", split, splitRemedy))
+	}
+	for _, s := range states {
+		switch err := s.err; {
 		case err == nil:
 		case problem.Is(err, problem.Unavailable):
 			unavailable = append(unavailable, err)
@@ -47,13 +52,14 @@ func Check(ctx context.Context, endpoints []string, conf *tls.Config) (unavailab
 	return unavailable, faults
 }
 
-func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error {
+// checkEndpoint diagnoses one endpoint and returns its etcd cluster ID, or 0 if it is unknown.
+func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) (uint64, error) {
 	if err := checkConnection(ctx, endpoint, conf); err != nil {
-		return err
+		return 0, err
 	}
 	client, err := dial([]string{endpoint}, conf, network.Network{})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { _ = client.Close() }() // the request has finished
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -61,11 +67,15 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 	resp, err := client.Status(ctx, endpoint)
 	switch {
 	case err == nil:
+		return resp.Header.GetClusterId(), checkStatus(endpoint, resp)
 	case status.Code(err) == codes.Unimplemented:
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: the server is not etcd; specify etcd's client port", endpoint)
+		return 0, problem.Wrap(err, problem.Invalid, "etcd at %s: the server is not etcd; specify etcd's client port", endpoint)
 	default:
-		return problem.Wrap(err, problem.Unavailable, "etcd at %s: status request failed; does the cluster have a quorum?", endpoint)
+		return 0, problem.Wrap(err, problem.Unavailable, "etcd at %s: status request failed; does the cluster have a quorum?", endpoint)
 	}
+}
+
+func checkStatus(endpoint string, resp *clientv3.StatusResponse) error {
 	if older(resp.Version, minEtcdVersion) {
 		return problem.New(problem.Unsupported, "etcd at %s: version %s is not supported; %s or later is required", endpoint, resp.Version, minEtcdVersion)
 	}
@@ -83,10 +93,7 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 // checkConnection connects directly to diagnose the errors that the etcd client would silently
 // retry.
 func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) error {
-	addr := endpoint
-	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
-		addr = rest
-	}
+	addr := hostPort(endpoint)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)

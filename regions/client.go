@@ -2,36 +2,52 @@ package regions
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"parley/internal/network"
+	"google.golang.org/grpc"
 )
 
 // client is an etcd client that fails over quickly from a hung member. gRPC pings are at least 10 s
 // apart, so they take 12 s to detect a member that accepts connections but does not respond, while
 // leases last only 5 s. Callers therefore report timeouts, and the client replaces its connection.
 // The new connection uses only members that complete a handshake.
+//
+// The client uses one etcd cluster at a time, even if its endpoints reach several (see supervise).
 type client struct {
-	endpoints []string
-	conf      *tls.Config
-	via       network.Network
+	clientConfig
 
-	mu            sync.Mutex
+	surveyed   chan struct{} // closed after the first survey
+	resurvey   chan struct{} // capacity 1; requests a survey
+	holdLeases atomic.Bool   // rejects new leases until the owner of etcd has been checked
+	stop       context.CancelFunc
+	tasks      sync.WaitGroup // supervise, and the goroutines that close replaced connections
+	closed     chan struct{}
+
+	mu            sync.Mutex // also guards learned and affinity
 	conn          *connection
+	excluded      map[string]bool // endpoints of learners and of other clusters
 	lastReconnect time.Time
-	draining      sync.WaitGroup // goroutines that close replaced connections
-	closed        chan struct{}
+}
+
+type clientConfig struct {
+	dialer     dialer
+	configured []string // endpoints from the configuration
+	learned    []string // endpoints published by the control plane
+	affinity   affinity
+	split      *atomic.Bool // set while the endpoints reach several clusters
+	log        *slog.Logger
 }
 
 // connection is a connection to all members. When it is replaced, its streams must resume on the
 // new one.
 type connection struct {
 	*clientv3.Client
+	cluster  atomic.Uint64 // etcd cluster ID; set by a survey or by the first response
 	replaced chan struct{} // closed when a newer connection takes over
 }
 
@@ -44,16 +60,29 @@ const (
 	connDrainTimeout = syncRequestTimeout
 )
 
-func newClient(endpoints []string, conf *tls.Config, via network.Network) (*client, error) {
-	first, err := dial(endpoints, conf, via)
-	if err != nil {
+func newClient(cfg clientConfig) (*client, error) {
+	c := &client{clientConfig: cfg, surveyed: make(chan struct{}), resurvey: make(chan struct{}, 1), closed: make(chan struct{})}
+	var err error
+	if c.conn, err = c.connect(c.candidates(), 0); err != nil {
 		return nil, err
 	}
-	return &client{endpoints: endpoints, conf: conf, via: via, conn: &connection{first, make(chan struct{})}, closed: make(chan struct{})}, nil
+	ctx, stop := context.WithCancel(context.Background())
+	c.stop = stop
+	c.tasks.Go(func() { c.supervise(ctx) })
+	return c, nil
 }
 
-// current returns the active connection.
+func (c *client) connect(endpoints []string, cluster uint64) (conn *connection, err error) {
+	conn = &connection{replaced: make(chan struct{})}
+	conn.cluster.Store(cluster)
+	conn.Client, err = dial(endpoints, c.dialer.tls, c.dialer.net, grpc.WithChainUnaryInterceptor(c.intercept(conn)))
+	return conn, err
+}
+
+// current returns the active connection. It waits for the first survey, which takes at most
+// callTimeout.
 func (c *client) current() *connection {
+	<-c.surveyed
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn
@@ -64,23 +93,35 @@ func (c *client) current() *connection {
 func (c *client) reportTimeout(conn *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn != conn || time.Since(c.lastReconnect) < minReconnectInterval || c.isClosed() {
+	if c.conn != conn || time.Since(c.lastReconnect) < minReconnectInterval {
 		return
 	}
-	next, err := dial(c.endpoints, c.conf, c.via)
-	if err != nil {
-		return // unreachable: the first dial succeeded with the same arguments
+	c.lastReconnect = time.Now()
+	c.replace(conn.Endpoints(), conn.cluster.Load())
+	c.requestSurvey()
+}
+
+// replace opens a new connection and drains the old one. The caller must hold c.mu.
+func (c *client) replace(endpoints []string, cluster uint64) {
+	if c.isClosed() {
+		return
 	}
-	c.conn, c.lastReconnect = &connection{next, make(chan struct{})}, time.Now()
-	close(conn.replaced)
-	c.draining.Go(func() {
+	next, err := c.connect(endpoints, cluster)
+	if err != nil {
+		c.log.Error("failed to reconnect to the region's etcd", "err", err)
+		return
+	}
+	old := c.conn
+	c.conn = next
+	close(old.replaced)
+	c.tasks.Go(func() {
 		t := time.NewTimer(connDrainTimeout)
 		defer t.Stop()
 		select {
 		case <-t.C:
 		case <-c.closed:
 		}
-		_ = conn.Close() // no requests remain
+		_ = old.Close() // no requests remain
 	})
 }
 
@@ -92,9 +133,10 @@ func (c *client) checkTimeout(conn *connection, err error) error {
 	return err
 }
 
-// watch streams the events after a revision for the key range [from, end), and resumes across
-// reconnects. The channel is closed when ctx is done or after an error response.
-func (c *client) watch(ctx context.Context, from, end string, after int64) <-chan clientv3.WatchResponse {
+// watch streams the events after a position for the key range [from, end), and resumes across
+// reconnects. The channel is closed when ctx is done, after an error response, or when the etcd
+// cluster changes.
+func (c *client) watch(ctx context.Context, from, end string, after etcdPosition) <-chan clientv3.WatchResponse {
 	out := make(chan clientv3.WatchResponse)
 	go func() { // exits when ctx is done, if not earlier
 		defer close(out)
@@ -105,18 +147,25 @@ func (c *client) watch(ctx context.Context, from, end string, after int64) <-cha
 }
 
 // watchOn watches on one connection and reports whether the watch should resume on a new one.
-func (c *client) watchOn(ctx context.Context, conn *connection, from, end string, after *int64, out chan<- clientv3.WatchResponse) (resume bool) {
+func (c *client) watchOn(ctx context.Context, conn *connection, from, end string, after *etcdPosition, out chan<- clientv3.WatchResponse) (resume bool) {
+	if conn.cluster.Load() != after.cluster {
+		return false
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	events := conn.Watch(ctx, from, clientv3.WithRange(end), clientv3.WithRev(*after+1))
+	events := conn.Watch(ctx, from, clientv3.WithRange(end), clientv3.WithRev(after.revision+1))
 	for {
 		select {
 		case resp, ok := <-events:
 			if !ok {
 				return false
 			}
+			if id := resp.Header.GetClusterId(); id != 0 && id != after.cluster {
+				c.requestSurvey()
+				return false
+			}
 			if n := len(resp.Events); n > 0 {
-				*after = resp.Events[n-1].Kv.ModRevision
+				after.revision = resp.Events[n-1].Kv.ModRevision
 			}
 			select {
 			case out <- resp:
@@ -151,6 +200,7 @@ func (c *client) close() error {
 	}
 	last := c.conn
 	c.mu.Unlock()
-	c.draining.Wait()
+	c.stop()
+	c.tasks.Wait()
 	return last.Close()
 }

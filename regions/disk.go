@@ -126,11 +126,16 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 }
 
 // writeCache atomically replaces the cache at path.
-func writeCache(path string, h header, rs *routes) (err error) {
+func writeCache(path string, h header, rs *routes) error {
+	return replaceFile(path, func(w io.Writer) error { return encodeCache(w, h, rs) })
+}
+
+// replaceFile atomically and durably replaces the file at path with the output of write.
+func replaceFile(path string, write func(io.Writer) error) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), cacheName+".*.tmp")
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
 	if err != nil {
 		return err
 	}
@@ -139,7 +144,7 @@ func writeCache(path string, h header, rs *routes) (err error) {
 			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 		}
 	}()
-	if err := encodeCache(f, h, rs); err != nil {
+	if err := write(f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {

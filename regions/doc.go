@@ -9,11 +9,15 @@
 // their leases expire without a graceful deregistration, because the cell may only be partitioned
 // from etcd. Routes are hints; each cell decides whether it owns a workspace.
 //
+// A Registry stores the ID of its Parley cluster and ignores an etcd that another cluster has
+// published to. It also stores the published etcd endpoints, so it keeps working after all
+// configured ones have been replaced. An Admin adds and removes etcd members.
+//
 // # Keys
 //
 // Under /parley/v1/:
 //
-//	meta                          Raft index that the published entries reflect
+//	meta                          Raft index of the published entries, cluster ID and etcd endpoints
 //	routes/{workspace}            "epoch cell"
 //	cells/{cell}                  JSON Cell
 //	keys/{kid}                    JSON public signing key

@@ -23,12 +23,22 @@ const (
 // errReload indicates that a watch cannot continue and the registry needs a full reload.
 var errReload = errors.New("the registry must be reloaded")
 
+// errRepublished indicates that the control plane has repaired etcd's contents. The registry
+// reloads to drop the entries that etcd no longer has and to get any events that it missed.
+var errRepublished = errors.New("the registry was republished")
+
 // etcdPosition identifies a point in etcd's history. A response from an earlier position than one
 // already seen means that etcd has lost data.
 type etcdPosition struct {
 	cluster  uint64
 	revision int64
 	term     uint64
+	meta     meta
+}
+
+func positionOf(metaRead *clientv3.GetResponse) etcdPosition {
+	h := metaRead.Header
+	return etcdPosition{cluster: h.GetClusterId(), revision: h.GetRevision(), term: h.GetRaftTerm(), meta: metaOf(metaRead.Kvs)}
 }
 
 // follow loads and watches the registry until ctx is done, and closes loaded after the first load.
@@ -48,7 +58,9 @@ func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 		if ctx.Err() != nil {
 			return
 		}
-		r.setConnected(false)
+		if !errors.Is(err, errRepublished) {
+			r.setConnected(false)
+		}
 		r.log.Debug("reloading registry from etcd", "err", err)
 		if !sleepBackoff(ctx, &wait) {
 			return
@@ -75,20 +87,30 @@ func (r *Registry) rangeEnd() string {
 // load reads all keys in pages at a single revision, then removes the entries that no longer exist.
 func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 	began := time.Now()
+	at, err := r.readPosition(ctx, callTimeout)
+	if err != nil {
+		return at, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", r.cfg.Region)
+	}
+	if err := r.admit(at.meta); err != nil {
+		return at, err
+	}
+	// Epochs and indexes of different clusters are not comparable.
+	switching := r.isOtherCluster(at.meta)
+	// An etcd that was restored from a backup lacks entries that are still valid.
+	outdated := !switching && at.meta.Index < r.Index()
 	r.beginLoad()
-	var at etcdPosition
 	from, keys := prefix, 0
 	for {
 		resp, err := r.readPage(ctx, from, at.revision)
 		if err != nil {
 			return at, err
 		}
-		if at.revision == 0 {
-			at = etcdPosition{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}
+		if resp.Header.ClusterId != at.cluster {
+			return at, errReload
 		}
 		us := make([]update, len(resp.Kvs))
 		for i, kv := range resp.Kvs {
-			us[i] = update{key: strings.TrimPrefix(string(kv.Key), prefix), value: kv.Value}
+			us[i] = update{key: strings.TrimPrefix(string(kv.Key), prefix), value: kv.Value, signed: switching}
 			if us[i].key == keyProof {
 				r.requireSignature.Store(true)
 			}
@@ -101,7 +123,8 @@ func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 		}
 		from = string(resp.Kvs[len(us)-1].Key) + "\x00"
 	}
-	swept := r.sweepPublished(!r.cfg.WithoutRoutes)
+	swept := !outdated && r.sweepPublished(!r.cfg.WithoutRoutes)
+	r.bind(at.meta)
 	r.complete.Store(true)
 	r.setConnected(true)
 	r.log.Info("loaded the region's registry", "rev", at.revision, "keys", keys, "swept", swept, "dur", time.Since(began))
@@ -131,11 +154,12 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lost := make(chan struct{})
-	go func() { // stopped and awaited by the deferred function below
+	var lostErr error // set before lost is closed
+	go func() {       // stopped and awaited by the deferred function below
 		defer close(lost)
-		r.probe(ctx, at)
+		lostErr = r.probe(ctx, at)
 	}()
-	events := r.client.watch(clientv3.WithRequireLeader(ctx), prefix, r.rangeEnd(), at.revision)
+	events := r.client.watch(clientv3.WithRequireLeader(ctx), prefix, r.rangeEnd(), at)
 	defer func() {
 		cancel()
 		<-lost
@@ -154,7 +178,9 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 			if err := resp.Err(); err != nil {
 				return err
 			}
-			r.applyEvents(resp.Events)
+			if err := r.applyEvents(resp.Events); err != nil {
+				return err
+			}
 		case <-grace.C:
 			// Sweep only while connected, because otherwise a missing entry proves nothing.
 			if r.Connected() {
@@ -163,19 +189,29 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 				grace.Reset(2 * r.cfg.LeaseTTL)
 			}
 		case <-lost:
-			return errReload
+			return lostErr
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (r *Registry) applyEvents(events []*clientv3.Event) {
+// applyEvents applies watch events. It stops with an error at the first transaction of another
+// Parley cluster, which always writes the meta key before any other.
+func (r *Registry) applyEvents(events []*clientv3.Event) error {
 	var us []update
+	defer func() { r.applyUpdates(us) }()
 	for _, t := range transactions(events) {
+		if i := slices.IndexFunc(t, func(u update) bool { return u.key == keyMeta }); i >= 0 {
+			m, _ := parseMeta(t[i].value) // zero if deleted or corrupt
+			if r.isOtherCluster(m) {
+				return ErrOtherCluster // the next load decides whether to switch
+			}
+			r.bind(m)
+		}
 		us = append(us, r.filterUnsigned(t)...)
 	}
-	r.applyUpdates(us)
+	return nil
 }
 
 // filterUnsigned removes a transaction's changes to known routes unless the control plane signed
@@ -209,18 +245,18 @@ func (r *Registry) filterUnsigned(us []update) []update {
 // probe checks etcd every probeInterval and updates Connected. It returns when ctx is done, or when
 // etcd has been wiped or restored from a backup, because the watch would then miss the reused
 // revisions.
-func (r *Registry) probe(ctx context.Context, at etcdPosition) {
+func (r *Registry) probe(ctx context.Context, at etcdPosition) error {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return ctx.Err()
 		case <-tick.C:
 		}
-		now, err := r.readPosition(ctx)
+		now, err := r.readPosition(ctx, probeTimeout)
 		if ctx.Err() != nil {
-			return
+			return ctx.Err()
 		}
 		if err != nil {
 			r.setConnected(false)
@@ -228,7 +264,10 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) {
 		}
 		if now.cluster != at.cluster || now.revision < at.revision || now.term < at.term {
 			r.log.Warn("region's etcd has lost data; reloading", "rev", now.revision, "before", at.revision)
-			return
+			return errReload
+		}
+		if now.meta.Generation != at.meta.Generation {
+			return errRepublished
 		}
 		at = now
 		r.setConnected(true)
@@ -236,13 +275,13 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) {
 }
 
 // readPosition returns etcd's position from a linearizable read, which succeeds only with a quorum.
-func (r *Registry) readPosition(ctx context.Context) (etcdPosition, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+func (r *Registry) readPosition(ctx context.Context, timeout time.Duration) (etcdPosition, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	via := r.client.current()
-	resp, err := via.Get(ctx, prefix+keyMeta, clientv3.WithCountOnly())
+	resp, err := via.Get(ctx, prefix+keyMeta)
 	if r.client.checkTimeout(via, err) != nil {
 		return etcdPosition{}, err
 	}
-	return etcdPosition{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}, nil
+	return positionOf(resp), nil
 }

@@ -17,7 +17,7 @@ func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.Workspace
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	now, err := p.revision(ctx)
+	now, err := p.position(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,13 +50,13 @@ func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.Workspace
 	return problem.New(problem.Unavailable, "region %s's etcd closed the watch", p.region)
 }
 
-func (p *Publisher) revision(ctx context.Context) (int64, error) {
+func (p *Publisher) position(ctx context.Context) (etcdPosition, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	via := p.client.current()
 	resp, err := via.Get(ctx, prefix+keyMeta, clientv3.WithCountOnly())
 	if p.client.checkTimeout(via, err) != nil {
-		return 0, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", p.region)
+		return etcdPosition{}, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", p.region)
 	}
-	return resp.Header.Revision, nil
+	return positionOf(resp), nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
 	"parley/internal/token"
 	"parley/internal/topology"
 )
@@ -31,12 +33,38 @@ const (
 )
 
 // meta is the value of the meta key. Its encoding starts with the index, zero-padded to 20 digits,
-// so that an etcd transaction can compare indexes as strings.
+// because earlier releases compare indexes as strings in etcd transactions.
 type meta struct {
 	Index    uint64 `json:"-"`
 	Complete bool   `json:"complete"` // false until the first full sync finishes
 	Routes   int    `json:"routes"`
 	Cells    int    `json:"cells"`
+
+	// Earlier releases neither read nor write the fields below.
+	Cluster   string            `json:"cluster,omitempty"` // ID of the Parley cluster that owns this etcd
+	Region    topology.RegionID `json:"region,omitempty"`
+	Endpoints []string          `json:"endpoints,omitempty"` // the region's etcd endpoints
+	// Generation is the time, in Unix µs, of the last full sync that had to change anything. Readers
+	// reload when it changes, because etcd may have lost data.
+	Generation int64 `json:"generation,omitempty"`
+}
+
+// metaOf decodes the result of reading the meta key. A missing or corrupt value yields the zero
+// meta.
+func metaOf(kvs []*mvccpb.KeyValue) meta {
+	if len(kvs) == 0 {
+		return meta{}
+	}
+	m, _ := parseMeta(kvs[0].Value) // zero on error
+	return m
+}
+
+// hexID formats an etcd cluster or member ID as etcd's own tools do, or returns "" for 0.
+func hexID(id uint64) string {
+	if id == 0 {
+		return ""
+	}
+	return strconv.FormatUint(id, 16)
 }
 
 const indexDigits = 20
@@ -44,7 +72,7 @@ const indexDigits = 20
 func indexText(index uint64) string { return fmt.Sprintf("%0*d", indexDigits, index) }
 
 func (m meta) text() string {
-	b, _ := json.Marshal(m) // two ints and a bool: cannot fail
+	b, _ := json.Marshal(m) // plain values cannot fail
 	return indexText(m.Index) + " " + string(b)
 }
 

@@ -29,7 +29,7 @@ const noSpace = "NOSPACE"
 // Condition returns etcd's storage usage, ignoring members that do not respond.
 func (p *Publisher) Condition(ctx context.Context) (c Condition, err error) {
 	responded := false
-	for _, member := range p.client.endpoints {
+	for _, member := range p.client.current().Endpoints() {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		resp, failed := p.client.current().Status(ctx, member)
 		cancel()
@@ -55,7 +55,8 @@ func (p *Publisher) Condition(ctx context.Context) (c Condition, err error) {
 // revision. Pass that to the next call, so that readers and watchers keep one interval of history.
 // By default, etcd does not compact automatically.
 func (p *Publisher) Compact(ctx context.Context, upTo int64) (now int64, err error) {
-	if now, err = p.revision(ctx); err != nil || upTo == 0 || upTo > now { // upTo > now means that etcd was restored from a backup
+	at, err := p.position(ctx)
+	if now = at.revision; err != nil || upTo == 0 || upTo > now { // upTo > now means that etcd was restored from a backup
 		return now, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -22,7 +23,11 @@ import (
 
 // PublisherConfig configures a Publisher.
 type PublisherConfig struct {
-	Region    topology.RegionID
+	Region topology.RegionID
+	// Cluster is the ID of the Parley cluster, or empty if it has none yet. The Publisher does not
+	// overwrite an etcd that another cluster has published to.
+	Cluster string
+	// Endpoints are also published, so that readers learn about new etcd members.
 	Endpoints []string
 	TLS       *tls.Config
 	PageSize  int // keys per read during Sync; default 5,000
@@ -37,11 +42,12 @@ type PublisherConfig struct {
 // Snapshot is everything that the control plane publishes to a region, as of
 // one Raft index.
 type Snapshot struct {
-	Index  uint64
-	Routes iter.Seq[topology.Route] // in any order, each workspace once; nil = none
-	Cells  []Cell
-	Keys   []token.Key
-	Edges  []Edge // of all regions
+	Cluster string // must be empty or equal to the Publisher's cluster ID
+	Index   uint64
+	Routes  iter.Seq[topology.Route] // in any order, each workspace once; nil = none
+	Cells   []Cell
+	Keys    []token.Key
+	Edges   []Edge // of all regions
 }
 
 const (
@@ -55,10 +61,12 @@ const (
 )
 
 // Publisher writes the control plane leader's state to one region's etcd. Every write is
-// conditional on the Raft index stored there, so a deposed leader cannot overwrite a newer one. It
-// is safe for concurrent use; Apply and Sync are serialized.
+// conditional on the meta value, which holds the Raft index and the cluster ID, so neither a deposed
+// leader nor another cluster can overwrite the current one. It is safe for concurrent use; Apply and
+// Sync are serialized.
 type Publisher struct {
 	region   topology.RegionID
+	cluster  string
 	client   *client
 	pageSize int
 	sign     Sign
@@ -86,13 +94,16 @@ func NewPublisher(cfg PublisherConfig) (*Publisher, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	client, err := newClient(cfg.Endpoints, cfg.TLS, cfg.Net)
+	log := cfg.Log.With("region", cfg.Region)
+	client, err := newClient(clientConfig{
+		dialer: dialer{cfg.TLS, cfg.Net}, configured: cfg.Endpoints, affinity: affinity{region: cfg.Region, cluster: cfg.Cluster}, split: new(atomic.Bool), log: log,
+	})
 	if err != nil {
 		return nil, err
 	}
 	return &Publisher{
-		region: cfg.Region, client: client, pageSize: orDefault(cfg.PageSize, DefaultPageSize),
-		sign: cfg.Sign, verify: cfg.Verify, log: cfg.Log.With("region", cfg.Region),
+		region: cfg.Region, cluster: cfg.Cluster, client: client, pageSize: orDefault(cfg.PageSize, DefaultPageSize),
+		sign: cfg.Sign, verify: cfg.Verify, log: log,
 	}, nil
 }
 
@@ -116,7 +127,7 @@ func (p *Publisher) Index(ctx context.Context) (index uint64, complete bool, err
 
 // Apply publishes incremental changes as of a Raft index, which must not decrease between calls.
 // After a failed write, etcd's contents are unknown and Apply fails until the next Sync. It returns
-// a Conflict error if etcd is at a higher index.
+// a Conflict error if etcd is not as this Publisher left it.
 func (p *Publisher) Apply(ctx context.Context, index uint64, changes ...Change) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,14 +140,16 @@ func (p *Publisher) Apply(ctx context.Context, index uint64, changes ...Change) 
 		return problem.New(problem.Precond, "the publisher of region %s is not in sync with etcd; call Sync first", p.region)
 	}
 	p.synced = false
+	if index < p.last.Index {
+		return p.conflictError(index)
+	}
 	for rest := lastPerKey(changes); len(rest) > 0; {
 		n := min(len(rest), txnOps)
 		m := p.last
 		m.Index = index
-		if err := p.write(ctx, index, &m, rest[:n]); err != nil {
+		if err := p.write(ctx, &m, rest[:n]); err != nil {
 			return err
 		}
-		p.last = m
 		rest = rest[n:]
 	}
 	p.synced = true
@@ -160,20 +173,23 @@ func lastPerKey(changes []Change) []Change {
 }
 
 // Sync makes etcd's published entries equal to s. It reads them in pages, writes those that differ
-// and deletes those not in s. Leased entries are not affected. If etcd is at a higher index, Sync
-// changes nothing and returns a Conflict error.
+// and deletes those not in s. Leased entries are not affected. If etcd is at a higher index or
+// belongs to another cluster, Sync changes nothing and returns a Conflict error.
 func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.synced = false
+	if s.Cluster != "" && s.Cluster != p.cluster {
+		return SyncReport{}, problem.New(problem.Precond, "the snapshot is of cluster %s, but the publisher of region %s was created for cluster %q", s.Cluster, p.region, p.cluster)
+	}
 	want, err := newDesiredState(s)
 	if err != nil {
 		return SyncReport{}, err
 	}
-	if err := p.advanceIndex(ctx, s.Index); err != nil {
+	if err := p.advanceIndex(ctx, s); err != nil {
 		return SyncReport{}, err
 	}
-	w := &syncWriter{publisher: p, index: s.Index}
+	w := &syncWriter{publisher: p}
 	w.group, w.ctx = errgroup.WithContext(ctx)
 	w.group.SetLimit(syncWriters)
 	err = p.reconcile(w, want)
@@ -183,43 +199,55 @@ func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	if err != nil {
 		return w.report, err
 	}
-	m := meta{Index: s.Index, Complete: true, Routes: want.routes.len(), Cells: len(s.Cells)}
-	if err := p.write(ctx, s.Index, &m, nil); err != nil {
+	m := p.last
+	if !m.Complete || w.report.Puts+w.report.Deletes > 0 {
+		m.Generation = max(m.Generation+1, time.Now().UnixMicro())
+	}
+	m.Complete, m.Routes, m.Cells = true, want.routes.len(), len(s.Cells)
+	if err := p.write(ctx, &m, nil); err != nil {
 		return w.report, err
 	}
-	p.last, p.synced = m, true
+	p.synced = true
 	p.log.Info("completed full registry sync", "index", s.Index, "same", w.report.Same, "puts", w.report.Puts, "deletes", w.report.Deletes)
 	return w.report, nil
 }
 
-// advanceIndex writes the index before any data, which fences off older leaders.
-func (p *Publisher) advanceIndex(ctx context.Context, index uint64) error {
-	old, exists, err := p.readMeta(ctx)
+// advanceIndex writes the index and the cluster ID before any data, which fences off other
+// publishers.
+func (p *Publisher) advanceIndex(ctx context.Context, s Snapshot) error {
+	old, text, err := p.readMeta(ctx)
 	if err != nil {
 		return err
 	}
-	if !exists {
-		ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
-		defer cancel()
-		// Create the key if it is absent. The comparison in write resolves any race.
-		via := p.client.current()
-		_, err := via.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(prefix+keyMeta), "=", 0)).
-			Then(clientv3.OpPut(prefix+keyMeta, meta{}.text())).Commit()
-		if p.client.checkTimeout(via, err) != nil {
-			return p.writeError(err)
-		}
+	kids := make([]string, len(s.Keys))
+	for i, k := range s.Keys {
+		kids[i] = k.KID
 	}
-	if old.Index > index {
-		return p.conflictError(index)
+	if err := p.checkOwner(ctx, old, kids); err != nil {
+		return err
+	}
+	if old.Index > s.Index {
+		return p.conflictError(s.Index)
 	}
 	// Preserve Complete: the existing entries remain valid during the update, and readers must not
 	// mistake it for an unfinished initial sync.
-	old.Index = index
-	return p.write(ctx, index, &old, nil)
+	m := p.label(old)
+	m.Index = s.Index
+	unchanged := clientv3.Compare(clientv3.Value(prefix+keyMeta), "=", text)
+	if text == "" {
+		unchanged = clientv3.Compare(clientv3.CreateRevision(prefix+keyMeta), "=", 0)
+	}
+	return p.writeIf(ctx, unchanged, &m, nil)
 }
 
-// write commits changes unless etcd is at a higher index. It also stores m if it is not nil.
-func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []Change) error {
+// write commits changes if the meta value is the one that this Publisher wrote last. Comparing only
+// the index would let it continue on an etcd that was restored from a backup and lacks entries.
+func (p *Publisher) write(ctx context.Context, m *meta, changes []Change) error {
+	return p.writeIf(ctx, clientv3.Compare(clientv3.Value(prefix+keyMeta), "=", p.last.text()), m, changes)
+}
+
+// writeIf commits changes if cond holds. It also stores m if it is not nil.
+func (p *Publisher) writeIf(ctx context.Context, cond clientv3.Cmp, m *meta, changes []Change) error {
 	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
 	ops := make([]clientv3.Op, 0, len(changes)+2)
@@ -236,37 +264,39 @@ func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []
 	if m != nil {
 		ops = append(ops, clientv3.OpPut(prefix+keyMeta, m.text()))
 	}
-	// The meta value starts with 20 digits, so this string comparison means "stored index <=
-	// index".
 	via := p.client.current()
-	resp, err := via.Txn(ctx).If(clientv3.Compare(clientv3.Value(prefix+keyMeta), "<", indexText(index+1))).Then(ops...).Commit()
+	resp, err := via.Txn(ctx).If(cond).Then(ops...).Commit()
 	if p.client.checkTimeout(via, err) != nil {
 		return p.writeError(err)
 	}
 	if !resp.Succeeded {
-		return p.conflictError(index)
+		return problem.New(problem.Conflict, "region %s's etcd was modified by another publisher or has lost data; a full sync is needed", p.region)
+	}
+	if m != nil {
+		p.last = *m
 	}
 	return nil
 }
 
 func (p *Publisher) conflictError(index uint64) error {
-	return problem.New(problem.Conflict, "region %s's etcd is at a Raft index above %d or was wiped; either another leader is publishing or a full sync is needed", p.region, index)
+	return problem.New(problem.Conflict, "region %s's etcd is at a Raft index above %d; another leader may be publishing", p.region, index)
 }
 
 func (p *Publisher) writeError(err error) error {
 	return problem.Wrap(err, problem.Unknown, "region %s's etcd did not respond; the write may have been applied", p.region)
 }
 
-func (p *Publisher) readMeta(ctx context.Context) (m meta, exists bool, err error) {
+// readMeta returns the meta value and its encoding, which is empty if the key does not exist.
+func (p *Publisher) readMeta(ctx context.Context) (m meta, text string, err error) {
 	kvs, err := p.read(ctx, keyMeta)
 	if err != nil || len(kvs) == 0 {
-		return m, false, err
+		return m, "", err
 	}
 	m, err = parseMeta(kvs[0].Value)
 	if err != nil {
-		return m, true, problem.Wrap(err, problem.Internal, "key %s%s in region %s's etcd is corrupt; delete it to trigger a full sync", prefix, keyMeta, p.region)
+		return m, "", problem.Wrap(err, problem.Internal, "key %s%s in region %s's etcd is corrupt; delete it to trigger a full sync", prefix, keyMeta, p.region)
 	}
-	return m, true, nil
+	return m, string(kvs[0].Value), nil
 }
 
 // Published returns the cells and edges of all regions as stored in this etcd, even if they are

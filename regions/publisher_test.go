@@ -1,6 +1,7 @@
 package regions_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -67,11 +68,12 @@ func TestApplyWritesOneEntry(t *testing.T) {
 	var written []string
 	for _, kv := range after.Kvs {
 		if kv.ModRevision > before.Header.Revision {
-			written = append(written, string(kv.Key)+" = "+string(kv.Value))
+			value, _, _ := strings.Cut(string(kv.Value), `,"region"`) // the rest of meta differs between runs
+			written = append(written, string(kv.Key)+" = "+value)
 		}
 	}
 	want := []string{
-		`/parley/v1/meta = 00000000000000000011 {"complete":true,"routes":50,"cells":2}`,
+		`/parley/v1/meta = 00000000000000000011 {"complete":true,"routes":50,"cells":2`,
 		"/parley/v1/routes/" + string(workspace(3)) + " = 50 x",
 	}
 	if diff := cmp.Diff(want, written); diff != "" {

@@ -40,8 +40,11 @@ type Config struct {
 	// Verify checks the signature of route changes. Once the control plane has signed a change,
 	// unsigned changes to known routes are ignored. If it is nil, all changes are accepted.
 	Verify Verify
-	Log    *slog.Logger
-	Net    network.Network // dials etcd; the zero value uses the operating system
+	// AcceptCluster is the ID of a Parley cluster that the Registry may switch to. Otherwise it
+	// follows only the first cluster that it saw, whose ID it stores in Dir.
+	AcceptCluster string
+	Log           *slog.Logger
+	Net           network.Network // dials etcd; the zero value uses the operating system
 }
 
 // Defaults of Config.
@@ -77,7 +80,14 @@ type Registry struct {
 	requireSignature atomic.Bool   // the control plane signs routes
 	pages            atomic.Uint64 // number of pages read so far
 
-	opened chan struct{} // closed when client is set
+	mismatch atomic.Bool // etcd belongs to another Parley cluster
+	split    atomic.Bool // the endpoints reach several etcd clusters
+
+	binding        binding
+	bindingUnsaved bool
+
+	opened chan struct{} // closed once client is set and etcd is known not to belong to another cluster
+	open   func()        // closes opened; idempotent
 	client *client
 	runCtx context.Context //nolint:containedctx // scopes the registrations; canceled when Run returns
 	cancel context.CancelFunc
@@ -109,11 +119,12 @@ func Open(cfg Config) (*Registry, error) {
 		return nil, problem.Field("lease_ttl", "is %s; it must be at least 1s, because etcd lease TTLs are whole seconds", cfg.LeaseTTL)
 	}
 	runCtx, cancel := context.WithCancel(context.Background())
+	opened := make(chan struct{})
 	return &Registry{
 		runCtx: runCtx, cancel: cancel,
 		Table: NewTable(cfg.Region), cfg: cfg, log: cfg.Log.With("region", cfg.Region),
-		opened: make(chan struct{}),
-		loads:  map[string]*Registration{},
+		opened: opened, open: sync.OnceFunc(func() { close(opened) }),
+		loads: map[string]*Registration{},
 	}, nil
 }
 
@@ -163,12 +174,14 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	defer r.cancel()
 	r.loadDisk()
 	saved := r.durableChanges()
-	client, err := newClient(r.cfg.Endpoints, r.cfg.TLS, r.cfg.Net)
+	r.loadBinding()
+	client, err := newClient(clientConfig{
+		dialer: dialer{r.cfg.TLS, r.cfg.Net}, configured: r.cfg.Endpoints, learned: r.binding.Endpoints, affinity: r.affinity(), split: &r.split, log: r.log,
+	})
 	if err != nil {
 		return err
 	}
 	r.client = client
-	close(r.opened)
 
 	loaded := make(chan struct{})
 	var wg sync.WaitGroup
@@ -226,7 +239,7 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 
 // dial creates an etcd client without waiting for a connection. gRPC detects a dead connection
 // within 12 s; type client detects it sooner.
-func dial(endpoints []string, conf *tls.Config, via network.Network) (*clientv3.Client, error) {
+func dial(endpoints []string, conf *tls.Config, via network.Network, extra ...grpc.DialOption) (*clientv3.Client, error) {
 	opts := []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDialBackoff},
 		MinConnectTimeout: callTimeout,
@@ -237,7 +250,7 @@ func dial(endpoints []string, conf *tls.Config, via network.Network) (*clientv3.
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: endpoints, TLS: conf, DialTimeout: callTimeout,
 		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second, PermitWithoutStream: true,
-		DialOptions: opts, Logger: zap.NewNop(),
+		DialOptions: append(opts, extra...), Logger: zap.NewNop(),
 	})
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "invalid etcd endpoints %v: %v", endpoints, err)

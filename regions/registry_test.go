@@ -166,7 +166,7 @@ func TestWipedEtcdDoesNotWipeTheTable(t *testing.T) {
 		t.Fatalf("index of the wiped etcd: %d, %v", index, err)
 	}
 	mustSync(t, p, snapshot(11, append(routes(5), topology.Route{Workspace: "Wnew", Cell: "eu-0", Epoch: 1})))
-	await(t, r.Table, "the new snapshot has arrived", func() bool { return r.Index() == 11 && r.Len() >= 31 })
+	await(t, r.Table, "only the republished routes are left", func() bool { return r.Index() == 11 && r.Len() == 6 })
 	live, err := p.LiveEdges(t.Context())
 	if err != nil || len(live) != 0 {
 		t.Errorf("live edges: %v, %v", live, err)

@@ -86,7 +86,6 @@ func (p *Publisher) readPage(ctx context.Context, from string) (*clientv3.GetRes
 // run concurrently and in any order.
 type syncWriter struct {
 	publisher *Publisher
-	index     uint64
 	group     *errgroup.Group
 	ctx       context.Context //nolint:containedctx // the errgroup's context, used for its writes
 	batch     []Change
@@ -137,5 +136,5 @@ func (w *syncWriter) flush() {
 	}
 	batch := w.batch
 	w.batch = nil
-	w.group.Go(func() error { return w.publisher.write(w.ctx, w.index, nil, batch) })
+	w.group.Go(func() error { return w.publisher.write(w.ctx, nil, batch) })
 }

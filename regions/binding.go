@@ -1,0 +1,119 @@
+package regions
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/internal/topology"
+)
+
+// bindingName is the file that stores the binding. It is separate from the disk cache because it
+// is small and must be written as soon as it changes.
+const bindingName = "registry.cluster"
+
+// binding records which Parley cluster a process belongs to and where its region's etcd is. Only
+// Run and its follow goroutine use it.
+type binding struct {
+	Region    topology.RegionID `json:"region"`
+	Cluster   string            `json:"cluster_id"`
+	Endpoints []string          `json:"etcd_endpoints"` // as last published by the control plane
+}
+
+func (r *Registry) bindingPath() string { return filepath.Join(r.cfg.Dir, bindingName) }
+
+func (r *Registry) affinity() affinity {
+	return affinity{region: r.cfg.Region, cluster: r.binding.Cluster, accept: r.cfg.AcceptCluster}
+}
+
+// loadBinding reads the binding from disk. A missing file is normal; a corrupt one is logged and
+// ignored.
+func (r *Registry) loadBinding() {
+	if r.cfg.Dir == "" {
+		return
+	}
+	var b binding
+	text, err := os.ReadFile(r.bindingPath())
+	if err == nil {
+		err = json.Unmarshal(text, &b)
+	}
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+	case err != nil:
+		r.log.Error("failed to read the stored cluster ID and etcd endpoints; starting without them", "path", r.bindingPath(), "err", err)
+	case b.Region == r.cfg.Region:
+		r.binding = b
+	default:
+		r.binding.Cluster = b.Cluster
+	}
+}
+
+// admit returns ErrOtherCluster if m was published by a cluster that this process must not follow.
+// Data without a cluster ID is admitted: it comes from an earlier release, or etcd is empty.
+func (r *Registry) admit(m meta) error {
+	if r.isOtherCluster(m) && m.Cluster != r.cfg.AcceptCluster {
+		r.client.holdLeases.Store(true)
+		if !r.mismatch.Swap(true) {
+			r.log.Error("the region's etcd belongs to another Parley cluster; ignoring it and using the last known registry; see docs/runbooks/cluster-mismatch.md",
+				"cluster", r.binding.Cluster, "published_cluster", m.Cluster)
+		}
+		return ErrOtherCluster
+	}
+	r.mismatch.Store(false)
+	r.client.holdLeases.Store(false)
+	r.open()
+	return nil
+}
+
+func (r *Registry) isOtherCluster(m meta) bool {
+	return m.Cluster != "" && r.binding.Cluster != "" && m.Cluster != r.binding.Cluster
+}
+
+// bind stores the cluster ID and endpoints of an admitted meta value.
+func (r *Registry) bind(m meta) {
+	b := r.binding
+	b.Region = r.cfg.Region
+	if m.Cluster != "" {
+		b.Cluster = m.Cluster
+	}
+	if len(m.Endpoints) > 0 {
+		b.Endpoints = m.Endpoints
+	}
+	if b.Cluster != r.binding.Cluster || !slices.Equal(b.Endpoints, r.binding.Endpoints) {
+		r.log.Info("learned the cluster ID and etcd endpoints", "cluster", b.Cluster, "endpoints", b.Endpoints)
+		r.binding, r.bindingUnsaved = b, r.cfg.Dir != ""
+		r.client.learn(b.Endpoints, r.affinity())
+	}
+	if !r.bindingUnsaved {
+		return
+	}
+	err := replaceFile(r.bindingPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(b) })
+	if r.bindingUnsaved = err != nil; err != nil {
+		r.log.Error("failed to store the cluster ID and etcd endpoints; retrying after the next change", "path", r.bindingPath(), "err", err)
+	}
+}
+
+// RegisterMetrics registers the Registry's metrics.
+func (r *Registry) RegisterMetrics(to prometheus.Registerer) {
+	gauge := func(set func() bool) func() float64 {
+		return func() float64 {
+			if set() {
+				return 1
+			}
+			return 0
+		}
+	}
+	to.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "parley_registry_cluster_mismatch", Help: "1 if the process ignores the region's etcd because it belongs to another Parley cluster.",
+		}, gauge(r.mismatch.Load)),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "parley_registry_etcd_split", Help: "1 if the region's etcd endpoints reach more than one etcd cluster.",
+		}, gauge(r.split.Load)),
+	)
+}
