@@ -24,7 +24,7 @@ func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Pu
 	var upTo int64
 	full := false
 	for n := 0; ; n++ {
-		if n%checksPerCompaction == 0 {
+		if n%checksPerCompaction == 0 && l.checkOwner(ctx, p) == nil {
 			now, err := p.Compact(ctx, upTo)
 			if err != nil && ctx.Err() == nil {
 				log.Warn("failed to compact the region's etcd; retrying", "err", err)

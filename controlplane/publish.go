@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"maps"
@@ -20,12 +21,13 @@ import (
 
 // publishTask is the running publisher of one region.
 type publishTask struct {
-	etcd []string
-	stop func() // cancels the task and waits for it
+	etcd    []string
+	cluster string
+	stop    func() // cancels the task and waits for it
 }
 
 // runPublishers runs one publisher per region. It restarts a publisher when the region's etcd
-// endpoints change, for example after a snapshot restore.
+// endpoints or the cluster ID change, for example after a snapshot restore.
 func (l *leader) runPublishers(ctx context.Context) {
 	running := map[string]publishTask{}
 	defer func() {
@@ -36,9 +38,13 @@ func (l *leader) runPublishers(ctx context.Context) {
 	for {
 		stateChanged := l.n.fsm.nextChange()
 		rs := map[string]state.Region{}
-		l.n.fsm.read(func(s *state.State) { maps.Copy(rs, s.Regions) })
+		var cluster string
+		l.n.fsm.read(func(s *state.State) {
+			maps.Copy(rs, s.Regions)
+			cluster = s.ClusterID()
+		})
 		for id, p := range running {
-			if r, ok := rs[id]; !ok || !slices.Equal(r.Etcd, p.etcd) {
+			if r, ok := rs[id]; !ok || !slices.Equal(r.Etcd, p.etcd) || cluster != p.cluster {
 				p.stop()
 				delete(running, id)
 				l.dropRegion(id, !ok)
@@ -46,7 +52,7 @@ func (l *leader) runPublishers(ctx context.Context) {
 		}
 		for id, r := range rs {
 			if _, ok := running[id]; !ok {
-				running[id] = l.startPublisher(ctx, r)
+				running[id] = l.startPublisher(ctx, r, cluster)
 			}
 		}
 		select {
@@ -57,20 +63,20 @@ func (l *leader) runPublishers(ctx context.Context) {
 	}
 }
 
-func (l *leader) startPublisher(ctx context.Context, r state.Region) publishTask {
+func (l *leader) startPublisher(ctx context.Context, r state.Region, cluster string) publishTask {
 	ctx, cancel := context.WithCancel(ctx)
 	var task sync.WaitGroup
-	task.Go(func() { l.publishTo(ctx, r) })
-	return publishTask{etcd: r.Etcd, stop: func() {
+	task.Go(func() { l.publishTo(ctx, r, cluster) })
+	return publishTask{etcd: r.Etcd, cluster: cluster, stop: func() {
 		cancel()
 		task.Wait()
 	}}
 }
 
 // publishTo keeps one region's etcd in sync with the state until ctx is done.
-func (l *leader) publishTo(ctx context.Context, r state.Region) {
+func (l *leader) publishTo(ctx context.Context, r state.Region, cluster string) {
 	log := l.n.log.With("region", r.ID)
-	p, err := l.publisher(r)
+	p, err := l.publisherFor(r, cluster)
 	if err != nil {
 		log.Error("failed to create publisher for region", "err", err)
 		return
@@ -84,8 +90,15 @@ func (l *leader) publishTo(ctx context.Context, r state.Region) {
 	all.Go(func() { l.pollRegion(ctx, r, p) })
 	all.Go(func() { l.maintainEtcd(ctx, r, p) })
 	defer all.Wait()
-	for {
-		if err := l.publish(ctx, r, p); ctx.Err() == nil {
+	for refused := false; ; {
+		err := l.publish(ctx, r, p)
+		wasRefused := refused
+		refused = errors.Is(err, regions.ErrOtherCluster)
+		switch {
+		case ctx.Err() != nil, refused && wasRefused:
+		case refused:
+			log.Error("the region's etcd belongs to another Parley cluster; not publishing to it", "cluster", cluster, "err", err)
+		default:
 			log.Warn("publishing failed; retrying with a full sync", "err", err)
 			l.logIfEtcdAhead(ctx, p, log)
 		}
@@ -96,10 +109,23 @@ func (l *leader) publishTo(ctx context.Context, r state.Region) {
 }
 
 func (l *leader) publisher(r state.Region) (*regions.Publisher, error) {
+	var cluster string
+	l.n.fsm.read(func(s *state.State) { cluster = s.ClusterID() })
+	return l.publisherFor(r, cluster)
+}
+
+func (l *leader) publisherFor(r state.Region, cluster string) (*regions.Publisher, error) {
 	return regions.NewPublisher(regions.PublisherConfig{
-		Region: topology.RegionID(r.ID), Endpoints: r.Etcd, TLS: l.n.deps.Identity.Client(pki.RoleEtcd), Log: l.n.log,
+		Region: topology.RegionID(r.ID), Cluster: cluster, Endpoints: r.Etcd, TLS: l.n.deps.Identity.Client(pki.RoleEtcd), Log: l.n.log,
 		Sign: l.n.deps.Identity.Sign, Verify: l.n.deps.Identity.SignedBy(pki.RoleControl), Net: l.n.deps.Net,
 	})
+}
+
+// checkOwner returns an error if p's etcd belongs to another Parley cluster.
+func (l *leader) checkOwner(ctx context.Context, p *regions.Publisher) error {
+	var kids []string
+	l.n.fsm.read(func(s *state.State) { kids = slices.Collect(maps.Keys(s.Keys)) })
+	return p.CheckOwner(ctx, kids)
 }
 
 // logIfEtcdAhead logs an error if this node is the leader but a region's etcd is ahead of its log.
@@ -107,8 +133,8 @@ func (l *leader) publisher(r state.Region) (*regions.Publisher, error) {
 func (l *leader) logIfEtcdAhead(ctx context.Context, p *regions.Publisher, log *slog.Logger) {
 	index, _, err := p.Index(ctx)
 	if err == nil && index > l.n.raft.LastIndex() && l.n.linearizable() == nil {
-		log.Error("the region's etcd was written by another control plane, or by this one before it was reinitialized; "+
-			"if this control plane is authoritative, delete the key /parley/v1/meta from that etcd", "index", index)
+		log.Error("the region's etcd is ahead of this control plane, which may have been restored from an older state; "+
+			"if this control plane is authoritative, run `parley raft reconcile`", "index", index)
 	}
 }
 
@@ -123,7 +149,7 @@ func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publ
 	for {
 		if s, err := l.fetchRegionStatus(ctx, r, p); err == nil {
 			l.observe(r.ID, s)
-		} else if ctx.Err() == nil {
+		} else if ctx.Err() == nil && !errors.Is(err, regions.ErrOtherCluster) { // publishTo logs that
 			l.n.log.Warn("failed to poll region; using its last known status", "region", r.ID, "err", err)
 		}
 		if sleep.For(ctx, l.n.cfg.GatherEvery) != nil {
@@ -149,6 +175,9 @@ func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge,
 func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regions.Publisher) (regionStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
+	if err := l.checkOwner(ctx, p); err != nil {
+		return regionStatus{}, err
+	}
 	at := l.n.deps.Now()
 	live, err := p.Live(ctx)
 	if err != nil {
@@ -168,6 +197,9 @@ func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regio
 // publish performs a full sync and then publishes changes incrementally. It returns on the first
 // error.
 func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publisher) error {
+	if err := l.checkOwner(ctx, p); err != nil {
+		return err
+	}
 	cells, edges, err := p.Published(ctx)
 	if err != nil {
 		return err
@@ -254,7 +286,7 @@ func (l *leader) snapshot() (regions.Snapshot, uint64) {
 	edges, gateways, n, _ := l.liveEndpoints()
 	var s *state.State
 	l.n.fsm.read(func(now *state.State) { s = now.Clone() })
-	return regions.Snapshot{Index: s.Index, Routes: routes(s), Cells: cells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
+	return regions.Snapshot{Cluster: s.ClusterID(), Index: s.Index, Routes: routes(s), Cells: cells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
 }
 
 // routes yields the routes of active and deleted workspaces.
