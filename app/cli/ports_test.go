@@ -103,9 +103,10 @@ func TestRoles_TwoSettingsWithOnePort(t *testing.T) {
 	}
 }
 
+// The address may be assigned after the role starts, so the exit code must allow a restart.
 func TestRoles_AnAddressOfAnotherMachine(t *testing.T) {
 	r := start(t, "edge", edgeFile, "ONE", "192.0.2.1:8400")
-	if want := "error: listen: 192.0.2.1:8400 is not an address of this machine\n"; r.code != 2 || r.errs != want {
+	if want := "error: listen: 192.0.2.1:8400 is not an address of this machine\n"; r.code != 5 || r.errs != want {
 		t.Errorf("exit %d, stderr:\n%swant\n%s", r.code, r.errs, want)
 	}
 }

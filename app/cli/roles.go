@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
 	"strings"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +20,7 @@ import (
 type config interface {
 	Validate() error
 	Risks() []string // warnings about valid but potentially unsafe settings
+	AllowsCoreDumps() bool
 }
 
 // checker is a configuration that can verify the files and servers it refers to.
@@ -43,7 +47,7 @@ func edgeCommand() *cobra.Command {
 	return role[roles.Edge]{
 		use: "edge", short: "Run an edge proxy", defaults: roles.DefaultEdge(), run: roles.RunEdge,
 		example: "id: eu-edge-1\nregion: eu\ndir: /var/lib/parley/edge\ncert_dir: /etc/parley/eu-edge-1\nlisten: 0.0.0.0:443\nurl: https://eu.chat.example\n" +
-			"etcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\nadmin: 127.0.0.1:9400",
+			"etcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\nadmin: 127.0.0.1:9420",
 	}.command()
 }
 
@@ -52,7 +56,7 @@ func cellCommand() *cobra.Command {
 	cmd := role[roles.Cell]{
 		use: "cell", short: "Run a cell, or manage cells", defaults: roles.DefaultCell(), run: roles.RunCell,
 		example: "id: eu-1\nregion: eu\ndir: /var/lib/parley/eu-1\ncert_dir: /etc/parley/eu-1\netcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\n" +
-			"servers: [eu-1-cs-1, eu-1-cs-2]\nadmin: 127.0.0.1:9400\ngateways:\n  - {id: eu-1-gw-1, link_addr: 10.0.2.1:8500, api_addr: 10.0.2.1:8501}\n  - …",
+			"servers: [eu-1-cs-1, eu-1-cs-2]\nadmin: 127.0.0.1:9410\ngateways:\n  - {id: eu-1-gw-1, link_addr: 10.0.2.1:8500, api_addr: 10.0.2.1:8501}\n  - …",
 	}.command()
 	cmd.AddCommand(cellCommands()...)
 	return cmd
@@ -84,7 +88,7 @@ func (r role[C]) command() *cobra.Command {
 			return err
 		}
 		if err := settings.Load(name, &c, f, os.Getenv); err != nil {
-			return err
+			return roleResult(cmd.Context(), err, false)
 		}
 		if err := c.Validate(); err != nil {
 			return err
@@ -92,13 +96,27 @@ func (r role[C]) command() *cobra.Command {
 		if *check {
 			return checkConfig(cmd, c)
 		}
-		for _, risk := range c.Risks() {
-			log.Warn("potentially unsafe configuration", "risk", risk)
-		}
-		startGCTuner(cmd.Context())
-		return r.run(cmd.Context(), func() { log.Info("ready", "role", r.use) }, c, log)
+		return r.serve(cmd.Context(), c, log)
 	}
 	return cmd
+}
+
+// serve applies the process-wide settings and runs the role until ctx is done.
+func (r role[C]) serve(ctx context.Context, c C, log *slog.Logger) error {
+	abortOnCrash(c.AllowsCoreDumps(), log)
+	for _, risk := range c.Risks() {
+		log.Warn("potentially unsafe configuration", "risk", risk)
+	}
+	startGCTuner(ctx)
+	reload := make(chan os.Signal, 1)
+	signal.Notify(reload, syscall.SIGHUP)
+	defer signal.Stop(reload)
+	var wasReady atomic.Bool
+	err := r.run(roles.WithReload(ctx, reload), func() {
+		wasReady.Store(true)
+		log.Info("ready", "role", r.use)
+	}, c, log)
+	return roleResult(ctx, err, wasReady.Load())
 }
 
 // checkConfig prints the warnings for a validated configuration and checks its files and servers.

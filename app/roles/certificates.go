@@ -3,6 +3,7 @@ package roles
 import (
 	"context"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,11 +49,20 @@ func registerExpiryMetrics(r *prometheus.Registry, all []certificate) {
 	}
 }
 
+type reloadKey struct{}
+
+// WithReload returns a context that makes a role check its certificate files whenever a signal
+// arrives, in addition to the periodic check.
+func WithReload(ctx context.Context, signals <-chan os.Signal) context.Context {
+	return context.WithValue(ctx, reloadKey{}, signals)
+}
+
 // certReloader returns a component that reloads certificates when their files change and warns
 // before they expire. A reload affects only new connections.
 func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 	return lifecycle.Part{Name: "certificates", Run: func(ctx context.Context, ready func()) error {
 		ready()
+		reload, _ := ctx.Value(reloadKey{}).(<-chan os.Signal) // nil without WithReload
 		lastErrs, warned := make([]string, len(all)), make([]time.Time, len(all))
 		for t := time.NewTicker(certReloadInterval); ; {
 			for i, c := range all {
@@ -64,6 +74,9 @@ func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 			}
 			select {
 			case <-t.C:
+			case <-reload:
+				log.Info("checking certificate files on request")
+				clear(lastErrs) // repeat any error for the operator who asked
 			case <-ctx.Done():
 				t.Stop()
 				return nil

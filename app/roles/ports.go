@@ -80,8 +80,8 @@ func (l listener) bindError(err error, before []listener) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return problem.Wrap(err, problem.Conflict, "%s: %s (%s) is in use; stop the process that uses it or choose another port", l.setting, l.addr, l.protocol)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return problem.Wrap(err, problem.Invalid, "%s: %s is not an address of this machine", l.setting, l.addr)
+	case errors.Is(err, syscall.EADDRNOTAVAIL): // it may be assigned later, by DHCP or a failover
+		return problem.Wrap(err, problem.Unavailable, "%s: %s is not an address of this machine", l.setting, l.addr)
 	case errors.Is(err, syscall.EACCES):
 		return problem.Wrap(err, problem.Denied, "%s: permission denied to listen on %s; use a port above 1023 or grant CAP_NET_BIND_SERVICE", l.setting, l.addr)
 	default:

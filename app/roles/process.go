@@ -28,6 +28,7 @@ type Process struct {
 	MetricsListen string        `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`
 	DrainMax      time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, 0 to 5m; a low value drops the remaining clients, and a high value slows down deployments"`
 	TraceEndpoint string        `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318; if empty, tracing is off unless a standard variable such as OTEL_EXPORTER_OTLP_ENDPOINT is set"`
+	CoreDumps     bool          `yaml:"core_dumps" doc:"allow core dumps, and debuggers that run as the same user; a core dump contains private keys and messages"`
 	// Net is the network used to reach other roles. The zero value is the OS network.
 	Net network.Network `yaml:"-"`
 }
@@ -81,8 +82,14 @@ func (p Process) risks() (out []string) {
 	if p.Admin != "" && !isLoopback(p.Admin) {
 		out = append(out, "admin: "+p.Admin+" is reachable from other machines, and any client can stop components of this process and read its memory; bind it to 127.0.0.1 and use metrics_listen for monitoring")
 	}
+	if p.CoreDumps {
+		out = append(out, "core_dumps: a crash may write private keys and messages to disk; turn this off after debugging")
+	}
 	return out
 }
+
+// AllowsCoreDumps reports whether the process may write a core dump when it crashes.
+func (p Process) AllowsCoreDumps() bool { return p.CoreDumps }
 
 // isLoopback reports whether addr is reachable only from this machine.
 func isLoopback(addr string) bool {
