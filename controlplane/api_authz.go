@@ -29,7 +29,7 @@ func requiredScopes() map[string]state.Scope {
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
-			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer",
+			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd",
 		},
 	} {
 		for _, c := range calls {
@@ -37,6 +37,25 @@ func requiredScopes() map[string]state.Scope {
 		}
 	}
 	return out
+}
+
+// alsoAllowed returns the scopes that permit an RPC in addition to its required scope, because
+// their commands depend on it. None of them includes all of read, so a token for a script cannot
+// see the audit log, operator tokens or signing keys, or open the console.
+func alsoAllowed(call string) []state.Scope {
+	switch call {
+	case "GetWorkspace":
+		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
+	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
+		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings":
+		return []state.Scope{state.ScopePlace, state.ScopeMove}
+	case "ListEtcdMembers":
+		return []state.Scope{state.ScopePlace}
+	case "SetCellState": // a drain starts by cordoning the cell
+		return []state.Scope{state.ScopeMove}
+	default:
+		return nil
+	}
 }
 
 // issuesSecret reports whether an RPC yields a secret that would outlive a console session.
@@ -55,10 +74,9 @@ func (a *api) authorize(t state.OperatorToken, who callerInfo, r *http.Request) 
 	switch {
 	case t.Ended(now.UnixMicro()):
 		return problem.New(problem.Unauthentic, "operator token %s expired on %s", t.Name, time.UnixMicro(t.Ends).UTC().Format(time.DateOnly))
-	case call == "SetCellState" && t.May(state.ScopeMove): // a drain starts by cordoning the cell
 	case who.console && issuesSecret(call):
 		return problem.New(problem.Denied, "this operation is not allowed in the console because its result would outlive the session; use the CLI with an operator token")
-	case !t.May(scope):
+	case !t.May(scope) && !slices.ContainsFunc(alsoAllowed(call), t.May):
 		return problem.New(problem.Denied, "operator token %s lacks the required scope %s", t.Name, scope)
 	}
 	a.n.lead.recordTokenUse(t, now)
