@@ -289,6 +289,7 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return problem.Field("resume", "must be 0 or 1")
 	}
+	e.log.Debug("opening socket", "workspace", string(c.Workspace), "user", string(c.User), "client", e.clientIP(r))
 	inner := w
 	if c, ok := w.(*statusWriter); ok { // the upgrade needs the underlying http.Hijacker
 		c.code = http.StatusSwitchingProtocols
@@ -347,7 +348,7 @@ func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
 // proxy forwards a request to the caller's cell.
 func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
 	if err := e.forwardAndRelay(w, r); err != nil {
-		e.log.Debug("request failed", "err", err)
+		e.log.Debug("request failed", "client", e.clientIP(r), "err", err)
 		problem.Write(w, err)
 	}
 }
