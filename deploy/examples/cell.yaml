@@ -4,7 +4,9 @@ region: eu
 dir: /var/lib/parley/eu-1
 cert_dir: /etc/parley/certs/eu-1
 etcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]
-admin: 127.0.0.1:9400
+# admin can stop components, so keep it on loopback. metrics_listen is read-only.
+admin: 127.0.0.1:9410
+metrics_listen: 10.0.2.1:9411
 
 servers: [eu-1-cs-1, eu-1-cs-2]
 # Edges and the control plane reach gateways over UDP.

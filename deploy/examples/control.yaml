@@ -4,7 +4,9 @@ dir: /var/lib/parley/control
 cert_dir: /etc/parley/certs/control-1
 raft_addr: 10.0.0.1:8402
 api_addr: 10.0.0.1:8403
+# admin can stop components, so keep it on loopback. metrics_listen is read-only.
 admin: 127.0.0.1:9400
+metrics_listen: 10.0.0.1:9401
 
 # All control nodes, including this one.
 peers:
