@@ -29,6 +29,7 @@ type Edge struct {
 	PlainHTTP         bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
 	PublicCerts       string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem, tls.crt and tls.key, or fullchain.pem and privkey.pem; defaults to cert_dir"`
 	Etcd              []string          `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
+	AcceptCluster     string            `yaml:"accept_cluster_id" doc:"ID of a Parley cluster to switch to; by default the edge follows only the first cluster that it saw"`
 	Origins           []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own"`
 	Proxies           []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted"`
 	ProxyProtocolFrom []string          `yaml:"proxy_protocol_from" doc:"IP addresses or CIDR ranges of load balancers that start every connection with a PROXY protocol header (version 1 or 2); empty disables the protocol"`
@@ -155,7 +156,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	}
 	registry, err := regions.Open(regions.Config{
 		Region: c.Region, Endpoints: c.Etcd, TLS: identity.Client(pki.RoleEtcd), Dir: c.Dir, Verify: identity.SignedBy(pki.RoleControl),
-		Log: log.With("edge", string(c.ID)),
+		AcceptCluster: c.AcceptCluster, Log: log.With("edge", string(c.ID)),
 	})
 	if err != nil {
 		return nil, nil, nil, nil, err
@@ -178,6 +179,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		cfg.ColdCells = append(cfg.ColdCells, edge.CellSeed(cell))
 	}
 	metrics := newMetrics()
+	registry.RegisterMetrics(metrics)
 	c.registerHostMetrics(metrics, certs)
 	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer})
 	return e, registry, metrics, certs, err
