@@ -67,11 +67,13 @@ func (parley) Schema(_ context.Context, _ provider.SchemaRequest, r *provider.Sc
 func (parley) Configure(ctx context.Context, q provider.ConfigureRequest, r *provider.ConfigureResponse) {
 	var c config
 	r.Diagnostics.Append(q.Config.Get(ctx, &c)...)
-	if r.Diagnostics.HasError() || c.Control.IsUnknown() || c.Token.IsUnknown() || c.CAFile.IsUnknown() || c.DevFile.IsUnknown() {
+	if r.Diagnostics.HasError() || !q.Config.Raw.IsFullyKnown() { // a known list can have unknown elements
 		return
 	}
 	var urls []string
-	r.Diagnostics.Append(c.Control.ElementsAs(ctx, &urls, false)...)
+	if r.Diagnostics.Append(c.Control.ElementsAs(ctx, &urls, false)...); r.Diagnostics.HasError() {
+		return
+	}
 	cfg, err := resolveConfig(settings{urls, c.Token.ValueString(), c.CAFile.ValueString(), c.DevFile.ValueString()})
 	if err != nil {
 		addError(&r.Diagnostics, "Cannot configure the control plane client", err)
