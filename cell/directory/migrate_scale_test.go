@@ -253,3 +253,23 @@ func TestSQLite_RefusesNewerSchema(t *testing.T) {
 		t.Errorf("Open = %v; want a refusal that names version 999", err)
 	}
 }
+
+func TestNeedsUpgrade(t *testing.T) {
+	check := func(what, file string, want bool) {
+		t.Helper()
+		if got, err := directory.NeedsUpgrade(t.Context(), file); got != want || err != nil {
+			t.Errorf("NeedsUpgrade for %s = %t, %v; want %t", what, got, err, want)
+		}
+	}
+	check("a missing file", filepath.Join(t.TempDir(), "directory.db"), false)
+	file := oldFile(t, 7, 100)
+	check("an old file", file, true)
+	d, err := directory.Open(t.Context(), file, time.Now, nil)
+	if err == nil {
+		err = d.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	check("an upgraded file", file, false)
+}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"io/fs"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -73,6 +75,22 @@ func migrateSQLite(ctx context.Context, db *sql.DB, file string, log *slog.Logge
 		return problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
 	}
 	return nil
+}
+
+// NeedsUpgrade reports whether Open would migrate an existing SQLite file from an earlier format.
+func NeedsUpgrade(ctx context.Context, file string) (bool, error) {
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	db, err := sql.Open("sqlite", "file:"+uriPathEscaper.Replace(file)+"?_pragma=busy_timeout(5000)")
+	if err != nil {
+		return false, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
+	}
+	version, err := sqliteVersion(ctx, db)
+	if err = errors.Join(err, db.Close()); err != nil {
+		return false, problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
+	}
+	return version > 0 && version < schemaVersion, nil
 }
 
 // sqliteVersion returns the schema version, or 0 if there are no tables yet.
