@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,17 +53,21 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 		Use: "run [DRILL…]", Short: "Run fault drills",
 		Long: "Start a multi-process cluster in --dir, run the named drills (default: all), and check every\n" +
 			"client's history after each drill. Requires etcd and a build with -tags failpoints; `make e2e`\n" +
-			"provides both.",
+			"provides both. The upgrade drill runs only with --old-binary, and works with any build.",
 		Example: `  # Run all drills with shortened waits
   parley chaos run --short
 
   # Run one drill and keep its logs in ./drill
-  parley chaos run lost-publish --dir drill`,
+  parley chaos run lost-publish --dir drill
+
+  # Upgrade a cluster from an earlier release to this build
+  parley chaos run upgrade --old-binary ./parley-old`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&c.Short, "short", false, "shorten waits and skip latency budgets; with --engines, run only the drills that affect storage")
 	f.StringVar(&c.Dir, "dir", "", "directory for data, logs and histories (default: a new temporary directory)")
 	f.StringVar(&c.Etcd, "etcd", "bin/etcd", "path to the etcd binary")
+	f.StringVar(&c.OldBinary, "old-binary", "", "path to the parley binary of an earlier release, for the upgrade drill")
 	f.StringVar(&c.Engines, "engines", "", "path to tools/engines/engines; cells use its database sets cell-1 and cell-2, which must be running and empty (default: embedded stores)")
 	f.StringVar(&c.Mailpit, "mailpit", "", "path to the mailpit binary, to receive mail over SMTP (default: installed by --engines; otherwise the cells write mail to a folder)")
 	f.StringVar(&exportFile, "replay", "", "Slack export to replay as client traffic (default: synthetic messages)")
@@ -71,7 +77,7 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 	f.StringVar(&table, "table", "", "Markdown file to write the results table to")
 	f.StringVar(&commit, "commit", "an unnamed commit", "commit to record in the results table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if !failpoint.Enabled {
+		if !failpoint.Enabled && c.OldBinary == "" && !slices.Contains(args, drill.UpgradeDrill) {
 			return problem.New(problem.Unsupported, "this build does not support fault injection; build with -tags failpoints or run `make e2e`")
 		}
 		if c.Binary, err = os.Executable(); err != nil {
@@ -79,6 +85,11 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 		}
 		if c.Etcd, err = filepath.Abs(c.Etcd); err != nil {
 			return err
+		}
+		if c.OldBinary != "" {
+			if c.OldBinary, err = exec.LookPath(c.OldBinary); err != nil {
+				return problem.Field("old-binary", "%v", err)
+			}
 		}
 		if c.Dir == "" {
 			if c.Dir, err = os.MkdirTemp("", "parley-chaos-"); err != nil {

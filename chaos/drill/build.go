@@ -31,6 +31,7 @@ func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 	w = &cluster{
 		cfg: cfg, procs: map[string]*process.Process{}, relays: map[topology.GatewayID]*fault.Relay{}, proxies: map[string]*fault.Wire{},
 		web: &http.Client{Timeout: adminTimeout}, cancelPosting: func() {},
+		procConfigs: map[string]process.Config{}, cliBinary: cfg.firstBinary(),
 	}
 	mail, err := openMailbox(ctx, dir, cfg) // first, so that the layout avoids its ports
 	if err != nil {
@@ -101,10 +102,11 @@ func (w *cluster) defineProcesses() error {
 }
 
 func (w *cluster) defineProcess(name, role, file, admin string) {
-	w.procs[name] = process.New(process.Config{
-		Name: name, Binary: w.cfg.Binary, Args: []string{role, "--config", file}, LogFile: filepath.Join(w.Dir, name+".log"),
+	w.procConfigs[name] = process.Config{
+		Name: name, Binary: w.cfg.firstBinary(), Args: []string{role, "--config", file}, LogFile: filepath.Join(w.Dir, name+".log"),
 		Ready: process.URL("http://" + admin + "/readyz"), Grace: drainTimeout + 5*time.Second,
-	})
+	}
+	w.procs[name] = process.New(w.procConfigs[name])
 }
 
 // defineEtcd configures the etcd members of a region.

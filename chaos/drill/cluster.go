@@ -32,6 +32,9 @@ type cluster struct {
 	proxies map[string]*fault.Wire // by node name, such as cassandra-1
 	web     *http.Client
 
+	procConfigs map[string]process.Config // of the parley processes, for a restart with another binary
+	cliBinary   string
+
 	mu            sync.Mutex
 	cancelPosting context.CancelFunc // stops the current drill's scripted posts
 	swarm         *workload          // the current drill's workload
@@ -264,7 +267,7 @@ func (w *cluster) restartPart(ctx context.Context, part, action string, after ti
 func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, w.cfg.Binary, args...) //nolint:gosec // the command comes from the drill configuration
+	cmd := exec.CommandContext(ctx, w.cliBinary, args...) //nolint:gosec // the command comes from the drill configuration
 	var edges []string
 	for _, r := range w.regions {
 		edges = append(edges, r.edge.url())

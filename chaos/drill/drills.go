@@ -144,6 +144,9 @@ func coreDrills() []Drill { //nolint:funlen // table of drills
 		}, {
 			Name: "disk-full", Embedded: true, Title: "the cell's disk is full for 5 s", P99: 15 * time.Second, Max: 15 * time.Second,
 			Do: fillDisk,
+		}, {
+			Name: UpgradeDrill, Embedded: true, Title: "a cluster on an earlier release is upgraded one process at a time, with rollbacks and moves between old and new cells",
+			P99: 15 * time.Second, Max: 30 * time.Second, Do: upgradeCluster, postsOnly: true,
 		}, { // must be last in this list, because it starts two more cells
 			Name: "move-faults", Title: "a busy workspace and 50 small ones (4 on engines) move among four cells (two on engines); in every second round a cell, the Raft leader or an edge is killed, suspended or partitioned", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,
 			Speed: 0.4, // each move copies the entire message history

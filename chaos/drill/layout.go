@@ -26,6 +26,8 @@ type layout struct {
 	mail    mailbox
 	token   string
 	quota   int64 // posts per second, per workspace and channel server
+
+	oldConfigs bool // the old binary must accept the config files
 }
 
 type region struct {
@@ -102,7 +104,7 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota()}
+	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota(), oldConfigs: cfg.OldBinary != ""}
 	for _, id := range []topology.RegionID{"eu", "us"} {
 		r := region{id: id, cell: p.cell(topology.CellID(id + "-1"))}
 		for i := range raftMembers {
@@ -186,7 +188,7 @@ func (l *layout) controlConfig(n controlNode) (string, error) {
 	for _, p := range l.control {
 		c.Peers = append(c.Peers, roles.Peer{ID: p.id, RaftAddr: p.raft, APIURL: "https://" + p.api})
 	}
-	return l.Write(n.id, c)
+	return l.writeConfig(n.id, c, roles.DefaultControl())
 }
 
 func (r region) etcdClients() (out []string) {
@@ -205,12 +207,15 @@ func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
 	c.Process = l.process(u.name, certs, u.admin)
 	c.WorkspacePostsPerS = int(l.quota)
 	c.ID, c.Region, c.Etcd, c.Servers, c.Workers = in.id, r.id, r.etcdClients(), u.servers, u.workers
-	c.ProcessID, c.ServerAddr, c.Stores, c.Files.S3 = u.name, u.serverAddr, in.stores, in.s3
-	l.mail.configure(&c.Notifications, l.regions[0].edge.url())
+	c.ProcessID, c.ServerAddr = u.name, u.serverAddr
+	if !l.oldConfigs {
+		c.Stores, c.Files.S3 = in.stores, in.s3
+		l.mail.configure(&c.Notifications, l.regions[0].edge.url())
+	}
 	for _, g := range u.gateways {
 		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}
-	return l.Write(u.name, c)
+	return l.writeConfig(u.name, c, roles.DefaultCell())
 }
 
 func (l *layout) edgeConfig(r region) (string, error) {
@@ -230,7 +235,7 @@ func (l *layout) edgeConfig(r region) (string, error) {
 		}
 		c.ColdCells = append(c.ColdCells, cold)
 	}
-	return l.Write(string(r.edge.id), c)
+	return l.writeConfig(string(r.edge.id), c, roles.DefaultEdge())
 }
 
 func (e edge) url() string { return "http://" + e.listen }

@@ -106,5 +106,8 @@ func (r Result) clientImpact() string {
 	if r.Storm != nil {
 		s += fmt.Sprintf("; %d sockets reconnected in p99 %s, max %s", r.Storm.Sockets, formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
 	}
+	if r.Drill.Name == UpgradeDrill { // it has no control group
+		return s
+	}
 	return s + "; control group: " + formatDuration(time.Duration(r.Control.MaxUS)*time.Microsecond) + " max"
 }

@@ -5,6 +5,7 @@ package drill
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,9 @@ import (
 type Config struct {
 	Binary string // parley, built with the tag failpoints
 	Etcd   string // etcd, built from its Go module
+	// OldBinary is parley of an earlier release. If it is set, the cluster starts on it and only the
+	// upgrade drill runs.
+	OldBinary string
 	// Engines is the path of the tools/engines/engines script. If it is set, the cells use the
 	// script's database servers and the first cell runs its components as separate processes. If it
 	// is empty, the cells use embedded stores.
@@ -43,6 +47,9 @@ type Config struct {
 	Out     io.Writer     // human-readable progress output
 	Log     *slog.Logger
 }
+
+// firstBinary returns the binary that the cluster starts on.
+func (c Config) firstBinary() string { return cmp.Or(c.OldBinary, c.Binary) }
 
 // Result is the outcome of one drill.
 type Result struct {
@@ -135,6 +142,9 @@ func (c Config) applicable() (out []Drill) {
 		case c.Engines != "" && !d.Engines:
 			d.P99, d.Max = d.P99+engineAckBaseline, d.Max+engineAckBaseline
 		}
+		if (d.Name == UpgradeDrill) != (c.OldBinary != "") {
+			continue
+		}
 		if c.Engines == "" && !d.Engines || c.Engines != "" && !d.Embedded {
 			out = append(out, d)
 		}
@@ -147,6 +157,12 @@ func (c Config) applicable() (out []Drill) {
 func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
 
 func (c Config) drills() ([]Drill, error) {
+	switch {
+	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):
+		return nil, errors.New("the upgrade drill needs --old-binary; `make e2e-upgrade` builds one")
+	case c.OldBinary != "" && (c.Engines != "" || slices.ContainsFunc(c.Only, func(name string) bool { return name != UpgradeDrill })):
+		return nil, errors.New("--old-binary applies only to the upgrade drill, which runs on embedded stores")
+	}
 	var out []Drill
 	for _, d := range c.applicable() {
 		if len(c.Only) > 0 && !slices.Contains(c.Only, d.Name) || len(c.Only) == 0 && c.Short && !c.inShortMode(d) {
@@ -182,6 +198,12 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	r.Err = w.runPhases(ctx, d, c)
 	r.Err = errors.Join(r.Err, finish())
 	r.Control, r.Swarm = c.Progress(history.RoleControl), c.Progress(history.RoleSwarm)
+	if d.Name == UpgradeDrill {
+		appends = nil // release builds write no append log, so it would be incomplete
+		if r.Swarm.Failed+r.Swarm.Unknown > 0 {
+			w.reportViolation("posts", false, "%d posts were rejected and %d have an unknown outcome", r.Swarm.Failed, r.Swarm.Unknown)
+		}
+	}
 	r.API, r.Storm, r.Report.Checks = w.apiLatency, w.storm, w.violations
 	if r.Err != nil {
 		return r
@@ -242,6 +264,9 @@ func checkHistories(d Drill, files ...string) (check.Report, error) {
 	o := check.Options{Key: history.DefaultKey, Quiet: d.Quiet, ControlMax: d.Control, Budgets: map[string]check.Budget{d.Name: {P99: d.P99, Max: d.Max}}}
 	if d.Quiet {
 		o.MinPosts = 1
+	}
+	if d.Name == UpgradeDrill { // it has no append log and no control group
+		o.Only = slices.DeleteFunc(check.Names(), func(name string) bool { return name == "owner" || name == "registry" || name == "walls" })
 	}
 	return run.Check(o), nil
 }

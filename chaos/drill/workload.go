@@ -61,13 +61,21 @@ func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workl
 	if err != nil {
 		return nil, err
 	}
-	control, err := w.seed(ctx, controlWorkspace, name, controlUsers, 1, controlUsers)
+	controlPrefix := name
+	if d.Name == UpgradeDrill { // both groups have the same role, so their names must differ
+		controlPrefix += "-2"
+	}
+	control, err := w.seed(ctx, controlWorkspace, controlPrefix, controlUsers, 1, controlUsers)
 	if err != nil {
 		return nil, err
 	}
 	c := &workload{seal: history.NewSealer(history.DefaultKey), file: filepath.Join(w.cfg.Dir, name+".jsonl")}
 	c.users = append(c.users, in.People(history.RoleSwarm, w.edgesForUser)...)
-	c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
+	if d.Name == UpgradeDrill { // it restarts every cell and edge, so there is no control group
+		c.users = append(c.users, control.People(history.RoleSwarm, w.edgesForUser)...)
+	} else {
+		c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
+	}
 	if !d.postsOnly {
 		c.mix = activityMix
 	}
