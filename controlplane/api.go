@@ -139,14 +139,15 @@ func (a *api) handler() http.Handler {
 	}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if _, id := a.n.raft.LeaderWithID(); id == "" {
-			http.Error(w, "there is no leader", http.StatusServiceUnavailable)
+		if err := a.n.Ready(); err != nil {
+			http.Error(w, problem.Show(err), http.StatusServiceUnavailable)
 			return
 		}
 		w.WriteHeader(http.StatusOK)
 	})
 	mux.HandleFunc("GET "+pathDiskSpace, a.handleDiskSpace)
 	mux.HandleFunc("GET "+pathPeer, a.handlePeerStatus)
+	mux.HandleFunc("POST "+pathJoin, a.handleJoin)
 	mux.HandleFunc("GET "+pathKnows+"{type}", a.handleEntrySupport)
 	registry := a.n.deps.Metrics
 	if registry == nil {

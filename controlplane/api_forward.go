@@ -46,6 +46,10 @@ func clientAddr(r *http.Request) string {
 // forwardToLeader proxies the requests that this node cannot serve to the leader.
 func (a *api) forwardToLeader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := a.n.local.check(); err != nil { // its state is empty or out of date, even for stale reads
+			a.writeError(w, r, problem.New(problem.Unavailable, "node %s cannot serve requests: %s", a.n.cfg.ID, problem.Show(err)))
+			return
+		}
 		_, id := a.n.raft.LeaderWithID()
 		if a.n.stall.active() && !servedLocally(r) {
 			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk is stalled; try another node"))

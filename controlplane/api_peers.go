@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
-	"parley/internal/problem"
 )
 
 // Values of Peer.health.
@@ -22,6 +23,8 @@ const (
 	healthStalled     = "stalled"
 	healthFull        = "full"
 	healthUnreachable = "silent"
+	healthJoining     = "joining"
+	healthForeign     = "foreign"
 )
 
 // maxHealthyLag is the number of entries that a healthy node may lag by. Under load, a node briefly
@@ -34,6 +37,16 @@ type nodeStatus struct {
 	Since     int64  `json:"since_us"` // start time of the node
 	Applied   uint64 `json:"applied_index"`
 	Committed uint64 `json:"commit_index"`
+
+	// Older builds omit these.
+	ID         string        `json:"id,omitempty"`
+	Leads      bool          `json:"leads,omitempty"`
+	Empty      bool          `json:"empty,omitempty"` // has no Raft state
+	DirID      string        `json:"dir_id,omitempty"`
+	Founders   []founder     `json:"founders,omitempty"`
+	Cluster    state.Cluster `json:"cluster,omitzero"`      // from the local record
+	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
+	Peers      []Peer        `json:"peers,omitempty"`       // from the config
 
 	// Only the leader has these.
 	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // last contact with each unreachable node
@@ -49,7 +62,12 @@ const (
 func (n *Node) status() nodeStatus {
 	_, leader := n.raft.LeaderWithID()
 	c := nodeStatus{Health: healthOK, Since: n.startedAt.UnixMicro(), Applied: n.raft.AppliedIndex(), Committed: n.raft.CommitIndex()}
+	r, p := n.local.get()
+	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.cfg.ID, n.cfg.Peers, p == phaseEmpty, r.DirID, r.Founders
+	c.Cluster, c.HasCluster = r.Cluster, n.cluster().LogID != ""
 	switch {
+	case p == phaseEmpty, p == phaseCatchingUp:
+		c.Health = healthJoining
 	case n.stall.active():
 		c.Health = healthStalled
 	case leader == "":
@@ -58,7 +76,7 @@ func (n *Node) status() nodeStatus {
 		c.Health = healthFull
 	}
 	if n.raft.State() == raft.Leader {
-		c.Unheard, c.Published = n.contacts.all(), n.lead.publishedIndexes()
+		c.Leads, c.Unheard, c.Published = true, n.contacts.all(), n.lead.publishedIndexes()
 	}
 	return c
 }
@@ -72,16 +90,42 @@ func (a *api) handlePeerStatus(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(a.n.status()) // the peer may have disconnected
 }
 
-// fetchPeerStatus requests the status of another node.
-func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
+// memberStatuses requests the status of each member.
+func (n *Node) memberStatuses(ctx context.Context, members memberList) []nodeStatus {
+	urls := make([]string, len(members))
+	for i, m := range members {
+		urls[i] = m.APIURL
+		if m.ID == n.cfg.ID {
+			urls[i] = n.cfg.self().APIURL
+		}
+	}
+	return n.fetchStatuses(ctx, urls)
+}
+
+// fetchStatuses requests the status at each URL concurrently.
+func (n *Node) fetchStatuses(ctx context.Context, urls []string) []nodeStatus {
+	statuses := make([]nodeStatus, len(urls))
+	var all sync.WaitGroup
+	for i, url := range urls {
+		all.Go(func() { statuses[i] = n.fetchPeerStatus(ctx, url) })
+	}
+	all.Wait()
+	return statuses
+}
+
+// fetchPeerStatus requests the status of the node at url.
+func (n *Node) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
+	if n.up.Load() && url == n.cfg.self().APIURL {
+		return n.status()
+	}
 	unreachable := nodeStatus{Health: healthUnreachable}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+pathPeer, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+pathPeer, nil)
 	if err != nil {
 		return unreachable
 	}
-	res, err := a.n.peerHTTP.RoundTrip(r)
+	res, err := n.peerHTTP.RoundTrip(r)
 	if err != nil {
 		return unreachable
 	}
@@ -98,49 +142,45 @@ func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 
 // ListPeers implements ControlService.
 func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPeersRequest]) (*connect.Response[controlv1.ListPeersResponse], error) {
-	f := a.n.raft.GetConfiguration()
-	if err := f.Error(); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot read the Raft configuration")
-	}
-	servers := f.Configuration().Servers
-	statuses := make([]nodeStatus, len(servers))
-	var all sync.WaitGroup
-	for i, s := range servers {
-		if string(s.ID) == a.n.cfg.ID {
-			statuses[i] = a.n.status()
-			continue
-		}
-		p, _ := a.n.cfg.peer(string(s.ID)) // a node missing from the config has no URL and is reported as unreachable
-		all.Go(func() { statuses[i] = a.fetchPeerStatus(ctx, p.APIURL) })
-	}
-	all.Wait()
+	members, cluster := a.n.members(), a.n.cluster()
+	statuses := a.n.memberStatuses(ctx, members)
 	_, leader := a.n.raft.LeaderWithID()
-	out := &controlv1.ListPeersResponse{}
+	out := &controlv1.ListPeersResponse{ClusterId: cluster.ID, MembershipVersion: members.version()}
 	var committed uint64
 	lastContact := map[string]int64{}
 	for i, c := range statuses {
+		if isForeign(cluster, c.Cluster) {
+			statuses[i] = nodeStatus{Health: healthForeign, Since: c.Since}
+			continue
+		}
+		if c.ID != "" && c.ID != members[i].ID { // another node has taken over the address
+			statuses[i] = nodeStatus{Health: healthUnreachable}
+			continue
+		}
 		committed = max(committed, c.Committed)
-		if servers[i].ID == leader {
+		if members[i].ID == string(leader) {
 			out.Published = c.Published
 			if c.Unheard != nil {
 				lastContact = c.Unheard
 			}
 		}
 	}
-	for i, s := range servers {
-		p, _ := a.n.cfg.peer(string(s.ID))
+	for i, m := range members {
 		peer := &controlv1.Peer{
-			Id: string(s.ID), Address: string(s.Address), ApiUrl: p.APIURL, Leader: s.ID == leader, Voter: s.Suffrage == raft.Voter,
+			Id: m.ID, Address: m.RaftAddr, ApiUrl: m.APIURL, Leader: m.ID == string(leader), Voter: m.voter,
 			Health: statuses[i].Health, SinceUs: statuses[i].Since, AppliedIndex: statuses[i].Applied,
 		}
-		if peer.GetAppliedIndex() > 0 {
+		if statuses[i].Peers != nil {
+			peer.ConfigDifference = members.difference(statuses[i].Peers)
+		}
+		if peer.GetAppliedIndex() > 0 || peer.GetHealth() == healthJoining {
 			peer.Behind = committed - min(committed, peer.GetAppliedIndex())
 		}
 		if peer.GetHealth() == healthOK && peer.GetBehind() > maxHealthyLag {
 			peer.Health = healthBehind
 		}
 		if peer.GetHealth() == healthUnreachable {
-			peer.SinceUs = lastContact[string(s.ID)]
+			peer.SinceUs = lastContact[m.ID]
 		}
 		out.Peers = append(out.Peers, peer)
 	}
@@ -167,6 +207,8 @@ func (u *contactTracker) watch(r *raft.Raft) {
 			u.since[string(seen.PeerID)] = seen.LastContact.UnixMicro()
 		case raft.ResumedHeartbeatObservation:
 			delete(u.since, string(seen.PeerID))
+		case raft.PeerObservation:
+			delete(u.since, string(seen.Peer.ID))
 		case raft.RaftState: // new term: unreachable followers may have recovered since
 			clear(u.since)
 		}

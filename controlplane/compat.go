@@ -33,17 +33,6 @@ func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
 	return err
 }
 
-// allSupport is like checkEntrySupport, but also fails if a member is unreachable. It is for
-// entries that no operator has requested, which must not stop a node that is down during an upgrade.
-func (n *Node) allSupport(ctx context.Context, t state.Type) error {
-	members := n.members()
-	confirmed, err := n.supporters(ctx, members, t)
-	if err == nil && len(confirmed) < len(members) {
-		return problem.New(problem.Unavailable, "not every node confirmed that it supports this change; try again")
-	}
-	return err
-}
-
 // supporters returns the members that confirm support for entry type t, or an error if one reports
 // that it does not support it.
 func (n *Node) supporters(ctx context.Context, members memberList, t state.Type) (confirmed memberList, err error) {

@@ -6,13 +6,19 @@
 //   - P1: every change is one log entry, applied identically on all nodes.
 //   - P2: a region's etcd never regresses, because writes carry the Raft index.
 //   - P3: a node stops before applying an entry that its build does not support.
+//   - P4: a node that starts with an empty directory never votes until it has the leader's log, and
+//     bootstraps a cluster only if all its peers are empty too.
 package controlplane
 
 import (
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -24,18 +30,36 @@ import (
 
 // Peer is a node of the control plane.
 type Peer struct {
-	ID       string
-	RaftAddr string // host:port
-	APIURL   string // https://host:port
+	ID       string `json:"id"`
+	RaftAddr string `json:"raft_addr"` // host:port
+	APIURL   string `json:"api_url"`   // https://host:port
+}
+
+func (p Peer) validate() error {
+	const maxLen = 300
+	if p.ID == "" || len(p.ID) > maxLen || strings.ContainsFunc(p.ID, unicode.IsControl) {
+		return problem.Field("id", "must have 1 to %d characters and no control characters", maxLen)
+	}
+	if _, port, err := net.SplitHostPort(p.RaftAddr); err != nil || port == "" || len(p.RaftAddr) > maxLen {
+		return problem.Field("address", "%.80q must be host:port", p.RaftAddr)
+	}
+	if u, err := url.Parse(p.APIURL); err != nil || u.Scheme != "https" || u.Host == "" || len(p.APIURL) > maxLen {
+		return problem.Field("api_url", "%.80q must be https://host:port", p.APIURL)
+	}
+	return nil
 }
 
 // Config configures a Node.
 type Config struct {
 	ID       string
-	RaftAddr string // host:port to listen on and advertise to peers
+	RaftAddr string // host:port to listen on
 	APIAddr  string // host:port to listen on
-	Peers    []Peer // all voters, including this node; the initial Raft configuration
 	Dir      string
+	// Peers lists this node, with the addresses that it advertises, and the nodes through which it
+	// finds its cluster. If all of them are empty, they become the voters of a new cluster.
+	Peers []Peer
+	// ManualJoin makes an empty node wait for AddPeer instead of bootstrapping or joining by itself.
+	ManualJoin bool
 	// BootstrapToken becomes the first operator token, on the very first start of
 	// the cluster. Ignored later.
 	BootstrapToken string
@@ -54,6 +78,8 @@ type Config struct {
 	// GatherEvery is the interval at which the leader polls for live edges and gateways; default 1
 	// s.
 	GatherEvery time.Duration
+	// Snapshots schedules the snapshots for disaster recovery.
+	Snapshots SnapshotSchedule
 }
 
 // Deps holds a Node's dependencies.
@@ -98,11 +124,17 @@ func (c Config) validate(d Deps) error {
 	check(c.RaftAddr != "" && c.APIAddr != "", "raft_addr, api_addr", "must be host:port")
 	check(c.Dir != "", "dir", "must name a directory")
 	check(c.Election >= 100*time.Millisecond && c.Election <= 10*time.Second, "election", "must be 100 ms to 10 s")
-	check(len(c.Peers)%2 == 1 && len(c.Peers) <= 7, "peers", "must list 1, 3, 5 or 7 nodes, including this one")
+	check(len(c.Peers)%2 == 1 && len(c.Peers) <= 7 || c.ManualJoin && len(c.Peers) <= maxMembers, "peers", "must list 1, 3, 5 or 7 nodes, including this one")
 	_, ok := c.peer(c.ID)
 	check(ok, "peers", "must include this node")
 	check(d.Identity != nil, "identity", "is missing")
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.Snapshots.validate())...)
+}
+
+// self returns this node's entry of Peers.
+func (c Config) self() Peer {
+	p, _ := c.peer(c.ID) // validate requires it
+	return p
 }
 
 func (c Config) peer(id string) (Peer, bool) {

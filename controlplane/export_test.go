@@ -1,6 +1,10 @@
 package controlplane
 
-import "parley/controlplane/state"
+import (
+	"github.com/hashicorp/raft"
+
+	"parley/controlplane/state"
+)
 
 // Raw appends b to the Raft log without validation.
 func (n *Node) Raw(b []byte) error { return n.raft.Apply(b, proposeTimeout).Error() }
@@ -21,3 +25,12 @@ const (
 	KeyLife  = keyLifetime
 	TTLMax   = maxTokenTTL
 )
+
+// DialRaft opens and closes a Raft connection.
+func (n *Node) DialRaft(addr string) error {
+	conn, err := n.layer.Dial(raft.ServerAddress(addr), raftIOTimeout)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}

@@ -62,6 +62,11 @@ func (n *Node) register(r *prometheus.Registry) error {
 		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
 		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
 		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),
+		gauge("voters", "Number of voters in the Raft configuration.", func() float64 { return float64(len(n.members().voters())) }),
+		gauge("non_voters", "Number of members that are catching up and cannot vote yet.", func() float64 {
+			members := n.members()
+			return float64(len(members) - len(members.voters()))
+		}),
 		gauge("term", "Current Raft term.", func() float64 { return float64(n.raft.CurrentTerm()) }),
 		gauge("commit_index", "Index of the last committed Raft entry.", func() float64 { return float64(n.raft.CommitIndex()) }),
 		gauge("applied_index", "Index of the last Raft entry applied to the state machine.", func() float64 { return float64(n.raft.AppliedIndex()) }),

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 
@@ -40,6 +40,15 @@ type Node struct {
 	// caughtUp is the last term in which this node, as leader, applied all entries committed in
 	// earlier terms.
 	caughtUp atomic.Uint64
+	// proposing is held for writing while the state is reinstalled at a higher index.
+	proposing sync.RWMutex
+
+	layer *streamLayer // set by Run
+	local localMembership
+	// changingMembers serializes the leader's membership changes and guards lastMemberChange.
+	changingMembers  sync.Mutex
+	lastMemberChange uint64        // index of the last addition by this node
+	memberAdded      chan struct{} // capacity 1; wakes runMembership
 }
 
 // New validates the config and returns a Node. It performs no I/O.
@@ -57,7 +66,7 @@ func New(cfg Config, deps Deps) (*Node, error) {
 	if err := cfg.validate(deps); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics()}
+	n := &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics(), memberAdded: make(chan struct{}, 1)}
 	n.peerHTTP = n.newPeerTransport()
 	return n, nil
 }
@@ -70,11 +79,14 @@ const (
 	proposeTimeout   = 5 * time.Second
 	leaderWait       = 30 * time.Second
 	notifyBufferSize = 16
+	// noElections is the election timeout of a node that has not caught up. Its partial log may end at
+	// an old configuration in which it is the only voter.
+	noElections = 10 * 365 * 24 * time.Hour
 )
 
 // Run joins the cluster, serves the API and calls ready once there is a leader. When ctx is done,
 // it transfers leadership and returns. It returns an error if the log contains an entry that this
-// build does not support.
+// build does not support, or if a recovery has made its data obsolete.
 func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	stopRaft, elected, err := n.startRaft()
 	if err != nil {
@@ -88,25 +100,31 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	n.lead = newLeader(n)
 	api := n.newAPI()
 	n.lead.balance, n.lead.batches = api.runBalancer, api.runBatches
-	led := make(chan struct{})
-	go func() { defer close(led); n.lead.run(run, elected) }()
-	served := make(chan error, 1)
+	n.up.Store(true)
+	var tasks sync.WaitGroup
+	failed := make(chan error, 2) // from the API server and the joiner
 	listening := make(chan struct{})
-	go func() { served <- api.run(run, func() { close(listening) }) }()
+	tasks.Go(func() { n.lead.run(run, elected) })
+	tasks.Go(func() { n.runMembership(run) })
+	tasks.Go(func() { n.runScheduledSnapshots(run, n.cfg.Snapshots) })
+	tasks.Go(func() { failed <- api.run(run, func() { close(listening) }) })
+	tasks.Go(func() { failed <- n.runJoiner(run) })
 	defer func() {
 		cancel()
-		<-led
-		err = errors.Join(err, <-served)
+		tasks.Wait()
+		for len(failed) > 0 {
+			err = errors.Join(err, <-failed)
+		}
 	}()
-	n.up.Store(true)
 	if err := n.register(n.deps.Metrics); err != nil {
 		return problem.Wrap(err, problem.Internal, "cannot register metrics")
 	}
-	if err := n.waitForLeader(ctx, listening, served); err != nil {
+	if err := n.waitForLeader(ctx, listening, failed); err != nil {
 		return err
 	}
-	if n.cfg.OneProcess {
-		if err := n.slowHeartbeats(); err != nil {
+	if n.cfg.OneProcess && n.local.check() == nil {
+		// Heartbeats then come every 0.3 to 0.6 of the initial timeout, which is still below the lease.
+		if err := n.setElectionTimeout(3 * n.cfg.Election); err != nil {
 			return err
 		}
 	}
@@ -116,8 +134,7 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 		return nil
 	case <-n.fsm.halt:
 		return n.fsm.err()
-	case err := <-served:
-		served <- nil
+	case err := <-failed:
 		return err
 	}
 }
@@ -141,26 +158,29 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot open the snapshot store in %s", n.cfg.Dir), log.Close())
 	}
-	layer, err := listen(n.deps.Net, n.cfg.RaftAddr, n.deps.Identity)
+	hasState, err := raft.HasExistingState(log, log, snaps)
+	if err == nil {
+		err = n.local.load(log, hasState)
+	}
+	if err == nil {
+		n.layer, err = n.listen()
+	}
 	if err != nil {
 		return nil, nil, errors.Join(err, log.Close())
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: layer, MaxPool: connsPerPeer, Timeout: raftIOTimeout, Logger: logger,
+		Stream: n.layer, MaxPool: connsPerPeer, Timeout: raftIOTimeout, Logger: logger,
 	})
 	watched := &watchedLog{LogStore: log, node: n.cfg.ID, full: full, busy: make(chan struct{}, 1)}
 	notify := make(chan bool, notifyBufferSize)
 	conf := n.raftConfig(notify)
 	conf.Logger = logger
-	if err = n.bootstrap(log, snaps, transport, conf); err == nil {
-		n.raft, err = raft.NewRaft(conf, n.fsm, watched, log, snaps, transport)
-	}
-	if err != nil {
+	if n.raft, err = raft.NewRaft(conf, n.fsm, watched, log, snaps, transport); err != nil {
 		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot start Raft"), transport.Close(), log.Close())
 	}
 	watching, unwatch := context.WithCancel(context.Background())
 	watcher := make(chan struct{})
-	go func() { defer close(watcher); n.monitorDisk(watching, watched, layer) }()
+	go func() { defer close(watcher); n.monitorDisk(watching, watched, n.layer) }()
 	return func() error {
 		unwatch()
 		<-watcher
@@ -182,6 +202,9 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(n.cfg.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = n.cfg.Election, n.cfg.Election
+	if n.local.check() != nil {
+		c.HeartbeatTimeout, c.ElectionTimeout = noElections, noElections
+	}
 	c.LeaderLeaseTimeout = n.cfg.Election / 2
 	// In an idle cluster, followers learn of the last commit only after CommitTimeout. A long
 	// timeout is acceptable because followers serve only stale reads, and it avoids a constant
@@ -195,36 +218,20 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
-// slowHeartbeats raises the heartbeat interval to between 0.3 and 0.6 of the initial election
-// timeout, which is still below the leader lease.
-func (n *Node) slowHeartbeats() error {
+// setElectionTimeout changes Raft's election timeout, and with it the heartbeat interval.
+func (n *Node) setElectionTimeout(d time.Duration) error {
 	c := n.raft.ReloadableConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout = 3*n.cfg.Election, 3*n.cfg.Election
+	c.HeartbeatTimeout, c.ElectionTimeout = d, d
 	if err := n.raft.ReloadConfig(c); err != nil {
 		return problem.Wrap(err, problem.Internal, "cannot reload the Raft configuration")
 	}
 	return nil
 }
 
-// bootstrap initializes Raft on the first start. All nodes use the same configuration, so they can
-// start in any order.
-func (n *Node) bootstrap(log *wal.WAL, snaps raft.SnapshotStore, t raft.Transport, conf *raft.Config) error {
-	has, err := raft.HasExistingState(log, log, snaps)
-	if err != nil || has {
-		return err
-	}
-	var all raft.Configuration
-	for _, p := range n.cfg.Peers {
-		all.Servers = append(all.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.RaftAddr)})
-	}
-	return raft.BootstrapCluster(conf, log, log, snaps, t, all)
-}
-
-func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, served chan error) error {
+func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, failed <-chan error) error {
 	select {
 	case <-listening:
-	case err := <-served:
-		served <- nil
+	case err := <-failed:
 		return err
 	case <-ctx.Done():
 		return nil
@@ -234,10 +241,9 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 	poll := time.NewTicker(n.cfg.Election / 20)
 	defer poll.Stop()
 	for {
-		_, id := n.raft.LeaderWithID()
 		known := false
 		n.fsm.read(func(s *state.State) { known = s.Initialised() })
-		if id != "" && known {
+		if known && n.Ready() == nil {
 			return nil
 		}
 		select {
@@ -246,8 +252,10 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 			return nil
 		case <-n.fsm.halt:
 			return n.fsm.err()
+		case err := <-failed:
+			return err
 		case <-limit.C:
-			n.log.Warn("no leader elected yet; serving only requests that do not need one", "dur", leaderWait)
+			n.log.Warn("not ready yet; serving only requests that do not need a leader", "dur", leaderWait, "reason", n.Ready())
 			return nil
 		}
 	}
@@ -264,6 +272,8 @@ type callerInfo struct {
 // propose appends an entry to the log and waits until this node has applied it. It returns the
 // entry's audit ID and index.
 func (n *Node) propose(t state.Type, who callerInfo, body any) (audit string, index uint64, err error) {
+	n.proposing.RLock()
+	defer n.proposing.RUnlock()
 	e, err := state.NewEntry(t, n.deps.Now(), body)
 	if err != nil {
 		return "", 0, err

@@ -165,8 +165,14 @@ func (n *Node) Ready() error {
 	if !n.up.Load() {
 		return problem.New(problem.Unavailable, "Raft is starting")
 	}
+	if err := n.local.check(); err != nil {
+		return err
+	}
 	if _, id := n.raft.LeaderWithID(); id == "" {
 		return problem.New(problem.Unavailable, "no leader is known")
+	}
+	if m, _ := n.members().find(n.cfg.ID); !m.voter {
+		return problem.New(problem.Unavailable, "this node is not a voter")
 	}
 	return nil
 }

@@ -26,12 +26,31 @@ type streamLayer struct {
 	net.Listener
 	via    network.Network
 	client *tls.Config
+	server *tls.Config
+	self   Peer
+	local  *localMembership
 
 	mu       sync.Mutex
 	accepted map[*inboundConn]struct{} // nil after Close
 	dialled  map[*outboundConn]struct{}
 	isolated bool
+
+	callers          []string // see recordCaller
+	olderBuildCalled time.Time
 }
+
+// advertisedAddr is a host:port whose host name is not resolved.
+type advertisedAddr string
+
+// Network implements net.Addr.
+func (advertisedAddr) Network() string { return "tcp" }
+
+// String implements net.Addr.
+func (a advertisedAddr) String() string { return string(a) }
+
+// Addr returns the address at which peers reach this node. Raft identifies a candidate by it when it
+// records a vote, so it must be unique, which a wildcard listen address is not.
+func (s *streamLayer) Addr() net.Addr { return advertisedAddr(s.self.RaftAddr) }
 
 // outboundConn is a connection opened by this node.
 type outboundConn struct {
@@ -73,6 +92,8 @@ type inboundConn struct {
 	layer     *streamLayer
 	handshake sync.Once
 	err       error
+	from      caller // set by the handshake
+	refusal   error  // set by the handshake
 }
 
 // handshakeTimeout limits the TLS handshake of an inbound connection.
@@ -86,6 +107,11 @@ func (c *inboundConn) Read(b []byte) (int, error) {
 		defer cancel()
 		if t, ok := c.Conn.(*tls.Conn); ok {
 			c.err = t.HandshakeContext(ctx)
+		}
+		if c.err == nil && c.refusal != nil {
+			if c.err = c.refusal; errors.Is(c.err, io.EOF) {
+				c.layer.recordCaller(c.from)
+			}
 		}
 	})
 	if c.err != nil {
@@ -108,7 +134,8 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &inboundConn{Conn: conn, layer: s}
+	c := &inboundConn{layer: s}
+	c.Conn = tls.Server(conn, s.serverConfig(c))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.accepted == nil {
@@ -134,13 +161,14 @@ func (s *streamLayer) Close() error {
 	return err
 }
 
-func listen(via network.Network, addr string, id *pki.Bundle) (*streamLayer, error) {
+func (n *Node) listen() (*streamLayer, error) {
+	via, addr, id := n.deps.Net, n.cfg.RaftAddr, n.deps.Identity
 	l, err := via.ListenTCP(context.Background(), addr) // does not block
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", addr)
 	}
 	return &streamLayer{
-		Listener: tls.NewListener(l, id.Server(pki.RoleControl)), via: via, client: id.Client(pki.RoleControl),
+		Listener: l, via: via, client: id.Client(pki.RoleControl), server: id.Server(pki.RoleControl), self: n.cfg.self(), local: &n.local,
 		accepted: map[*inboundConn]struct{}{}, dialled: map[*outboundConn]struct{}{},
 	}, nil
 }
@@ -153,7 +181,11 @@ func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.
 	if err != nil {
 		return nil, err
 	}
-	conn, err := clientHandshake(ctx, plain, string(addr), s.client)
+	r, _ := s.local.get()
+	conn, err := clientHandshake(ctx, plain, string(addr), s.client, offer(r.Cluster, s.self.APIURL))
+	if err == nil {
+		err = checkRefusal(conn, string(addr), r.Cluster)
+	}
 	if err != nil {
 		return nil, errors.Join(err, plain.Close())
 	}
@@ -168,13 +200,13 @@ func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.
 }
 
 // clientHandshake performs the TLS handshake with the node at addr.
-func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.Config) (*tls.Conn, error) {
+func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.Config, protos []string) (*tls.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
 	}
 	cfg = cfg.Clone()
-	cfg.ServerName = host
+	cfg.ServerName, cfg.NextProtos = host, protos
 	conn := tls.Client(plain, cfg)
 	return conn, conn.HandshakeContext(ctx)
 }

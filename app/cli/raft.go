@@ -14,8 +14,8 @@ import (
 
 func raftCommand() *cobra.Command {
 	peers := &cobra.Command{
-		Use: "list-peers", Short: "List control plane nodes and their health", Args: exactArgs(),
-		Long: "Query the health of every control plane node. Exits with code 1 if any node is unhealthy.\n\n" + healthHelp,
+		Use: "list-peers", Aliases: []string{"peers"}, Short: "List control plane nodes and their health", Args: exactArgs(),
+		Long: "Query the health of every control plane node. Exits with code 1 if any node is unhealthy or is not a voter yet.\n\n" + healthHelp,
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 			r, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
 			if err != nil {
@@ -23,6 +23,11 @@ func raftCommand() *cobra.Command {
 			}
 			if err := show(cmd, r.Msg, peerTable(r.Msg.GetPeers())); err != nil {
 				return err
+			}
+			for _, p := range r.Msg.GetPeers() {
+				if d := p.GetConfigDifference(); d != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s started with a peers list that %s; update its config before its next start\n", p.GetId(), d)
+				}
 			}
 			return checkPeerHealth(r.Msg.GetPeers())
 		}),
@@ -37,7 +42,8 @@ func raftCommand() *cobra.Command {
 		fmt.Fprintln(cmd.ErrOrStderr(), "leadership transferred")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("raft", "Manage the control plane's Raft cluster", peers, transfer, group("snapshot", "Save and restore control plane snapshots", snapshotSave(), snapshotRestore()))
+	return group("raft", "Manage the control plane's Raft cluster", peers, raftAddPeer(), raftRemovePeer(), raftRecover(), transfer,
+		group("snapshot", "Save and restore control plane snapshots", snapshotSave(), snapshotRestore()))
 }
 
 const healthHelp = "Health values:\n\n" +
@@ -46,7 +52,9 @@ const healthHelp = "Health values:\n\n" +
 	"  apart    responding, but has no contact with a leader\n" +
 	"  behind   lagging by more than 1,000 log entries\n" +
 	"  stalled  cannot write to its disk\n" +
-	"  full     low on disk space"
+	"  full     low on disk space\n" +
+	"  joining  started with an empty data directory and has not caught up\n" +
+	"  foreign  has the data of another cluster"
 
 // peerTable lists the control plane nodes. Older versions do not report the health of their peers.
 func peerTable(peers []*controlv1.Peer) table {
@@ -56,11 +64,14 @@ func peerTable(peers []*controlv1.Peer) table {
 		if p.GetLeader() {
 			role = "leader"
 		}
+		if !p.GetVoter() {
+			role = "non-voter"
+		}
 		applied, behind := "-", "-"
 		if p.GetAppliedIndex() > 0 {
 			applied, behind = strconv.FormatUint(p.GetAppliedIndex(), 10), strconv.FormatUint(p.GetBehind(), 10)
 		}
-		if p.GetHealth() == "silent" {
+		if p.GetHealth() == "silent" && p.GetVoter() {
 			role = "-" // the last known role may be stale
 		}
 		t.add(p.GetId(), p.GetAddress(), orDash(p.GetApiUrl()), role, orDash(p.GetHealth()), formatTime(p.GetSinceUs()), applied, behind)
@@ -89,6 +100,8 @@ func checkPeerHealth(peers []*controlv1.Peer) error {
 				text += " since " + formatTime(p.GetSinceUs())
 			}
 			bad = append(bad, text)
+		} else if !p.GetVoter() {
+			bad = append(bad, p.GetId()+" is not a voter yet")
 		}
 	}
 	if !hasLeader {

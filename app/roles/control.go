@@ -3,13 +3,16 @@ package roles
 import (
 	"context"
 	"log/slog"
+	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"parley/controlplane"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
 	"parley/internal/pki"
+	"parley/internal/problem"
 	"parley/web"
 )
 
@@ -17,13 +20,23 @@ import (
 type Control struct {
 	Process            `yaml:",inline"`
 	ID                 string        `yaml:"id" doc:"name of the node (required)"`
-	RaftAddr           string        `yaml:"raft_addr" doc:"Raft address (host:port), used both to listen and to advertise to peers (required)"`
+	RaftAddr           string        `yaml:"raft_addr" doc:"listen address (host:port) for Raft; other nodes connect to the address of this node's entry in peers (required)"`
 	APIAddr            string        `yaml:"api_addr" doc:"listen address (host:port) of the API (required)"`
-	Peers              []Peer        `yaml:"peers" doc:"all 1, 3, 5 or 7 Raft voters including this node, used to bootstrap the cluster on first start (required)"`
+	Peers              []Peer        `yaml:"peers" doc:"all 1, 3, 5 or 7 control nodes including this one; a node without data joins their cluster, or forms a new one if none of them has data (required)"`
+	ManualJoin         bool          `yaml:"manual_join" doc:"a node without data never forms or joins a cluster by itself, and waits for parley raft add-peer"`
 	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file containing the initial operator token, used only on the cluster's first start"`
 	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s; 0 selects the default"`
+	Snapshots          Snapshots     `yaml:"snapshots" doc:"scheduled snapshots of the control plane's state"`
 	OneProcess         bool          `yaml:"-"` // all nodes run in this process
 	PlainHTTP          bool          `yaml:"-"` // accept plain HTTP from local browsers
+}
+
+// Snapshots configures the scheduled snapshots of a control plane node.
+type Snapshots struct {
+	Dir      string        `yaml:"dir" doc:"directory for the snapshots, preferably on another volume; default: backups in dir"`
+	Every    time.Duration `yaml:"interval" doc:"time between snapshots, at least 1s"`
+	Keep     int           `yaml:"keep" doc:"number of this node's snapshots to retain"`
+	Disabled bool          `yaml:"disabled" doc:"do not write scheduled snapshots"`
 }
 
 // Peer is a node of the control plane.
@@ -35,7 +48,7 @@ type Peer struct {
 
 // DefaultControl returns the default configuration. The caller must set names and addresses.
 func DefaultControl() Control {
-	return Control{Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second}
+	return Control{Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second, Snapshots: Snapshots{Every: time.Hour, Keep: 48}}
 }
 
 // Validate returns all configuration errors, joined.
@@ -45,25 +58,67 @@ func (c Control) Validate() error {
 	f.check(c.ID != "", "id", "is required")
 	f.addr("raft_addr", c.RaftAddr)
 	f.addr("api_addr", c.APIAddr)
-	f.check(len(c.Peers) > 0, "peers", "must list all voters, including this node")
+	f.check(len(c.Peers) > 0, "peers", "must list all control nodes, including this one")
 	for _, p := range c.Peers {
 		f.addr("peers.raft_addr", p.RaftAddr)
 		f.check(strings.HasPrefix(p.APIURL, "https://"), "peers.api_url", "%q must be https://host:port", p.APIURL)
 	}
+	f.check(c.Snapshots.Every == 0 || c.Snapshots.Every >= time.Second, "snapshots.interval", "must be at least 1s")
+	f.check(c.Snapshots.Keep >= 0, "snapshots.keep", "must be at least 1")
 	return f.err()
 }
 
 // origins returns the node URLs that the console can fail over to.
-func (c Control) origins() (out []string) {
-	for _, p := range c.Peers {
-		out = append(out, p.APIURL)
+func (c Control) origins(n *controlplane.Node) (out []string) {
+	for _, url := range n.APIURLs() {
+		out = append(out, url)
 		if c.PlainHTTP {
-			out = append(out, strings.Replace(p.APIURL, "https://", "http://", 1))
+			out = append(out, strings.Replace(url, "https://", "http://", 1))
 		}
 	}
 	return out
 }
+
 func (c Control) dirOwner() string { return "control-plane node " + c.ID }
+
+func (c Control) nodeConfig() controlplane.Config {
+	cfg := controlplane.Config{
+		ID: c.ID, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
+		PlainHTTP: c.PlainHTTP, ManualJoin: c.ManualJoin, Snapshots: controlplane.SnapshotSchedule(c.Snapshots),
+	}
+	for _, p := range c.Peers {
+		cfg.Peers = append(cfg.Peers, controlplane.Peer(p))
+	}
+	return cfg
+}
+
+// RecoverControl recovers a stopped node from lost quorum. See controlplane.Node.Recover.
+func RecoverControl(ctx context.Context, c Control, confirm func(controlplane.Recovery) (bool, error)) (plan controlplane.Recovery, err error) {
+	if err := c.Validate(); err != nil {
+		return plan, err
+	}
+	info, err := os.Stat(c.Dir)
+	if err != nil {
+		return plan, problem.Field("dir", "cannot open %s: %v", c.Dir, unwrapPathError(err))
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && stat.Uid != 0 { // the node could not read the new files
+		return plan, problem.New(problem.Denied, "%s belongs to user %d; run the command as that user, for example with sudo -u '#%d'", c.Dir, stat.Uid, stat.Uid)
+	}
+	release, err := lockPrivateDir(c.Dir, c.dirOwner(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		return plan, err
+	}
+	defer release()
+	identity, err := c.identity(pki.RoleControl)
+	if err != nil {
+		return plan, err
+	}
+	n, err := controlplane.New(c.nodeConfig(), controlplane.Deps{Identity: identity, Net: c.Net})
+	if err != nil {
+		return plan, err
+	}
+	return n.Recover(ctx, confirm)
+}
 
 // RunControl runs a control plane node until ctx is done.
 func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) error {
@@ -86,13 +141,8 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	if err != nil {
 		return err
 	}
-	cfg := controlplane.Config{
-		ID: c.ID, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
-		PlainHTTP: c.PlainHTTP, BootstrapToken: token,
-	}
-	for _, p := range c.Peers {
-		cfg.Peers = append(cfg.Peers, controlplane.Peer(p))
-	}
+	cfg := c.nodeConfig()
+	cfg.BootstrapToken = token
 	metrics := newMetrics()
 	certs := certificatesOf(identity)
 	c.registerHostMetrics(metrics, certs)
@@ -100,9 +150,10 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	if err != nil {
 		return err
 	}
-	n, err := controlplane.New(cfg, controlplane.Deps{
+	var n *controlplane.Node
+	n, err = controlplane.New(cfg, controlplane.Deps{
 		Identity: identity, Now: time.Now, Log: log, Metrics: metrics, Tracer: tracer, Net: c.Net,
-		Console: web.Handler(web.Console(), web.Reaching(c.origins)),
+		Console: web.Handler(web.Console(), web.Reaching(func() []string { return c.origins(n) })),
 	})
 	if err != nil {
 		return err

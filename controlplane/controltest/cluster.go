@@ -73,12 +73,22 @@ func Start(tb testing.TB) *Cluster {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	c.Leader()
+	leader := c.Leader()
+	c.Await("the cluster has an ID", func() bool {
+		s, err := leader.Client(Secret).GetStatus(c.ctx(), connect.NewRequest(&controlv1.GetStatusRequest{}))
+		return err == nil && s.Msg.GetClusterId() != ""
+	})
 	return c
 }
 
 // Prepare creates a cluster without starting its nodes.
 func Prepare(tb testing.TB) *Cluster {
+	tb.Helper()
+	return PrepareNodes(tb, nodes)
+}
+
+// PrepareNodes is like Prepare for the given number of nodes, which are named n1, n2 and so on.
+func PrepareNodes(tb testing.TB, count int) *Cluster {
 	tb.Helper()
 	c := &Cluster{tb: tb, CADir: tb.TempDir()}
 	var err error
@@ -88,7 +98,7 @@ func Prepare(tb testing.TB) *Cluster {
 	c.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: c.CA.CAPool(), MinVersion: tls.VersionTLS13}, ForceAttemptHTTP2: true}
 	tb.Cleanup(c.transport.CloseIdleConnections)
 	var peers []controlplane.Peer
-	for i := range nodes {
+	for i := range count {
 		peers = append(peers, controlplane.Peer{ID: fmt.Sprintf("n%d", i+1), RaftAddr: FreeTCP(tb), APIURL: "https://" + FreeTCP(tb)})
 	}
 	for _, p := range peers {
@@ -145,6 +155,15 @@ func (n *Node) Start() {
 	n.cancel, n.ended = cancel, make(chan error, 1)
 	node, ended := n.Node, n.ended
 	go func() { ended <- node.Run(ctx, func() {}) }()
+}
+
+// Recover recovers the stopped node from lost quorum.
+func (n *Node) Recover(apply bool) (controlplane.Recovery, error) {
+	node, err := controlplane.New(n.Config, controlplane.Deps{Identity: n.cert, Now: n.c.Now})
+	if err != nil {
+		return controlplane.Recovery{}, err
+	}
+	return node.Recover(n.c.ctx(), func(controlplane.Recovery) (bool, error) { return apply, nil })
 }
 
 // FillDisk sets whether the node's disk appears full.

@@ -34,7 +34,7 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
-	case s != nil && (s.Restore != nil || len(s.Retired) > 0):
+	case s != nil && (s.Reconciling() || len(s.Retired) > 0):
 	case s.hasSettings():
 		v = snapshotWithoutRestore
 	case s == nil || len(s.Deleted) == 0 && len(s.Moves) == 0:

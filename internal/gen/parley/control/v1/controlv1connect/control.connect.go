@@ -185,6 +185,11 @@ const (
 	// ControlServiceListPeersProcedure is the fully-qualified name of the ControlService's ListPeers
 	// RPC.
 	ControlServiceListPeersProcedure = "/parley.control.v1.ControlService/ListPeers"
+	// ControlServiceAddPeerProcedure is the fully-qualified name of the ControlService's AddPeer RPC.
+	ControlServiceAddPeerProcedure = "/parley.control.v1.ControlService/AddPeer"
+	// ControlServiceRemovePeerProcedure is the fully-qualified name of the ControlService's RemovePeer
+	// RPC.
+	ControlServiceRemovePeerProcedure = "/parley.control.v1.ControlService/RemovePeer"
 	// ControlServiceTransferLeaderProcedure is the fully-qualified name of the ControlService's
 	// TransferLeader RPC.
 	ControlServiceTransferLeaderProcedure = "/parley.control.v1.ControlService/TransferLeader"
@@ -300,6 +305,13 @@ type ControlServiceClient interface {
 	// ListPeers returns the health of every control node. The receiving node serves it, even if it is
 	// not the leader.
 	ListPeers(context.Context, *connect.Request[v1.ListPeersRequest]) (*connect.Response[v1.ListPeersResponse], error)
+	// AddPeer adds a running node as a non-voter, or changes the address of a member. The leader
+	// promotes the node to voter once it has caught up; ListPeers shows the progress. It is
+	// idempotent.
+	AddPeer(context.Context, *connect.Request[v1.AddPeerRequest]) (*connect.Response[v1.AddPeerResponse], error)
+	// RemovePeer removes a node. It fails if the reachable voters that remain would not be a quorum.
+	// To remove the leader, it transfers leadership and fails with unavailable; call it again.
+	RemovePeer(context.Context, *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error)
 	TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error)
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error)
 	RestoreSnapshot(context.Context) *connect.ClientStreamForClient[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
@@ -618,6 +630,18 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("ListPeers")),
 			connect.WithClientOptions(opts...),
 		),
+		addPeer: connect.NewClient[v1.AddPeerRequest, v1.AddPeerResponse](
+			httpClient,
+			baseURL+ControlServiceAddPeerProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("AddPeer")),
+			connect.WithClientOptions(opts...),
+		),
+		removePeer: connect.NewClient[v1.RemovePeerRequest, v1.RemovePeerResponse](
+			httpClient,
+			baseURL+ControlServiceRemovePeerProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RemovePeer")),
+			connect.WithClientOptions(opts...),
+		),
 		transferLeader: connect.NewClient[v1.TransferLeaderRequest, v1.TransferLeaderResponse](
 			httpClient,
 			baseURL+ControlServiceTransferLeaderProcedure,
@@ -714,6 +738,8 @@ type controlServiceClient struct {
 	listSigningKeys     *connect.Client[v1.ListSigningKeysRequest, v1.ListSigningKeysResponse]
 	dropSigningKey      *connect.Client[v1.DropSigningKeyRequest, v1.DropSigningKeyResponse]
 	listPeers           *connect.Client[v1.ListPeersRequest, v1.ListPeersResponse]
+	addPeer             *connect.Client[v1.AddPeerRequest, v1.AddPeerResponse]
+	removePeer          *connect.Client[v1.RemovePeerRequest, v1.RemovePeerResponse]
 	transferLeader      *connect.Client[v1.TransferLeaderRequest, v1.TransferLeaderResponse]
 	saveSnapshot        *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	restoreSnapshot     *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
@@ -968,6 +994,16 @@ func (c *controlServiceClient) ListPeers(ctx context.Context, req *connect.Reque
 	return c.listPeers.CallUnary(ctx, req)
 }
 
+// AddPeer calls parley.control.v1.ControlService.AddPeer.
+func (c *controlServiceClient) AddPeer(ctx context.Context, req *connect.Request[v1.AddPeerRequest]) (*connect.Response[v1.AddPeerResponse], error) {
+	return c.addPeer.CallUnary(ctx, req)
+}
+
+// RemovePeer calls parley.control.v1.ControlService.RemovePeer.
+func (c *controlServiceClient) RemovePeer(ctx context.Context, req *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error) {
+	return c.removePeer.CallUnary(ctx, req)
+}
+
 // TransferLeader calls parley.control.v1.ControlService.TransferLeader.
 func (c *controlServiceClient) TransferLeader(ctx context.Context, req *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error) {
 	return c.transferLeader.CallUnary(ctx, req)
@@ -1096,6 +1132,13 @@ type ControlServiceHandler interface {
 	// ListPeers returns the health of every control node. The receiving node serves it, even if it is
 	// not the leader.
 	ListPeers(context.Context, *connect.Request[v1.ListPeersRequest]) (*connect.Response[v1.ListPeersResponse], error)
+	// AddPeer adds a running node as a non-voter, or changes the address of a member. The leader
+	// promotes the node to voter once it has caught up; ListPeers shows the progress. It is
+	// idempotent.
+	AddPeer(context.Context, *connect.Request[v1.AddPeerRequest]) (*connect.Response[v1.AddPeerResponse], error)
+	// RemovePeer removes a node. It fails if the reachable voters that remain would not be a quorum.
+	// To remove the leader, it transfers leadership and fails with unavailable; call it again.
+	RemovePeer(context.Context, *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error)
 	TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error)
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest], *connect.ServerStream[v1.SaveSnapshotResponse]) error
 	RestoreSnapshot(context.Context, *connect.ClientStream[v1.RestoreSnapshotRequest]) (*connect.Response[v1.RestoreSnapshotResponse], error)
@@ -1410,6 +1453,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("ListPeers")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceAddPeerHandler := connect.NewUnaryHandler(
+		ControlServiceAddPeerProcedure,
+		svc.AddPeer,
+		connect.WithSchema(controlServiceMethods.ByName("AddPeer")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceRemovePeerHandler := connect.NewUnaryHandler(
+		ControlServiceRemovePeerProcedure,
+		svc.RemovePeer,
+		connect.WithSchema(controlServiceMethods.ByName("RemovePeer")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceTransferLeaderHandler := connect.NewUnaryHandler(
 		ControlServiceTransferLeaderProcedure,
 		svc.TransferLeader,
@@ -1552,6 +1607,10 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceDropSigningKeyHandler.ServeHTTP(w, r)
 		case ControlServiceListPeersProcedure:
 			controlServiceListPeersHandler.ServeHTTP(w, r)
+		case ControlServiceAddPeerProcedure:
+			controlServiceAddPeerHandler.ServeHTTP(w, r)
+		case ControlServiceRemovePeerProcedure:
+			controlServiceRemovePeerHandler.ServeHTTP(w, r)
 		case ControlServiceTransferLeaderProcedure:
 			controlServiceTransferLeaderHandler.ServeHTTP(w, r)
 		case ControlServiceSaveSnapshotProcedure:
@@ -1769,6 +1828,14 @@ func (UnimplementedControlServiceHandler) DropSigningKey(context.Context, *conne
 
 func (UnimplementedControlServiceHandler) ListPeers(context.Context, *connect.Request[v1.ListPeersRequest]) (*connect.Response[v1.ListPeersResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListPeers is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) AddPeer(context.Context, *connect.Request[v1.AddPeerRequest]) (*connect.Response[v1.AddPeerResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.AddPeer is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RemovePeer(context.Context, *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RemovePeer is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error) {

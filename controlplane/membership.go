@@ -1,0 +1,288 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"parley/controlplane/state"
+	"parley/internal/problem"
+)
+
+// This file holds the leader's side of membership changes. Every change holds Node.changingMembers.
+
+// maxMembers allows two replacements to join the largest supported cluster.
+const maxMembers = 9
+
+// Values of AddPeerResponse.outcome.
+const (
+	outcomeAdded     = "added"
+	outcomeReplaced  = "replaced"
+	outcomeUnchanged = "unchanged"
+)
+
+// runMembership records the cluster's identity and promotes non-voters while this node is the
+// leader. It runs until ctx is done.
+func (n *Node) runMembership(ctx context.Context) {
+	for {
+		changed, wait := n.fsm.nextChange(), 2*n.cfg.Election
+		identified := n.cluster().LogID != ""
+		if identified {
+			changed = nil
+		}
+		members := n.members()
+		if n.raft.State() == raft.Leader && (!identified || len(members.voters()) < len(members)) {
+			wait = n.cfg.Election / 5
+			if err := n.maintainMembership(ctx); err != nil && ctx.Err() == nil {
+				n.log.Warn("failed to update the cluster's membership; retrying", "err", err)
+				wait = retryDelay
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-n.memberAdded:
+		case <-time.After(wait):
+		}
+	}
+}
+
+func (n *Node) maintainMembership(ctx context.Context) error {
+	n.changingMembers.Lock()
+	defer n.changingMembers.Unlock()
+	if err := n.linearizable(); err != nil {
+		return err
+	}
+	if err := n.identifyCluster(ctx); err != nil {
+		return err
+	}
+	for _, m := range n.members() {
+		if m.voter {
+			continue
+		}
+		// The node must have applied the last change, which proves that its Raft address works.
+		s := n.fetchPeerStatus(ctx, m.APIURL)
+		if s.ID != m.ID || !n.canVote(s) || s.Applied < n.lastMemberChange || s.Applied+maxHealthyLag < n.raft.CommitIndex() {
+			continue
+		}
+		if _, _, err := n.recordMembers(callerInfo{actor: "node " + n.cfg.ID}, "raft.promote_peer", m.ID, n.cluster()); err != nil {
+			return err
+		}
+		if err := n.await(n.raft.AddVoter(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr), 0, proposeTimeout)); err != nil {
+			return raftError(err)
+		}
+		n.log.Info("promoted a node to voter", "peer", m.ID)
+	}
+	return nil
+}
+
+// identifyCluster assigns the cluster's IDs if the state is initialized and has none. It prefers the
+// IDs that any node has stored, because the state loses them in a snapshot taken by an older build.
+func (n *Node) identifyCluster(ctx context.Context) error {
+	var c state.Cluster
+	var derived string
+	n.fsm.read(func(s *state.State) { c, derived = s.Cluster, s.DerivedClusterID() })
+	if c.LogID != "" || derived == "" {
+		return nil
+	}
+	r, _ := n.local.get()
+	known := r.Cluster
+	if known.LogID == "" {
+		for _, s := range n.memberStatuses(ctx, n.members()) {
+			if s.Cluster.LogID != "" {
+				known = s.Cluster
+			}
+		}
+	}
+	c.ID, c.LogID, c.Replaces = cmp.Or(c.ID, known.ID, derived), cmp.Or(known.LogID, derived), known.Replaces
+	if _, _, err := n.recordMembers(callerInfo{}, "raft.identify", c.ID, c); err != nil {
+		return err
+	}
+	n.log.Info("recorded the cluster ID", "cluster", c.ID)
+	return nil
+}
+
+// recordMembers writes c with the API URLs of the members and of the given nodes. The entry is
+// audited if who has an actor.
+func (n *Node) recordMembers(who callerInfo, action, object string, c state.Cluster, more ...Peer) (audit string, index uint64, err error) {
+	c.APIURLs = map[string]string{}
+	for _, p := range append(n.members().peers(), more...) {
+		c.APIURLs[p.ID] = p.APIURL
+	}
+	return n.propose(state.Note, who, state.NoteBody{Action: action, Object: object, Cluster: &c})
+}
+
+// beginMemberChange takes Node.changingMembers and returns the members, once this node is confirmed
+// as the leader of an identified cluster. The caller must unlock, even after an error.
+func (n *Node) beginMemberChange(ctx context.Context, expectedVersion uint64) (memberList, error) {
+	n.changingMembers.Lock()
+	if err := n.linearizable(); err != nil {
+		return nil, err
+	}
+	if err := n.identifyCluster(ctx); err != nil {
+		return nil, err
+	}
+	if n.cluster().LogID == "" {
+		return nil, problem.New(problem.Unavailable, "the cluster is not initialized yet; try again")
+	}
+	members := n.members()
+	if v := members.version(); expectedVersion != 0 && expectedVersion != v {
+		return nil, problem.New(problem.Precond, "the membership version is %d, expected %d: the members have changed; list them again and retry", v, expectedVersion)
+	}
+	return members, nil
+}
+
+// canVote reports whether a node with status s can acknowledge this leader's entries.
+func (n *Node) canVote(s nodeStatus) bool {
+	return slices.Contains([]string{healthOK, healthFull}, s.Health) && !isForeign(n.cluster(), s.Cluster)
+}
+
+// checkQuorumWithout returns an error unless the voters other than id have a working majority.
+func (n *Node) checkQuorumWithout(ctx context.Context, members memberList, id string) error {
+	rest := members.without(id).voters()
+	if len(rest) == 0 {
+		return problem.New(problem.Conflict, "node %s is the only voter; add another node first", id)
+	}
+	var down []string
+	for i, s := range n.memberStatuses(ctx, rest) {
+		if !n.canVote(s) {
+			down = append(down, rest[i].ID)
+		}
+	}
+	if up := len(rest) - len(down); up < rest.quorum() {
+		return problem.New(problem.Conflict, "the cluster would lose quorum without %s: it would need %d of %d voters, and %d would be available; first repair or remove %s",
+			id, rest.quorum(), len(rest), up, strings.Join(down, ", "))
+	}
+	return nil
+}
+
+// planAddition checks that the node with status s can become a member at the addresses p, and
+// returns the outcome.
+func (n *Node) planAddition(ctx context.Context, members memberList, p Peer, s nodeStatus) (string, error) {
+	old, exists := members.find(p.ID)
+	if exists && old.Peer == p && (s.Health != healthJoining || !old.voter) && !isForeign(n.cluster(), s.Cluster) {
+		return outcomeUnchanged, nil
+	}
+	if err := n.checkCandidate(members, p, s); err != nil {
+		return "", err
+	}
+	if !exists || old.RaftAddr != p.RaftAddr {
+		conn, err := n.dial(ctx, "tcp", p.RaftAddr)
+		if err != nil {
+			return "", problem.Wrap(err, problem.Unavailable, "the leader cannot connect to node %s at %s: %v", p.ID, p.RaftAddr, err)
+		}
+		_ = conn.Close() // nothing was sent
+	}
+	if !exists {
+		return outcomeAdded, nil
+	}
+	if running := n.fetchPeerStatus(ctx, old.APIURL); running.Health != healthUnreachable && running.Since != s.Since && cmp.Or(running.ID, p.ID) == p.ID {
+		return "", problem.New(problem.Conflict, "another node with ID %s is running at %s; stop it, or give the new node another ID", p.ID, old.APIURL)
+	}
+	if old.voter && s.Health == healthJoining {
+		return outcomeReplaced, n.checkQuorumWithout(ctx, members, p.ID)
+	}
+	return outcomeReplaced, nil
+}
+
+// checkCandidate returns an error if the node's data or addresses conflict with the cluster.
+func (n *Node) checkCandidate(members memberList, p Peer, s nodeStatus) error {
+	_, exists := members.find(p.ID)
+	switch c := n.cluster(); {
+	case isForeign(c, s.Cluster):
+		return problem.New(problem.Conflict, "node %s %s; start it with an empty data directory", p.ID, describeForeign(c, s.Cluster))
+	case !exists && !s.Empty && s.Cluster.LogID == "":
+		return problem.New(problem.Conflict, "node %s has data of an unknown cluster; start it with an empty data directory", p.ID)
+	case !exists && len(members) >= maxMembers:
+		return problem.New(problem.Conflict, "the cluster already has %d members; remove one first", maxMembers)
+	case p.ID == n.cfg.ID && s.Since != n.startedAt.UnixMicro():
+		return problem.New(problem.Conflict, "the leader has the ID %s; give the new node another ID", p.ID)
+	}
+	for _, m := range members.without(p.ID) {
+		if m.RaftAddr == p.RaftAddr || m.APIURL == p.APIURL {
+			return problem.New(problem.Conflict, "member %s has the same address; first run: parley raft remove-peer %s", m.ID, m.ID)
+		}
+	}
+	return nil
+}
+
+// addMember carries out a plan of planAddition.
+func (n *Node) addMember(who callerInfo, members memberList, p Peer, s nodeStatus) (audit string, index uint64, err error) {
+	if audit, index, err = n.recordMembers(who, "raft.add_peer", p.ID+" "+p.RaftAddr, n.cluster(), p); err != nil {
+		return "", 0, err
+	}
+	id := raft.ServerID(p.ID)
+	if _, exists := members.find(p.ID); exists && s.Health == healthJoining { // revoke the vote of the node whose log is lost
+		if err := n.await(n.raft.RemoveServer(id, 0, proposeTimeout)); err != nil {
+			return "", 0, raftError(err)
+		}
+	}
+	f := n.raft.AddNonvoter(id, raft.ServerAddress(p.RaftAddr), 0, proposeTimeout) // for a voter, changes only the address
+	if err := n.await(f); err != nil {
+		return "", 0, raftError(err)
+	}
+	n.lastMemberChange = f.Index()
+	select {
+	case n.memberAdded <- struct{}{}:
+	default: // already signaled
+	}
+	n.log.Info("added a node or changed its address", "peer", p.ID, "addr", p.RaftAddr, "by", who.actor)
+	return audit, index, nil
+}
+
+// handleJoin serves a joinRequest. The control certificate authorizes it, as it does Raft
+// connections.
+func (a *api) handleJoin(w http.ResponseWriter, r *http.Request) {
+	if _, forwarded := forwardedFor(r); forwarded || !fromControlNode(r) {
+		http.NotFound(w, r)
+		return
+	}
+	var req joinRequest
+	var res joinResponse
+	err := json.NewDecoder(io.LimitReader(r.Body, peerBytesMax)).Decode(&req)
+	if err == nil {
+		res.Member, err = a.n.admitNode(r.Context(), callerInfo{actor: "node " + req.Node.ID, from: clientAddr(r)}, req)
+	}
+	if err != nil {
+		res.Error = problem.Show(err)
+	}
+	res.Index, res.Cluster = a.n.raft.CommitIndex(), withoutURLs(a.n.cluster())
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(res) // the peer may have disconnected
+}
+
+// admitNode adds an empty node or records the addresses of a member. It reports whether the node is
+// a member. A node that was removed and still has its data stays out.
+func (n *Node) admitNode(ctx context.Context, who callerInfo, req joinRequest) (bool, error) {
+	s := req.Node
+	p := Config{ID: s.ID, Peers: s.Peers}.self()
+	if err := p.validate(); err != nil {
+		return false, err
+	}
+	members, err := n.beginMemberChange(ctx, 0)
+	defer n.changingMembers.Unlock()
+	if err != nil {
+		return false, err
+	}
+	old, exists := members.find(p.ID)
+	if joining := s.Health == healthJoining; !joining && !exists || joining && req.Manual && (!exists || old.voter) {
+		return false, nil
+	}
+	outcome, err := n.planAddition(ctx, members, p, s)
+	switch {
+	case err != nil:
+	case outcome != outcomeUnchanged:
+		_, _, err = n.addMember(who, members, p, s)
+	case !s.HasCluster && s.Applied >= n.raft.CommitIndex(), n.cluster().APIURLs[p.ID] == "":
+		_, _, err = n.recordMembers(callerInfo{}, "raft.identify", p.ID, n.cluster()) // an older build on that node dropped the record
+	}
+	return err == nil, err
+}
