@@ -47,6 +47,7 @@ type nodeStatus struct {
 	Cluster    state.Cluster `json:"cluster,omitzero"`      // from the local record
 	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
 	Peers      []Peer        `json:"peers,omitempty"`       // from the config
+	LeaderURL  string        `json:"leader_url,omitempty"`
 
 	// Only the leader has these.
 	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // last contact with each unreachable node
@@ -65,6 +66,9 @@ func (n *Node) status() nodeStatus {
 	r, p := n.local.get()
 	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.cfg.ID, n.cfg.Peers, p == phaseEmpty, r.DirID, r.Founders
 	c.Cluster, c.HasCluster = r.Cluster, n.cluster().LogID != ""
+	if m, ok := n.members().find(string(leader)); ok {
+		c.LeaderURL = m.APIURL
+	}
 	switch {
 	case p == phaseEmpty, p == phaseCatchingUp:
 		c.Health = healthJoining

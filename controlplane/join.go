@@ -127,6 +127,8 @@ func (j *joiner) consultPeers(ctx context.Context, r localRecord, p phase) error
 			foreign = "node " + s.ID + " at " + url + " " + describeForeign(r.Cluster, s.Cluster)
 		case s.Leads:
 			leaderURL = url
+		case leaderURL == "": // peers may omit the leader
+			leaderURL = s.LeaderURL
 		}
 	}
 	if p == phaseEmpty && !n.cfg.ManualJoin {
@@ -248,10 +250,9 @@ func (j *joiner) announce(ctx context.Context, leaderURL string, r localRecord, 
 	n := j.n
 	res, err := n.requestJoin(ctx, leaderURL, joinRequest{Node: n.status(), Manual: n.cfg.ManualJoin || p == phaseCatchingUp})
 	switch {
+	case ctx.Err() != nil, p == phaseMember && err != nil && problem.Is(err, problem.Precond): // normal during an upgrade
 	case err != nil:
-		if ctx.Err() == nil {
-			j.report(p, "the leader did not accept this node: "+problem.Show(err))
-		}
+		j.report(p, "the leader did not accept this node: "+problem.Show(err))
 	case !res.Member && p == phaseMember, !res.Member && p == phaseRemoved:
 		j.report(phaseRemoved, "this node was removed from cluster "+res.Cluster.ID+"; stop it, or add it again with parley raft add-peer")
 	case !res.Member:
@@ -314,6 +315,8 @@ func (n *Node) requestJoin(ctx context.Context, url string, req joinRequest) (ou
 		err = json.NewDecoder(io.LimitReader(res.Body, peerBytesMax)).Decode(&out)
 	}
 	switch {
+	case res != nil && (res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusMethodNotAllowed):
+		return out, problem.New(problem.Precond, "it runs an older build; upgrade the node at %s", url)
 	case err != nil:
 		return out, problem.Wrap(err, problem.Unavailable, "no valid response from %s", url)
 	case out.Error != "":

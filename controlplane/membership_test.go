@@ -123,7 +123,7 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-func audited(n *controltest.Node, action string) (objects []string) {
+func auditedObjects(n *controltest.Node, action string) (objects []string) {
 	for _, a := range n.State().Audits {
 		if a.Action == action {
 			objects = append(objects, a.Object)
@@ -184,7 +184,7 @@ func TestControlPlane_P4_WipedVoterDoesNotVote(t *testing.T) {
 	for _, n := range c.Nodes {
 		wantRegions(t, n, "eu")
 	}
-	if got := audited(leader, "raft.promote_peer"); !slices.Contains(got, wiped.Config.ID) {
+	if got := auditedObjects(leader, "raft.promote_peer"); !slices.Contains(got, wiped.Config.ID) {
 		t.Errorf("promoted %v, want the wiped node", got)
 	}
 }
@@ -229,7 +229,7 @@ func TestRemovePeer(t *testing.T) {
 	wantError(t, removePeer(t, other, down.Config.ID, nil), "")
 	wantError(t, removePeer(t, other, leader.Config.ID, nil), "")
 	wantError(t, removePeer(t, other, other.Config.ID, nil), "only voter")
-	if got := audited(other, "raft.remove_peer"); !slices.Equal(got, []string{down.Config.ID, leader.Config.ID}) {
+	if got := auditedObjects(other, "raft.remove_peer"); !slices.Equal(got, []string{down.Config.ID, leader.Config.ID}) {
 		t.Errorf("audited removals: %v", got)
 	}
 
@@ -265,7 +265,7 @@ func TestManualJoin(t *testing.T) {
 	wantError(t, addPeer(t, n1, n2, nil), "")
 	awaitVoters(t, n1, n2)
 	wantError(t, addPeer(t, n1, n2, nil), "")
-	if got := audited(n1, "raft.add_peer"); len(got) != 1 {
+	if got := auditedObjects(n1, "raft.add_peer"); len(got) != 1 {
 		t.Errorf("audited additions: %v", got)
 	}
 }
@@ -320,7 +320,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 	n1.Start()
 	n3.Start()
 	awaitVoters(t, n1, n3)
-	if s := n3.State(); s.ClusterID() != before.ClusterID() || s.Index < before.Index+1000 || s.Restore == nil || len(audited(n3, "raft.recover")) != 1 {
+	if s := n3.State(); s.ClusterID() != before.ClusterID() || s.Index < before.Index+1000 || s.Restore == nil || len(auditedObjects(n3, "raft.recover")) != 1 {
 		t.Errorf("after the recovery: cluster %s, index %d, reconciliation %v", s.ClusterID(), s.Index, s.Restore)
 	}
 	n2.Start() // its log is longer than the one that was recovered
