@@ -30,6 +30,7 @@ func upgradeCluster(ctx context.Context, w *cluster) error {
 		{"upgrade the control nodes", w.upgradeControlNodes},
 		{"upgrade the cells", w.upgradeCells},
 		{"upgrade the edges", w.upgradeEdges},
+		{"roll back the whole control plane and upgrade it again", w.tryOldControlPlane},
 		{"check the cluster", w.checkUpgraded},
 	} {
 		w.note("%s", step.name)
@@ -141,7 +142,7 @@ func (w *cluster) oldBinaryExits(ctx context.Context, name string) (bool, error)
 }
 
 // tryControlNodes upgrades all control nodes but one, and lets a new node lead. It then rolls them
-// back, which must be possible as long as one member runs the old binary.
+// back.
 func (w *cluster) tryControlNodes(ctx context.Context) error {
 	old, upgraded := w.controlNames()[0], w.controlNames()[1:]
 	if err := w.restartWith(ctx, w.cfg.Binary, upgraded...); err != nil {
@@ -239,23 +240,23 @@ func (w *cluster) upgradeEdges(ctx context.Context) error {
 	return w.restartWith(ctx, w.cfg.Binary, targetEdge)
 }
 
-// checkUpgraded runs the final commands of the page. It then starts the old binary on one control
-// node, which may refuse the log but must leave it intact for the new binary.
+// tryOldControlPlane rolls back all control nodes under upgraded cells and edges, moves a workspace,
+// and upgrades the nodes again.
+func (w *cluster) tryOldControlPlane(ctx context.Context) error {
+	if err := w.restartWith(ctx, w.cfg.OldBinary, w.controlNames()...); err != nil {
+		return err
+	}
+	if err := w.mustMove(ctx, noisyWorkspace, string(w.regions[0].cell.id)); err != nil {
+		return err
+	}
+	return w.restartWith(ctx, w.cfg.Binary, w.controlNames()...)
+}
+
+// checkUpgraded runs the final commands of the page.
 func (w *cluster) checkUpgraded(ctx context.Context) error {
-	node := w.controlNames()[0]
-	refused, err := w.oldBinaryExits(ctx, node)
-	if err != nil {
-		return err
-	}
-	if !refused {
-		w.note("  the old binary still starts on %s", node)
-	}
-	if err := w.restartWith(ctx, w.cfg.Binary, node); err != nil {
-		return err
-	}
 	if err := w.retryCLI(ctx, "status"); err != nil {
 		return err
 	}
-	_, err = w.cli(ctx, "cell", "list")
+	_, err := w.cli(ctx, "cell", "list")
 	return err
 }
