@@ -52,7 +52,7 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 .PHONY: test-all
 test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
 test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-test-all: test-tools unit sim walk test-operations e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+test-all: test-tools unit sim walk test-operations e2e-short e2e-upgrade terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
 
 .PHONY: test-tools
 test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
@@ -112,6 +112,12 @@ e2e: drill-binaries test-tools ## Run every fault drill under load and update do
 .PHONY: e2e-short
 e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
 	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
+
+.PHONY: e2e-upgrade
+e2e-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
+	$(drill-note)
+	old="$(OLD_BINARY)"; [ -n "$$old" ] || old=$$(bash chaos/build-old.sh) || exit; \
+		bin/parley-drill chaos run upgrade --old-binary "$$old" $(if $(SHORT),--short,$(drill-table))
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME (30s) each

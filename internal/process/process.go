@@ -262,3 +262,9 @@ func (p *Process) Continue() error {
 	_, err := p.signal(syscall.SIGCONT)
 	return err
 }
+
+// Signal sends s to the process without waiting for its effect.
+func (p *Process) Signal(s syscall.Signal) error {
+	_, err := p.signal(s)
+	return err
+}
