@@ -92,6 +92,8 @@ truncate_request_timeout: 30s
 cas_contention_timeout: 2s
 internode_compression: none
 YAML
+  # The superuser is Cassandra's default: cassandra, with the password cassandra.
+  if [[ $set == secure ]]; then printf '%s\n' 'authenticator: PasswordAuthenticator' 'credentials_validity: 0ms'; fi
 }
 
 cassandra_launch() {

@@ -38,7 +38,18 @@ action.auto_create_index: false
 action.destructive_requires_name: true
 cluster.routing.allocation.disk.threshold_enabled: false
 node.processors: 2
-xpack.security.enabled: false
+YAML
+  elasticsearch_security >>"$home/conf/elasticsearch.yml"
+}
+
+# With security on, a request without credentials acts as the superuser, which lets tests create users.
+elasticsearch_security() {
+  offers_authentication || { say 'xpack.security.enabled: false'; return; }
+  cat <<YAML
+xpack.security.enabled: true
+xpack.security.autoconfiguration.enabled: false
+xpack.security.authc.anonymous.roles: superuser
+xpack.security.authc.password_hashing.algorithm: bcrypt4
 YAML
 }
 

@@ -96,14 +96,18 @@ fetch_archive() {
   mvn_quiet "$plugin:unpack" -Dartifact="$2" -DoutputDirectory="$1"
 }
 
+# fetch_environment DIRECTORY PACKAGE=VERSION [OPTION…] installs a conda-forge package and its
+# libraries in DIRECTORY/prefix.
+fetch_environment() {
+  local client
+  client=$(command -v micromamba || command -v mamba || command -v conda) ||
+    die "cannot download $2 from conda-forge: install micromamba, mamba or conda, or install it by hand in ${1%.part}"
+  "$client" create -y -q -p "$1/prefix" --override-channels -c conda-forge "${@:3}" "$2" >/dev/null
+}
 # fetch_program DIRECTORY PACKAGE=VERSION PROGRAM copies one program out of a conda-forge package. The
 # program must need no libraries other than the system's.
 fetch_program() {
-  local client
-  client=$(command -v micromamba || command -v mamba || command -v conda) ||
-    die "cannot download $2 from conda-forge: install micromamba, mamba or conda, or copy $3 into ${1%.part}"
-  "$client" create -y -q -p "$1/prefix" --override-channels -c conda-forge --no-deps "$2" >/dev/null &&
-    cp "$1/prefix/bin/$3" "$1/$3" && rm -rf "$1/prefix"
+  fetch_environment "$1" "$2" --no-deps && cp "$1/prefix/bin/$3" "$1/$3" && rm -rf "$1/prefix"
 }
 
 # ensure_cached NAME COMMAND ARGUMENT… runs `COMMAND DIRECTORY ARGUMENT…` unless NAME is already cached.

@@ -8,8 +8,12 @@ kafka_install() {
     "org.apache.logging.log4j:log4j-slf4j-impl:$kafka_log4j" "org.apache.logging.log4j:log4j-core:$kafka_log4j"
 }
 kafka_check_installed() { require_java_home; cached_path "kafka-$kafka_version" >/dev/null; }
-kafka_ports() { say 9092 9093; }
+kafka_ports() { say 9092 9093 9094; }
 kafka_endpoint() { printf '%s:9092' "$ip"; }
+kafka_pre_start() { kafka_cluster_id >/dev/null; secret kafka-password >/dev/null; } # before the nodes start concurrently
+kafka_variables() {
+  if offers_authentication; then printf '%s\n' "KAFKA_SASL=$ip:9094" "KAFKA_PASSWORD=$(secret kafka-password)"; fi
+}
 kafka_ready() { listening "$ip" 9092 && [[ $(log_since_start) == *'Kafka Server started'* ]]; }
 
 kafka_configure() {
@@ -26,21 +30,22 @@ XML
 # With three nodes, each topic has three replicas and a write needs two acknowledgments. Differences
 # from production: few threads, small internal topics, and combined broker and controller roles.
 kafka_properties() {
-  local replicas=1 in_sync=1 k voters=() session=6000
+  local replicas=1 in_sync=1 k voters=() session=6000 sasl=
   # The session timeout determines how long a crashed broker remains partition leader. A single broker
   # has no failover, and a short timeout could expire on a busy machine.
   if (( nodes_of_set >= 3 )); then replicas=3 in_sync=2 session=${PARLEY_ENGINES_KAFKA_SESSION:-3000}; fi
   for k in "${!addresses[@]}"; do voters+=("$((k + 1))@${addresses[k]}:9093"); done
+  if offers_authentication; then sasl=,SASL://$ip:9094; kafka_sasl_properties; fi
   cat <<PROPERTIES
 process.roles=broker,controller
 node.id=$number
 broker.rack=rack$number
 controller.quorum.voters=$(IFS=,; echo "${voters[*]}")
-listeners=PLAINTEXT://$ip:9092,CONTROLLER://$ip:9093
-advertised.listeners=PLAINTEXT://$ip:9092
+listeners=PLAINTEXT://$ip:9092,CONTROLLER://$ip:9093$sasl
+advertised.listeners=PLAINTEXT://$ip:9092$sasl
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_PLAINTEXT
 log.dirs=$home/data
 log.segment.bytes=67108864
 log.cleaner.dedupe.buffer.size=4194304
@@ -65,6 +70,19 @@ background.threads=2
 PROPERTIES
 }
 
+# The SASL listener has the PLAIN user "parley" and the SCRAM users that tests create. For OAUTHBEARER it
+# accepts unsigned JWTs with the scope "kafka". A client must authenticate again before its token expires.
+kafka_sasl_properties() {
+  local security=org.apache.kafka.common.security
+  cat <<PROPERTIES
+listener.name.sasl.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512,OAUTHBEARER
+listener.name.sasl.plain.sasl.jaas.config=$security.plain.PlainLoginModule required user_parley="$(secret kafka-password)";
+listener.name.sasl.scram-sha-512.sasl.jaas.config=$security.scram.ScramLoginModule required;
+listener.name.sasl.oauthbearer.sasl.jaas.config=$security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker" unsecuredValidatorRequiredScope="kafka";
+listener.name.sasl.oauthbearer.connections.max.reauth.ms=3600000
+PROPERTIES
+}
+
 kafka_java() {
   local heap=$1 lib
   shift
@@ -77,8 +95,6 @@ kafka_cluster_id() {
   [[ -s $dir/kafka-cluster-id ]] || say "P$(head -c 16 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=' | cut -c 2-)" >"$dir/kafka-cluster-id"
   cat "$dir/kafka-cluster-id"
 }
-# Generate the shared cluster ID before the nodes start concurrently.
-kafka_pre_start() { kafka_cluster_id >/dev/null; }
 kafka_launch() {
   local java_command
   if [[ ! -e $home/data/meta.properties ]]; then

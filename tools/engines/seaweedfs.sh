@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # SeaweedFS as an S3 server: master, volume server, filer and S3 gateway in one process. It has the
-# bucket "parley", and a key that may use that bucket but cannot create others.
+# bucket "parley", and a key that may use that bucket but cannot create others. A second key, for
+# rotation tests, has the suffix "-next" on both of its parts.
 
 s3_bucket=parley
 s3_access_key=parley
@@ -29,7 +30,10 @@ seaweedfs_configure() {
   (umask 077; cat >"$home/s3.json") <<JSON
 {"identities": [{
   "name": "parley",
-  "credentials": [{"accessKey": "$s3_access_key", "secretKey": "$(secret s3-secret-key)"}],
+  "credentials": [
+    {"accessKey": "$s3_access_key", "secretKey": "$(secret s3-secret-key)"},
+    {"accessKey": "$s3_access_key-next", "secretKey": "$(secret s3-secret-key)-next"}
+  ],
   "actions": ["Read", "Write", "List"]
 }]}
 JSON

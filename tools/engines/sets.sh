@@ -3,15 +3,19 @@
 # address, and all other engines use the first. Every set uses the same ports, except
 # for SeaweedFS.
 
-all_sets=(suite suite3 cell-1 cell-2)
+all_sets=(suite suite3 secure cell-1 cell-2)
 
 set_engines() {
   case $1 in
     suite) say cassandra kafka redis redis-cluster postgres elasticsearch seaweedfs mailpit ;;
     suite3) say cassandra kafka ;;
-    cell-*) say cassandra kafka redis postgres elasticsearch seaweedfs ;;
+    secure | cell-*) say cassandra kafka redis postgres elasticsearch seaweedfs ;;
   esac
 }
+
+# offers_authentication succeeds if the set's Kafka and Elasticsearch accept credentials. They also
+# serve clients that present none.
+offers_authentication() { [[ $set == suite || $set == secure ]]; }
 
 # default_addresses SET NODES prints one address per node. The third octet identifies the node and the
 # fourth the set.
@@ -22,6 +26,7 @@ default_addresses() {
     cell-2) last=12 ;;
     suite) last=13 ;;
     suite3) last=14 ;;
+    secure) last=15 ;;
   esac
   for ((k = 0; k < $2; k++)); do all+=("127.0.$k.$last"); done
   (IFS=,; printf '%s' "${all[*]}")

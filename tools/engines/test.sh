@@ -4,15 +4,18 @@
 #
 #   test.sh suite  [GO TEST FLAG...]   conformance and outage tests on single nodes
 #   test.sh suite3 [GO TEST FLAG...]   tests with ThreeNodes in their name
+#   test.sh secure [GO TEST FLAG...]   tests with SecureEngines in their name
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 engines=tools/engines/engines
 set=${1:-}
+tags=engines
 case $set in
-  suite) select=(grep -v ThreeNodes) ;;
+  suite) select=(grep -vE 'ThreeNodes|SecureEngines') ;;
+  secure) select=(grep SecureEngines) tags=engines,e2e ;;
   suite3) select=(grep ThreeNodes) ;;
-  *) echo "usage: $0 suite|suite3 [GO TEST FLAG...]" >&2; exit 2 ;;
+  *) echo "usage: $0 suite|suite3|secure [GO TEST FLAG...]" >&2; exit 2 ;;
 esac
 shift
 
@@ -49,11 +52,12 @@ install_pooler() (
 
 {
   install_pooler
-  if [[ $set == suite ]]; then make build; fi # test/e2e runs bin/parley
+  if [[ $set != suite3 ]]; then make build; fi # some tests run bin/parley
+  if [[ $set == suite ]]; then "$engines" path valkey >/dev/null; fi
   "$engines" install "$set"
   "$engines" wipe "$set"
   "$engines" up "$set"
   variables=$("$engines" env "$set")
   eval "$variables"
-  go test -tags engines -vet=off -count=1 -timeout 30m -run "^($tests)\$" "$@" "${packages[@]}"
+  go test -tags "$tags" -vet=off -count=1 -timeout 30m -run "^($tests)\$" "$@" "${packages[@]}"
 } 2>&1 | tee "$log"

@@ -13,6 +13,7 @@ maven_dependency_plugin=3.8.1
 # conda-forge packages.
 seaweedfs_version=4.18
 mailpit_version=1.30.1
+valkey_version=9.1.0
 
 # PyPI packages.
 http_ece_version=1.2.1
