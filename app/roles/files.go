@@ -77,7 +77,9 @@ func (c Cell) checkFiles(ctx context.Context) error {
 func (w *cell) openBlobs() (blob.Store, error) { //nolint:ireturn // the configuration selects the driver
 	switch dir := w.filesDir(); {
 	case w.Files.usesS3():
-		store, err := s3.New(w.Files.S3)
+		cfg := w.Files.S3
+		cfg.Log = w.log
+		store, err := s3.New(cfg)
 		if err != nil {
 			return nil, withSection("files.s3", err)
 		}

@@ -66,6 +66,16 @@ func (f *findings) addFaultf(format string, args ...any) {
 	f.add(problem.New(problem.Invalid, "Cassandra: "+format, args...))
 }
 
+// addQueryError records that a check could not run. Unless the node rejected the statement, the cause
+// may be temporary.
+func (f *findings) addQueryError(err error, action string) {
+	kind := problem.Unavailable
+	if isRejected(err) {
+		kind = problem.Invalid
+	}
+	f.add(problem.New(kind, "Cassandra: cannot %s: %v", action, err))
+}
+
 func (f *findings) add(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,13 +170,13 @@ func (c Config) connectHost(ctx context.Context, cl *gocql.ClusterConfig, host s
 	case has("authentication required"):
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s requires authentication: set username and password_file", host)
 	case has("password are incorrect", "username and/or password", "ad credentials"):
-		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s rejected the credentials: check username and password_file", host)
+		return nil, problem.Wrap(err, problem.Unauthentic, "Cassandra: %s rejected the credentials: check username and password_file", host)
 	case has("x509:", "tls:"):
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: TLS handshake with %s failed: check that the node has TLS enabled and that a CA in ca_file signed its certificate", host)
 	case has("unsupported protocol response version", "unsupported response version", "protocol version"):
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: the response from %s is not Cassandra's native protocol: check the port", host)
-	case closedByPeer(err):
-		return nil, problem.Wrap(err, problem.Invalid,
+	case closedByPeer(err): // also a node that is stopping, or a load balancer without a backend
+		return nil, problem.Wrap(err, problem.Unavailable,
 			"Cassandra: %s closed the connection during the handshake: check the port, and set ca_file if the node requires TLS", host)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), has("timeout", "no response"):
 		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: %s accepts connections but does not respond: the node may be hung, or the server may not be Cassandra", host)
@@ -179,7 +189,7 @@ func (f *findings) checkVersion(ctx context.Context, s *gocql.Session, host stri
 	var release string
 	err := s.Query(`SELECT release_version FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&release)
 	if err != nil {
-		f.addFaultf("cannot read the version of %s: %s", host, err.Error())
+		f.addQueryError(err, "read the version of "+host)
 		return
 	}
 	if majorVersion(release) < majorMin {
@@ -201,7 +211,7 @@ func (f *findings) checkClock(ctx context.Context, s *gocql.Session, host string
 	var id gocql.UUID
 	before := time.Now()
 	if err := s.Query(`SELECT now() FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&id); err != nil {
-		f.addFaultf("cannot read the clock of %s: %s", host, err.Error())
+		f.addQueryError(err, "read the clock of "+host)
 		return
 	}
 	rtt := time.Since(before)

@@ -19,14 +19,15 @@ import (
 func (f *findings) checkCluster(ctx context.Context, cfg Config, s *gocql.Session) {
 	nodes, err := datacenters(ctx, s)
 	if err != nil {
-		f.addFaultf("cannot list the cluster's nodes: %s", err.Error())
+		f.addQueryError(err, "list the cluster's nodes")
 		return
 	}
 	if n := nodes[cfg.Datacenter]; n == 0 {
 		f.addFaultf("the cluster has no datacenter %q (found %s): correct the datacenter setting", cfg.Datacenter, strings.Join(slices.Sorted(maps.Keys(nodes)), ", "))
 		return
 	} else if n < cfg.Replication {
-		f.addFaultf("datacenter %s has %d nodes, too few for replication %d", cfg.Datacenter, n, cfg.Replication)
+		// The other nodes of a new cluster may still be joining.
+		f.add(problem.New(problem.Unavailable, "Cassandra: datacenter %s has %d nodes, too few for replication %d: start the missing ones or lower the setting", cfg.Datacenter, n, cfg.Replication))
 	}
 	if !f.checkKeyspace(ctx, cfg, s) {
 		return
@@ -63,7 +64,7 @@ func (f *findings) checkKeyspace(ctx context.Context, cfg Config, s *gocql.Sessi
 		return false
 	}
 	if err != nil {
-		f.addFaultf("cannot inspect keyspace %s: %s", cfg.Keyspace, err.Error())
+		f.addQueryError(err, "inspect keyspace "+cfg.Keyspace)
 		return false
 	}
 	_, class, _ := cutLast(replication["class"], ".")
@@ -134,7 +135,7 @@ func (f *findings) checkTables(ctx context.Context, cfg Config, s *gocql.Session
 		}
 	}
 	if err := rows.Close(); err != nil {
-		f.addFaultf("cannot inspect the tables of keyspace %s: %s", cfg.Keyspace, err.Error())
+		f.addQueryError(err, "inspect the tables of keyspace "+cfg.Keyspace)
 		return
 	}
 	f.checkSchema(ctx, cfg, s, exists)

@@ -163,7 +163,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 			edit: func(cfg *cassandra.Config) { cfg.Replication = 2 },
 		},
 		{
-			name: "too few nodes", want: "too few for replication 7", kind: problem.Invalid,
+			name: "too few nodes", want: "too few for replication 7", kind: problem.Unavailable,
 			edit: func(cfg *cassandra.Config) { cfg.Replication = 7 },
 		},
 		{

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
@@ -65,20 +66,39 @@ func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.Cluste
 	}
 	cl.Logger = stdLogger{log}
 	if c.Username != "" {
-		secret, err := credential.Secret("password_file", c.PasswordFile)
+		password, err := credential.Secret("password_file", c.PasswordFile, log)
 		if err != nil {
 			return nil, err
 		}
-		cl.Authenticator = gocql.PasswordAuthenticator{Username: c.Username, Password: secret}
+		cl.AuthProvider = func(*gocql.HostInfo) (gocql.Authenticator, error) {
+			return gocql.PasswordAuthenticator{Username: c.Username, Password: password.Get()}, nil
+		}
 	}
 	if c.CAFile != "" {
-		conf, err := credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
+		conf, err := credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS(log)
 		if err != nil {
 			return nil, err
 		}
-		cl.SslOpts = &gocql.SslOptions{Config: conf, EnableHostVerification: true}
+		cl.HostDialer = tlsDialer{cl.Dialer, conf}
 	}
 	return cl, nil
+}
+
+// tlsDialer builds the TLS config for each connection. gocql's own dialer would keep the first one.
+type tlsDialer struct {
+	dialer gocql.Dialer
+	config func() *tls.Config
+}
+
+// DialHost implements gocql.HostDialer.
+func (d tlsDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout) // includes the handshake
+	defer cancel()
+	conn, err := d.dialer.DialContext(ctx, "tcp", host.ConnectAddressAndPort())
+	if err != nil {
+		return nil, err
+	}
+	return gocql.WrapTLS(ctx, conn, host.HostnameAndPort(), d.config())
 }
 
 // policy returns a new host selection policy. gocql does not let sessions share one.

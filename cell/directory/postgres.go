@@ -11,8 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
-	"github.com/pressly/goose/v3"
-	"github.com/pressly/goose/v3/lock"
 
 	"parley/internal/problem"
 )
@@ -22,8 +20,6 @@ import (
 var collateC = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `, " WITHOUT ROWID", "") //nolint:gochecknoglobals // a constant table
 
 const (
-	// migrateTimeout limits a schema migration, including the wait for another process's migration.
-	migrateTimeout = 5 * time.Minute
 	// connMaxLifetime recycles connections, which frees their server memory and picks up a change
 	// of the server's address.
 	connMaxLifetime = 30 * time.Minute
@@ -39,11 +35,11 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	cc, err := cfg.connConfig()
+	cc, err := cfg.connector(log)
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.migrate(ctx, cc, log); err != nil {
+	if err := cfg.migrateSchema(ctx, cc, log); err != nil {
 		return nil, err
 	}
 	// Use separate pools, so that writes waiting for a lock cannot starve reads.
@@ -65,8 +61,8 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	return d, nil
 }
 
-func newPool(cc *pgx.ConnConfig, conns int, opts ...stdlib.OptionOpenDB) *sql.DB {
-	db := stdlib.OpenDB(*cc, opts...)
+func newPool(cc connector, conns int, opts ...stdlib.OptionOpenDB) *sql.DB {
+	db := stdlib.OpenDB(*cc.ConnConfig, append(opts, stdlib.OptionBeforeConnect(cc.addCredentials))...)
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
 	db.SetConnMaxLifetime(connMaxLifetime)
@@ -81,36 +77,6 @@ func neverPing(context.Context, stdlib.ShouldPingParams) bool { return false }
 func closeIdle(db *sql.DB, conns int) {
 	db.SetMaxIdleConns(-1)
 	db.SetMaxIdleConns(conns)
-}
-
-// migrate checks the database and applies pending schema migrations. Only one process migrates at a
-// time, and the normal call timeouts do not apply.
-func (c Config) migrate(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
-	defer cancel()
-	own := cc.Copy()
-	own.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		if err := cc.AfterConnect(ctx, conn); err != nil {
-			return err
-		}
-		return setSessionParams(map[string]string{"statement_timeout": ms(migrateTimeout), "lock_timeout": ms(migrateTimeout)})(ctx, conn)
-	}
-	db := newPool(own, minConns)      // goose's lock needs its own connection
-	defer func() { _ = db.Close() }() // no queries are in flight
-	version, err := c.inspect(ctx, db)
-	if err != nil || version == schemaVersion {
-		return err
-	}
-	locker, err := lock.NewPostgresSessionLocker()
-	if err != nil {
-		return err
-	}
-	log.Info("migrating directory schema", "from", version, "to", schemaVersion)
-	if err := migrate(ctx, goose.DialectPostgres, db, rewriteFS{migrations, collateC}, goose.WithSessionLocker(locker)); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "postgres %s: schema migration failed", c.describe())
-	}
-	_, err = c.inspect(ctx, db)
-	return err
 }
 
 // postgres implements engine for Postgres.

@@ -32,7 +32,7 @@ func Check(ctx context.Context, cfg Config) error {
 		return err
 	}
 	cfg = cfg.withDefaults()
-	cc, err := cfg.connConfig()
+	cc, err := cfg.connector(nil)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"maps"
 	"net"
 	"net/url"
@@ -118,7 +119,36 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// connConfig builds the pgx configuration, reading the password and TLS files.
+// connector holds what is needed to open connections.
+type connector struct {
+	*pgx.ConnConfig // without the credentials
+
+	password *credential.Source[string]
+	tls      func() *tls.Config // nil without ca_file
+}
+
+// connector builds the pgx configuration and loads the password and TLS files.
+func (c Config) connector(log *slog.Logger) (k connector, err error) {
+	if k.ConnConfig, err = c.connConfig(); err != nil {
+		return k, err
+	}
+	if k.password, err = credential.Secret("password_file", c.PasswordFile, log); err != nil || c.CAFile == "" {
+		return k, err
+	}
+	k.tls, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS(log)
+	return k, err
+}
+
+// addCredentials puts the current credentials into the configuration of one new connection.
+func (k connector) addCredentials(_ context.Context, cc *pgx.ConnConfig) error {
+	cc.Password = cmp.Or(k.password.Get(), cc.Password)
+	if k.tls != nil {
+		useTLS(cc, k.tls())
+	}
+	return nil
+}
+
+// connConfig builds the pgx configuration, without the contents of the password and TLS files.
 func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	dsn := c.URL
 	if dsn == "" {
@@ -136,16 +166,6 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	cc, err := pgx.ParseConfig(dsn)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "url: not a valid Postgres URL")
-	}
-	if c.PasswordFile != "" {
-		if cc.Password, err = credential.Secret("password_file", c.PasswordFile); err != nil {
-			return nil, err
-		}
-	}
-	if c.CAFile != "" {
-		if err := c.useTLS(cc); err != nil {
-			return nil, err
-		}
 	}
 	cc.ConnectTimeout = c.ConnectTimeout
 	cc.DialFunc = (&detour.Dialer{Via: c.Via}).DialContext
@@ -192,11 +212,8 @@ func setSessionParams(values map[string]string) pgconn.AfterConnectFunc {
 	return func(ctx context.Context, c *pgconn.PgConn) error { return c.Exec(ctx, query).Close() }
 }
 
-func (c Config) useTLS(cc *pgx.ConnConfig) error {
-	t, err := credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
-	if err != nil {
-		return err
-	}
+// useTLS requires TLS with t for every host. It does not modify values that copies of cc share.
+func useTLS(cc *pgx.ConnConfig, t *tls.Config) {
 	with := func(host string) *tls.Config {
 		t := t.Clone()
 		t.ServerName = host
@@ -213,7 +230,6 @@ func (c Config) useTLS(cc *pgx.ConnConfig) error {
 		}
 	}
 	cc.Fallbacks = others
-	return nil
 }
 
 func ms(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
@@ -30,8 +29,9 @@ const (
 
 // migrateSchema checks the database and applies pending schema migrations. Only one process
 // migrates at a time.
-func (c Config) migrateSchema(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logger) error {
-	own := cc.Copy()
+func (c Config) migrateSchema(ctx context.Context, cc connector, log *slog.Logger) error {
+	own := cc
+	own.ConnConfig = cc.Copy()
 	own.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		if err := cc.AfterConnect(ctx, conn); err != nil {
 			return err

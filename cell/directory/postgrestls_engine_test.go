@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/credential/credentialtest"
+	"parley/internal/sleep"
 )
 
 // withTLSOn enables TLS on the server for the duration of the test.
@@ -65,6 +66,40 @@ func withTLSOn(t *testing.T, ca *credentialtest.Authority, host string) {
 			t.Fatal(on, err)
 		}
 	}
+}
+
+func TestPostgres_RotatesPasswordAndCertificates(t *testing.T) {
+	s, u := database(t), server(t)
+	role := strings.TrimPrefix(s.admin.Path, "/")
+	s.exec(t, "CREATE ROLE "+role+" LOGIN PASSWORD 'first'", "GRANT CREATE ON SCHEMA public TO "+role)
+	t.Cleanup(func() { s.exec(t, "DROP OWNED BY "+role, "DROP ROLE "+role) })
+	old, next := credentialtest.New(t), credentialtest.New(t)
+	withTLSOn(t, old, u.Hostname())
+	files := credentialtest.NewVolume(t, append(old.ClientFiles(role), "password", "first")...)
+	cfg := s.cfg
+	cfg.URL, cfg.PasswordFile = "postgres://"+role+"@"+u.Host+"/"+role, files.Path("password")
+	cfg.CAFile, cfg.CertFile, cfg.KeyFile = files.Path("ca"), files.Path("cert"), files.Path("key")
+	s.cfg = cfg
+	await := func(what string, try func() error) {
+		t.Helper()
+		deadline := time.Now().Add(time.Minute)
+		for err := try(); err != nil; err = try() {
+			if time.Now().After(deadline) || sleep.For(t.Context(), 50*time.Millisecond) != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+		}
+	}
+	d := s.open(t)
+
+	s.exec(t, "ALTER ROLE "+role+" PASSWORD 'second'")
+	withTLSOn(t, next, u.Hostname())
+	files.Set(append(next.ClientFiles(role), "password", "second")...)
+	await("waiting for the server to reload", func() error { return directory.Check(t.Context(), cfg) })
+	s.exec(t, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = '"+role+"'")
+	await("reconnecting after the rotation", func() error {
+		_, err := d.Workspaces(t.Context(), "", 1)
+		return err
+	})
 }
 
 // TestPostgres_TLS tests against a real server, which also verifies the client certificate.

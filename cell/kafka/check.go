@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,11 +61,15 @@ func Ready(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	if err := checkBrokers(ctx, cfg, log); err != nil {
-		return err
-	}
 	opts, err := cfg.options(log)
 	if err != nil {
+		return err
+	}
+	return ready(ctx, cfg, opts, log)
+}
+
+func ready(ctx context.Context, cfg Config, opts []kgo.Opt, log *slog.Logger) error {
+	if err := checkBrokers(ctx, cfg, opts, log); err != nil {
 		return err
 	}
 	client, err := kgo.NewClient(opts...)
@@ -92,11 +99,7 @@ func checkCanCreateTopics(ctx context.Context, cfg Config, admin *kadm.Client) e
 
 // checkBrokers verifies that at least one configured broker responds, and logs a warning for each
 // one that does not.
-func checkBrokers(ctx context.Context, cfg Config, log *slog.Logger) error {
-	opts, err := cfg.options(log)
-	if err != nil {
-		return err
-	}
+func checkBrokers(ctx context.Context, cfg Config, opts []kgo.Opt, log *slog.Logger) error {
 	errs, reachable := cfg.checkSeeds(ctx, opts)
 	if reachable == 0 {
 		return errors.Join(errs...)
@@ -164,22 +167,27 @@ func (c Config) diagnose(addr string, err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var dns *net.DNSError
 	var cert *tls.CertificateVerificationError
+	var token *problem.Error
 	switch {
+	case errors.As(err, &token): // from the token endpoint
+		return token
 	case errors.As(err, &cert):
 		return problem.Wrap(err, problem.Precond, "kafka at %s: its certificate is not trusted (%v): check ca_file and the broker's certificate", addr, cert.Err)
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return problem.Wrap(err, problem.Precond, "kafka at %s: the listener does not use TLS: remove ca_file, or use the broker's TLS listener", addr)
 	case errors.As(err, new(tls.AlertError)), strings.Contains(err.Error(), "remote error: tls:"):
 		return problem.Wrap(err, problem.Precond, "kafka at %s: the broker rejected the TLS handshake (%v): check cert_file and key_file", addr, err)
-	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: authentication failed for user %q: check username, password_file (%s) and mechanism (%s)", addr, c.Username, c.PasswordFile, c.Mechanism)
-	case errors.As(err, &eof):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: connection closed on the first request: check that the server is Kafka and that TLS (ca_file) and authentication (username) match its listener", addr)
+	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
+		return problem.Wrap(err, problem.Precond, "kafka at %s: the listener does not offer SASL mechanism %s: check mechanism and the port", addr, c.Mechanism)
+	case errors.Is(err, kerr.SaslAuthenticationFailed), strings.Contains(err.Error(), "OAUTHBEARER authentication failed"):
+		return c.authenticationError(addr, err)
+	case errors.As(err, &eof), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE): // also a load balancer without a backend
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: connection closed on the first request: check that the broker is running, and that TLS (ca_file) and authentication (mechanism, username) match its listener", addr)
 	case errors.As(err, &dns):
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot resolve the host name: check the brokers setting", addr)
 	case neverSent(err):
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: can't be reached: check that the broker is running and the address is correct", addr)
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, os.ErrDeadlineExceeded), kerr.IsRetriable(err):
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: accepts connections but does not respond: the broker may be hung, or the server may not be Kafka", addr)
 	default:
 		return problem.Wrap(err, problem.Precond, "kafka at %s: does not respond with the Kafka protocol: check the port, and that TLS is enabled on both sides or neither", addr)
@@ -211,5 +219,5 @@ func (c Config) checkBrokerCount(up int) error {
 	if up >= c.Replication {
 		return nil
 	}
-	return problem.New(problem.Precond, "kafka at %s: has %d brokers up, too few for replication: %d; start the missing ones or lower the setting", c.addresses(), up, c.Replication)
+	return problem.New(problem.Unavailable, "kafka at %s: has %d brokers up, too few for replication: %d; start the missing ones or lower the setting", c.addresses(), up, c.Replication)
 }

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"parley/internal/detour"
 	"parley/internal/problem"
@@ -20,20 +23,30 @@ type Config struct {
 	AppendMax   time.Duration `yaml:"append_max" doc:"timeout for one append including retries, 1s to 1m. A low value can expire during a leader failover (measured at up to 10s after a broker is killed); a high value blocks the writer for longer"`
 	SessionMax  time.Duration `yaml:"session_max" doc:"consumer group session timeout, 6s to 5m. A member that sends no heartbeat for this long loses its partitions. A low value causes needless rebalances when a process stalls; a high value delays failover"`
 
-	Username     string `yaml:"username" doc:"user for SASL/SCRAM authentication; requires password_file. Empty disables authentication"`
+	Username     string `yaml:"username" doc:"user for SASL authentication with SCRAM or PLAIN; requires password_file. Empty disables those mechanisms"`
 	PasswordFile string `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); must be set together with username"`
-	Mechanism    string `yaml:"mechanism" doc:"SASL mechanism, scram-sha-512 or scram-sha-256; used only if username is set"`
+	Mechanism    string `yaml:"mechanism" doc:"SASL mechanism: scram-sha-512, scram-sha-256 or plain, which are used only if username is set, or oauthbearer, which requires token_file or token_url"`
 	CAFile       string `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the servers; setting it enables TLS"`
 	CertFile     string `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
 	KeyFile      string `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
+
+	TokenFile        string            `yaml:"token_file" doc:"file containing a bearer token for mechanism oauthbearer, which another program renews; an alternative to token_url"`
+	TokenURL         string            `yaml:"token_url" doc:"OAuth token endpoint from which the cell obtains tokens for mechanism oauthbearer with the client credentials grant; requires client_id and client_secret_file"`
+	ClientID         string            `yaml:"client_id" doc:"OAuth client ID for token_url"`
+	ClientSecretFile string            `yaml:"client_secret_file" doc:"file containing the OAuth client secret for token_url"`
+	Scopes           []string          `yaml:"scopes" doc:"OAuth scopes to request from token_url"`
+	TokenCAFile      string            `yaml:"token_ca_file" doc:"PEM file with the CA certificates that verify token_url; if empty, the system's CAs are used"`
+	SASLExtensions   map[string]string `yaml:"sasl_extensions" doc:"names and values to send to the brokers with an oauthbearer token, if the provider requires any"`
 
 	// Via maps broker addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }
 
 const (
-	mechanism512 = "scram-sha-512"
-	mechanism256 = "scram-sha-256"
+	mechanism512   = "scram-sha-512"
+	mechanism256   = "scram-sha-256"
+	mechanismPlain = "plain"
+	mechanismOAuth = "oauthbearer"
 )
 
 // Default returns the production defaults. The caller must set Brokers.
@@ -61,11 +74,50 @@ func (c Config) Validate() error {
 	check(c.Replication >= 1 && c.Replication <= 9, "replication", "must be 1 to 9")
 	check(c.AppendMax >= time.Second && c.AppendMax <= time.Minute, "append_max", "must be 1 s to 1 min")
 	check(c.SessionMax >= 6*time.Second && c.SessionMax <= 5*time.Minute, "session_max", "must be 6 s to 5 min")
-	check((c.Username == "") == (c.PasswordFile == ""), "username", "must be set together with password_file")
-	check(c.Username == "" || c.Mechanism == mechanism512 || c.Mechanism == mechanism256, "mechanism", "must be scram-sha-512 or scram-sha-256")
+	c.validateSASL(check)
 	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "must be set together with key_file")
 	check(c.CertFile == "" || c.CAFile != "", "cert_file", "requires ca_file, which enables TLS")
 	return errors.Join(errs...)
+}
+
+// mechanism returns the SASL mechanism in lower case. Kafka's documentation spells it in upper case.
+func (c Config) mechanism() string { return strings.ToLower(c.Mechanism) }
+
+func (c Config) validateSASL(check func(ok bool, field, fault string)) {
+	check((c.Username == "") == (c.PasswordFile == ""), "username", "must be set together with password_file")
+	if c.mechanism() == mechanismOAuth {
+		check(c.Username == "", "username", "cannot be combined with mechanism oauthbearer; for the client credentials grant, set client_id")
+		check((c.TokenFile == "") != (c.TokenURL == ""), "mechanism", "oauthbearer requires exactly one of token_file and token_url")
+	} else {
+		check(c.Username == "" || slices.Contains([]string{mechanism512, mechanism256, mechanismPlain}, c.mechanism()), "mechanism", "must be scram-sha-512, scram-sha-256, plain or oauthbearer")
+		check(c.TokenFile == "" && c.TokenURL == "" && len(c.SASLExtensions) == 0, "mechanism", "must be oauthbearer if token_file, token_url or sasl_extensions is set")
+	}
+	if c.TokenURL == "" {
+		check(c.ClientID+c.ClientSecretFile+c.TokenCAFile == "" && len(c.Scopes) == 0, "token_url", "is required with client_id, client_secret_file, scopes or token_ca_file")
+	} else {
+		u, err := url.Parse(c.TokenURL)
+		check(err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" && u.User == nil, "token_url", "must be an https or http URL without a password in it")
+		check(c.ClientID != "" && c.ClientSecretFile != "", "token_url", "requires client_id and client_secret_file")
+	}
+	for name, value := range c.SASLExtensions { // RFC 7628, section 3.1
+		check(regexp.MustCompile(`^[A-Za-z]+$`).MatchString(name) && name != "auth" && !strings.ContainsFunc(value, unicode.IsControl),
+			"sasl_extensions", fmt.Sprintf("%q needs a name of letters only, other than auth, and a value without control characters", name))
+	}
+}
+
+// Risks returns warnings about valid settings that expose credentials.
+func (c Config) Risks() (risks []string) {
+	switch {
+	case c.CAFile != "":
+	case c.mechanism() == mechanismPlain && c.Username != "":
+		risks = append(risks, "mechanism: plain sends the password to the brokers unencrypted; set ca_file to enable TLS")
+	case c.mechanism() == mechanismOAuth:
+		risks = append(risks, "mechanism: oauthbearer sends the token to the brokers unencrypted; set ca_file to enable TLS")
+	}
+	if u, err := url.Parse(c.TokenURL); err == nil && u.Scheme == "http" {
+		risks = append(risks, "token_url: the client secret is sent unencrypted; use an https URL")
+	}
+	return risks
 }
 
 // inSync returns the value of min.insync.replicas for the replication factor.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"parley/internal/credential"
 	"parley/internal/detour"
@@ -53,25 +53,19 @@ func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 		kgo.RetryBackoffFn(backoff),
 		kgo.WithLogger(clientLog{log}),
 	}
-	if c.Username != "" {
-		password, err := credential.Secret("password_file", c.PasswordFile)
-		if err != nil {
-			return nil, err
-		}
-		auth := scram.Auth{User: c.Username, Pass: password}
-		mechanism := auth.AsSha512Mechanism()
-		if c.Mechanism == mechanism256 {
-			mechanism = auth.AsSha256Mechanism()
-		}
+	mechanism, err := c.saslMechanism(log)
+	if err != nil {
+		return nil, err
+	}
+	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}
 	if c.CAFile != "" {
-		var err error
-		if dialer.TLS, err = (credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}).TLS(); err != nil {
+		if dialer.TLS, err = (credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}).TLS(log); err != nil {
 			return nil, err
 		}
 	}
-	return append(opts, kgo.Dialer(dialer.DialContext)), nil
+	return slices.Clip(append(opts, kgo.Dialer(dialer.DialContext))), nil // callers append to it
 }
 
 func backoff(n int) time.Duration {
@@ -86,6 +80,12 @@ func retry(ctx context.Context, call func() error) error {
 			return err
 		}
 	}
+}
+
+// isTemporary reports whether err is a failure to reach a broker, or a broker's retriable error.
+func isTemporary(err error) bool {
+	reply, isReply := errors.AsType[*kerr.Error](err)
+	return err != nil && (!isReply || reply.Retriable)
 }
 
 // unavailable returns the retriable error for an operation that definitely had no effect.

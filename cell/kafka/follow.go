@@ -223,11 +223,7 @@ func (f *follower) start() error {
 	if f.client != nil {
 		return nil
 	}
-	opts, err := f.l.db.cfg.options(f.l.db.log)
-	if err != nil {
-		return err
-	}
-	client, err := kgo.NewClient(append(opts,
+	client, err := kgo.NewClient(append(f.l.db.options,
 		kgo.FetchMaxWait(followWait), kgo.FetchMaxBytes(followBytes), kgo.FetchMaxPartitionBytes(followPartBytes),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 	)...)

@@ -31,12 +31,8 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 	if err != nil {
 		return err
 	}
-	opts, err := l.db.cfg.options(l.db.log)
-	if err != nil {
-		return err
-	}
 	session := l.db.cfg.SessionMax
-	client, err := kgo.NewClient(append(opts,
+	client, err := kgo.NewClient(append(l.db.options,
 		kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(l.topic.name), kgo.Balancers(kgo.CooperativeStickyBalancer()),
 		kgo.DisableAutoCommit(), kgo.SessionTimeout(session), kgo.HeartbeatInterval(session/heartbeatsPerSession), kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, ps map[string][]int32) {

@@ -21,6 +21,7 @@ import (
 type DB struct {
 	cfg          Config
 	log          *slog.Logger
+	options      []kgo.Opt // shared by all clients, and with them the last valid credentials
 	client       *kgo.Client
 	admin        *kadm.Client
 	compressor   kgo.Compressor
@@ -59,7 +60,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 		return nil, problem.Wrap(err, problem.Internal, "cannot create the Kafka client for the event log")
 	}
 	d := &DB{
-		cfg: cfg, log: log, client: client, admin: kadm.NewClient(client),
+		cfg: cfg, log: log, options: opts, client: client, admin: kadm.NewClient(client),
 		compressor: compressor, decompressor: kgo.DefaultDecompressor(),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
@@ -73,7 +74,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 }
 
 func (d *DB) start(ctx context.Context) error {
-	if err := Ready(ctx, d.cfg, d.log); err != nil {
+	if err := ready(ctx, d.cfg, d.options, d.log); err != nil {
 		return err
 	}
 	if err := d.createTopics(ctx); err != nil {

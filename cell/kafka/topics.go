@@ -82,7 +82,9 @@ func (d *DB) createTopics(ctx context.Context) error {
 		case errors.Is(err, kerr.TopicAlreadyExists):
 			continue
 		case errors.Is(err, kerr.InvalidReplicationFactor):
-			return problem.Wrap(err, problem.Precond, "kafka: creating topic %s requires %d running brokers; start the missing ones, or lower replication (1 is enough for tests)", s.name, d.cfg.Replication)
+			return problem.Wrap(err, problem.Unavailable, "kafka: creating topic %s requires %d running brokers; start the missing ones, or lower replication (1 is enough for tests)", s.name, d.cfg.Replication)
+		case isTemporary(err):
+			return problem.Wrap(err, problem.Unavailable, "kafka: cannot create topic %s (%v); check that the controllers have a quorum", s.name, err)
 		case err != nil:
 			return problem.Wrap(err, problem.Precond, "kafka: cannot create topic %s: %s", s.name, created.ErrMessage)
 		}
@@ -129,6 +131,9 @@ func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 		switch {
 		case !ok || errors.Is(t.Err, kerr.UnknownTopicOrPartition):
 			continue // Open creates it
+		case isTemporary(t.Err):
+			errs = append(errs, problem.Wrap(t.Err, problem.Unavailable, "kafka: topic %s is unavailable: %v", s.name, t.Err))
+			continue
 		case t.Err != nil:
 			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: cannot describe topic %s; grant the user Read, Write and Describe on it", s.name))
 			continue
@@ -210,6 +215,9 @@ func topicSettings(ctx context.Context, admin *kadm.Client, name string) (map[st
 		}
 		return rc.Err
 	})
+	if isTemporary(err) {
+		return nil, problem.Wrap(err, problem.Unavailable, "kafka: cannot read the settings of topic %s: %v", name, err)
+	}
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Precond, "kafka: cannot read the settings of topic %s; grant the user DescribeConfigs", name)
 	}

@@ -1,6 +1,7 @@
 package redisdb
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,7 +22,7 @@ const versionMin = 7
 // Check connects to the configured servers and reports all problems, each with the address, the
 // cause and the remedy. It modifies no data.
 func Check(ctx context.Context, cfg Config) error {
-	a, err := newConnector(cfg)
+	a, err := newConnector(cfg, nil)
 	if err != nil {
 		return err
 	}
@@ -91,12 +92,12 @@ func (a connector) findMode(ctx context.Context) (string, error) {
 	}
 	var faults []error
 	for _, addr := range a.Addrs {
-		in, err := a.info(ctx, addr)
+		in, err := a.identify(ctx, addr)
 		if err != nil {
-			faults = append(faults, a.diagnose(addr, err))
+			faults = append(faults, err)
 			continue
 		}
-		switch in["redis_mode"] {
+		switch serverMode(in) {
 		case "cluster":
 			return modeCluster, nil
 		case "sentinel":
@@ -114,12 +115,14 @@ func (a connector) findMode(ctx context.Context) (string, error) {
 	return "", errors.Join(faults...)
 }
 
-// info returns the fields of a server's INFO reply. The server may be a sentinel, on which the
-// configured user does not exist.
-func (a connector) info(ctx context.Context, addr string) (map[string]string, error) {
+// serverMode returns standalone, cluster or sentinel. Valkey 8 renamed the field.
+func serverMode(in map[string]string) string { return cmp.Or(in["server_mode"], in["redis_mode"]) }
+
+// info returns the fields of a server's INFO reply.
+func info(ctx context.Context, o *redis.Options) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
-	c := redis.NewClient(a.options(addr))
+	c := redis.NewClient(o)
 	defer c.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
 	text, err := c.Info(ctx).Result()
 	if err != nil {
@@ -135,7 +138,7 @@ func (a connector) info(ctx context.Context, addr string) (map[string]string, er
 }
 
 func (a connector) checkNode(ctx context.Context, mode, addr string) error {
-	in, err := a.info(ctx, addr)
+	in, err := info(ctx, a.options(addr))
 	if err != nil {
 		return a.diagnose(addr, err)
 	}
@@ -154,15 +157,19 @@ func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 	if p := in["maxmemory_policy"]; p != "" && p != "noeviction" {
 		fault("maxmemory-policy %s can silently evict read state: set it to noeviction", p)
 	}
-	if in["role"] == "slave" {
+	switch {
+	case in["role"] != "slave":
+	case mode == modeSingle:
 		fault("the server is a read-only replica of %s:%s: configure the primary, or the sentinels with mode sentinel", in["master_host"], in["master_port"])
+	default:
+		faults = append(faults, problem.New(problem.Unavailable, "redis %s: the primary has become a replica: wait for the failover to finish", addr))
 	}
 	if in["loading"] == "1" {
-		fault("the server is still loading its dataset: try again when it has finished")
+		faults = append(faults, problem.New(problem.Unavailable, "redis %s: the server is still loading its dataset: try again when it has finished", addr))
 	}
-	isCluster := in["redis_mode"] == "cluster"
+	isCluster := serverMode(in) == "cluster"
 	if isCluster != (mode == modeCluster) {
-		fault("the server runs in mode %s, but the config specifies %s: correct redis.mode", in["redis_mode"], mode)
+		fault("the server runs in mode %s, but the config specifies %s: correct redis.mode", serverMode(in), mode)
 	}
 	if isCluster && mode == modeCluster {
 		faults = append(faults, a.checkCluster(ctx, addr))
@@ -190,10 +197,7 @@ func (a connector) diagnose(addr string, err error) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Cause == nil {
 		return err
 	}
-	user := a.Username
-	if user == "" {
-		user = "default"
-	}
+	user := cmp.Or(a.Username, defaultUser)
 	reply, isReply := errors.AsType[redis.Error](err)
 	var cert *tls.CertificateVerificationError
 	switch text := err.Error(); {
@@ -205,7 +209,7 @@ func (a connector) diagnose(addr string, err error) error {
 		return problem.Wrap(err, problem.Invalid, "redis %s: the server rejected the TLS handshake (%v): check redis.cert_file and key_file", addr, err)
 	case !isReply && strings.Contains(text, "redis: can't parse"), strings.Contains(text, "invalid reply"):
 		return problem.Wrap(err, problem.Unsupported, "redis %s: the server is not Redis: check redis.addrs", addr)
-	case isReply && (redis.HasErrorPrefix(reply, "WRONGPASS") || redis.HasErrorPrefix(reply, "NOAUTH") || strings.Contains(text, "AUTH")):
+	case isAuthError(err):
 		return problem.Wrap(err, problem.Denied, "redis %s: authentication failed for user %s (%v): check redis.username and password_file", addr, user, reply)
 	case isReply && redis.HasErrorPrefix(reply, "NOPERM"):
 		return problem.Wrap(err, problem.Denied, "redis %s: user %s lacks required permissions (%v): grant +@all, ~{%s:* and &{%s:*", addr, user, reply, a.KeyPrefix, a.KeyPrefix)
@@ -218,4 +222,10 @@ func (a connector) diagnose(addr string, err error) error {
 	default:
 		return problem.Wrap(err, problem.Unavailable, "%s", fmt.Sprintf("redis %s: the server can't be reached (%v): start it or check redis.addrs", addr, err))
 	}
+}
+
+// isAuthError reports whether a server rejected the credentials or their absence.
+func isAuthError(err error) bool {
+	reply, ok := errors.AsType[redis.Error](err)
+	return ok && (redis.HasErrorPrefix(reply, "WRONGPASS") || strings.Contains(reply.Error(), "AUTH"))
 }

@@ -3,6 +3,7 @@ package redisdb
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ type Config struct {
 	MasterName           string   `yaml:"master_name" doc:"name under which the sentinels monitor the primary; required with sentinels and ignored otherwise"`
 	Username             string   `yaml:"username" doc:"ACL user to authenticate as; requires password_file. Empty selects Redis's default user"`
 	PasswordFile         string   `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); omit to connect without one"`
+	SentinelUsername     string   `yaml:"sentinel_username" doc:"ACL user to authenticate as at the sentinels; requires sentinel_password_file. Empty selects their default user"`
 	SentinelPasswordFile string   `yaml:"sentinel_password_file" doc:"file containing the sentinels' password; omit to connect without one"`
 	CAFile               string   `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the servers; setting it enables TLS"`
 	CertFile             string   `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
@@ -96,6 +98,7 @@ func (c Config) Validate() error {
 	check(c.CAFile != "" || (c.CertFile == "" && c.KeyFile == ""), "ca_file", "is required with cert_file, because it enables TLS")
 	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "must be set together with key_file")
 	check(c.Username == "" || c.PasswordFile != "", "password_file", "is required for user %q", c.Username)
+	check(c.SentinelUsername == "" || c.SentinelPasswordFile != "", "sentinel_password_file", "is required for user %q", c.SentinelUsername)
 	check(c.QueueMax >= minQueueSize && c.QueueMax <= maxQueueSize, "queue_max", "must be %d to %d, not %d", minQueueSize, maxQueueSize, c.QueueMax)
 	check(c.PendingMax >= minBacklogSize && c.PendingMax <= maxBacklogSize, "pending_max", "must be %d to %d, not %d", minBacklogSize, maxBacklogSize, c.PendingMax)
 	return errors.Join(faults...)
@@ -111,15 +114,15 @@ func validPrefix(p string) bool {
 // connector creates Redis clients from a Config and the credentials loaded from its files.
 type connector struct {
 	Config
-	password         string
-	sentinelPassword string
+	password         *credential.Source[string]
+	sentinelPassword *credential.Source[string]
 	dialer           *detour.Dialer
 }
 
 // newConnector validates c and loads its credentials. It is not a method of Config, because a
 // package that imports a type compiles everything that the type's methods reference, which here is
 // the client library with 6,000 functions.
-func newConnector(c Config) (connector, error) {
+func newConnector(c Config, log *slog.Logger) (connector, error) {
 	disableClientLog()
 	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
@@ -127,8 +130,8 @@ func newConnector(c Config) (connector, error) {
 	}
 	a := connector{Config: c}
 	var faults []error
-	secret := func(field, file string) string {
-		s, err := credential.Secret(field, file)
+	secret := func(field, file string) *credential.Source[string] {
+		s, err := credential.Secret(field, file, log)
 		faults = append(faults, err)
 		return s
 	}
@@ -137,16 +140,22 @@ func newConnector(c Config) (connector, error) {
 	a.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	if c.CAFile != "" {
 		var err error
-		a.dialer.TLS, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
+		a.dialer.TLS, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS(log)
 		faults = append(faults, err)
 	}
 	return a, errors.Join(faults...)
 }
 
+// defaultUser is the user of a client that names none.
+const defaultUser = "default"
+
+// credentials returns the user and the current password for a new connection to a data node.
+func (a connector) credentials() (user, password string) { return a.Username, a.password.Get() }
+
 // options returns the client options for a single node.
 func (a connector) options(addr string) *redis.Options {
 	return &redis.Options{
-		Addr: addr, Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext,
+		Addr: addr, CredentialsProvider: a.credentials, Dialer: a.dialer.DialContext,
 		Protocol: 2, DisableIdentity: true, ContextTimeoutEnabled: true,
 		DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 		DialerRetries: 1, MaxRetries: -1,
@@ -162,7 +171,7 @@ func (a connector) client(mode string) redis.UniversalClient {
 	if mode == modeSentinel {
 		return redis.NewFailoverClient(&redis.FailoverOptions{
 			MasterName: a.MasterName, SentinelAddrs: a.Addrs,
-			Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext, SentinelPassword: a.sentinelPassword,
+			CredentialsProvider: a.credentials, Dialer: a.dialer.DialContext, OnConnect: a.authenticateSentinel,
 			Protocol: o.Protocol, DisableIdentity: true, ContextTimeoutEnabled: true,
 			DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 			DialerRetries: 1, MaxRetries: -1,
@@ -170,7 +179,7 @@ func (a connector) client(mode string) redis.UniversalClient {
 	}
 	if mode == modeCluster {
 		return redis.NewClusterClient(&redis.ClusterOptions{
-			Addrs: a.Addrs, Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext,
+			Addrs: a.Addrs, CredentialsProvider: a.credentials, Dialer: a.dialer.DialContext,
 			Protocol: o.Protocol, DisableIdentity: true, ContextTimeoutEnabled: true,
 			DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 			DialerRetries: 1, MaxRetries: -1, MaxRedirects: redirectsMax, MaintNotificationsConfig: o.MaintNotificationsConfig,

@@ -101,15 +101,7 @@ func (a connector) findLayout(ctx context.Context, mode string, known *layout) (
 func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout, error) {
 	switch mode {
 	case modeSentinel:
-		o := a.options(addr)
-		o.Username, o.Password = "", a.sentinelPassword
-		s := redis.NewSentinelClient(o)
-		defer s.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
-		at, err := s.GetMasterAddrByName(ctx, a.MasterName).Result()
-		if err != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "sentinel %s did not return an address for primary %q", addr, a.MasterName)
-		}
-		return &layout{nodes: []string{net.JoinHostPort(at[0], at[1])}}, nil
+		return a.askSentinel(ctx, addr)
 	case modeCluster:
 		c := redis.NewClient(a.options(addr))
 		defer c.Close()                             //nolint:errcheck // short-lived client; a close error does not affect the result

@@ -63,11 +63,15 @@ func wipe(tb testing.TB, cfg Config) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	a, err := newConnector(cfg)
+	a, err := newConnector(cfg, nil)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	l, err := a.findLayout(ctx, cfg.Mode, nil)
+	mode, err := a.findMode(ctx)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	l, err := a.findLayout(ctx, mode, nil)
 	if err != nil {
 		tb.Fatal(err)
 	}

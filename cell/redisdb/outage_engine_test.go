@@ -27,21 +27,27 @@ import (
 
 // process is a dedicated Redis server that a test can kill.
 type process struct {
-	t    testing.TB
-	addr string
-	args []string
-	cmd  *exec.Cmd
+	t       testing.TB
+	program string
+	addr    string
+	args    []string
+	cmd     *exec.Cmd
 }
 
-// newProcess starts a server on a free port of the shared test server's host.
+// newProcess starts a Redis server on a free port of the shared test server's host.
 func newProcess(tb testing.TB, args ...string) *process {
+	tb.Helper()
+	return newProcessOf(tb, "redis-server", args...)
+}
+
+func newProcessOf(tb testing.TB, program string, args ...string) *process {
 	tb.Helper()
 	host, _, err := net.SplitHostPort(testAddrs(tb, "PARLEY_TEST_REDIS")[0])
 	if err != nil {
 		tb.Fatal(err)
 	}
 	port := freePort(tb, host)
-	p := &process{t: tb, addr: net.JoinHostPort(host, port)}
+	p := &process{t: tb, program: program, addr: net.JoinHostPort(host, port)}
 	p.args = append([]string{"--bind", host, "--port", port, "--dir", tb.TempDir(), "--save", "", "--logfile", "log"}, args...)
 	tb.Cleanup(p.kill)
 	p.start()
@@ -60,7 +66,7 @@ func freePort(tb testing.TB, host string) string {
 
 func (p *process) start() {
 	p.t.Helper()
-	p.cmd = exec.Command("redis-server", p.args...)
+	p.cmd = exec.Command(p.program, p.args...)
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
@@ -411,14 +417,14 @@ func TestPresence_TwoProcesses(t *testing.T) {
 }
 
 // newSentinel starts a sentinel with the given config file.
-func newSentinel(tb testing.TB, file string) *process {
+func newSentinel(tb testing.TB, program, file string) *process {
 	tb.Helper()
 	host, _, err := net.SplitHostPort(testAddrs(tb, "PARLEY_TEST_REDIS")[0])
 	if err != nil {
 		tb.Fatal(err)
 	}
 	port := freePort(tb, host)
-	p := &process{t: tb, addr: net.JoinHostPort(host, port), args: []string{file, "--sentinel", "--bind", host, "--port", port, "--logfile", "/dev/null"}}
+	p := &process{t: tb, program: program, addr: net.JoinHostPort(host, port), args: []string{file, "--sentinel", "--bind", host, "--port", port, "--logfile", "/dev/null"}}
 	tb.Cleanup(p.kill)
 	p.start()
 	return p

@@ -29,7 +29,8 @@ func dialRejectingServer(context.Context, string, string) (net.Conn, error) {
 }
 
 func TestReadState_ReportsRejectedConnection(t *testing.T) {
-	options := connector{password: "outdated"}.options("fake")
+	options := connector{}.options("fake")
+	options.CredentialsProvider = func() (string, string) { return "", "outdated" }
 	options.Dialer = dialRejectingServer
 	client := redis.NewClient(options)
 	defer func() { _ = client.Close() }()

@@ -1,7 +1,7 @@
 // Package redisdb implements the shared, non-durable state of a multi-process cell on Redis: the
 // pub/sub router, presence, and read state, which it rebuilds from a journal after data loss. It
-// supports a standalone server, Redis Sentinel and Redis Cluster, and exposes no types of the
-// client library.
+// supports Redis and Valkey, as a standalone server, with sentinels or as a cluster, and exposes no
+// types of the client library.
 package redisdb
 
 import (
@@ -59,7 +59,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 	if deps.Log == nil {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
-	a, err := newConnector(cfg)
+	a, err := newConnector(cfg, deps.Log)
 	if err != nil {
 		return nil, err
 	}

@@ -22,35 +22,35 @@ type busInstance struct {
 
 func (b busInstance) QueueMax() int { return b.queueMax }
 
-func TestBus(t *testing.T) {
-	eachServer(t, func(t *testing.T, cfg Config) {
-		t.Helper()
-		routertest.Run(t, func(queueMax int) (routertest.Instance, error) {
-			cfg := cfg
-			cfg.KeyPrefix = testPrefix()
-			d, err := Open(context.Background(), cfg, Deps{})
-			if err != nil {
-				return nil, err
-			}
-			// Limit only the receiver queues, not the send queue.
-			d.bus.local = router.NewLocal(router.LocalConfig{QueueMax: queueMax})
-			return busInstance{d, queueMax}, nil
-		})
+func TestBus(t *testing.T) { eachServer(t, runBusSuite) }
+
+func runBusSuite(t *testing.T, cfg Config) {
+	t.Helper()
+	routertest.Run(t, func(queueMax int) (routertest.Instance, error) {
+		cfg := cfg
+		cfg.KeyPrefix = testPrefix()
+		d, err := Open(context.Background(), cfg, Deps{})
+		if err != nil {
+			return nil, err
+		}
+		// Limit only the receiver queues, not the send queue.
+		d.bus.local = router.NewLocal(router.LocalConfig{QueueMax: queueMax})
+		return busInstance{d, queueMax}, nil
 	})
 }
 
-func TestPresence(t *testing.T) {
-	eachServer(t, func(t *testing.T, cfg Config) {
+func TestPresence(t *testing.T) { eachServer(t, runPresenceSuite) }
+
+func runPresenceSuite(t *testing.T, cfg Config) {
+	t.Helper()
+	presencetest.Run(t, presencetest.Harness{New: func(t *testing.T) (presence.Store, func(time.Duration)) {
 		t.Helper()
-		presencetest.Run(t, presencetest.Harness{New: func(t *testing.T) (presence.Store, func(time.Duration)) {
-			t.Helper()
-			cfg := cfg
-			cfg.KeyPrefix = testPrefix()
-			t.Cleanup(func() { wipe(t, cfg) })
-			d := open(t, cfg, Deps{})
-			return d.Presence(), func(by time.Duration) { pass(t, d, by) }
-		}})
-	})
+		cfg := cfg
+		cfg.KeyPrefix = testPrefix()
+		t.Cleanup(func() { wipe(t, cfg) })
+		d := open(t, cfg, Deps{})
+		return d.Presence(), func(by time.Duration) { pass(t, d, by) }
+	}})
 }
 
 // pass simulates elapsed time by making the leases expire earlier.
@@ -96,29 +96,29 @@ func (i *readsInstance) Close() error {
 	return i.db.Close()
 }
 
-func TestReadState(t *testing.T) {
-	eachServer(t, func(t *testing.T, cfg Config) {
-		t.Helper()
-		readstatetest.Run(t, func() (readstatetest.Instance, error) {
-			cfg := cfg
-			cfg.KeyPrefix = testPrefix()
-			in := &readsInstance{t: t, cfg: cfg, journal: &journal{}}
-			return in, in.open()
-		})
+func TestReadState(t *testing.T) { eachServer(t, runReadStateSuite) }
+
+func runReadStateSuite(t *testing.T, cfg Config) {
+	t.Helper()
+	readstatetest.Run(t, func() (readstatetest.Instance, error) {
+		cfg := cfg
+		cfg.KeyPrefix = testPrefix()
+		in := &readsInstance{t: t, cfg: cfg, journal: &journal{}}
+		return in, in.open()
 	})
 }
 
-func TestRecordFeed(t *testing.T) {
-	eachServer(t, func(t *testing.T, cfg Config) {
-		t.Helper()
-		cfg.KeyPrefix = testPrefix()
-		t.Cleanup(func() { wipe(t, cfg) })
-		j := &journal{}
-		writer, reader := open(t, cfg, Deps{Name: "s1", Journal: j}), open(t, cfg, Deps{Name: "s2", Journal: j})
-		feed, ok := reader.ReadState().(readstate.Feed)
-		if !ok {
-			t.Fatal("the store has no feed")
-		}
-		readstatetest.RunFeed(t, writer.ReadState(), feed)
-	})
+func TestRecordFeed(t *testing.T) { eachServer(t, runRecordFeedSuite) }
+
+func runRecordFeedSuite(t *testing.T, cfg Config) {
+	t.Helper()
+	cfg.KeyPrefix = testPrefix()
+	t.Cleanup(func() { wipe(t, cfg) })
+	j := &journal{}
+	writer, reader := open(t, cfg, Deps{Name: "s1", Journal: j}), open(t, cfg, Deps{Name: "s2", Journal: j})
+	feed, ok := reader.ReadState().(readstate.Feed)
+	if !ok {
+		t.Fatal("the store has no feed")
+	}
+	readstatetest.RunFeed(t, writer.ReadState(), feed)
 }

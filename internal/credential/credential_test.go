@@ -3,9 +3,11 @@ package credential_test
 import (
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -33,19 +35,19 @@ func wantFault(t *testing.T, err error, field, file string) {
 
 func TestSecret(t *testing.T) {
 	for text, want := range map[string]string{"sesame\n": "sesame", "sesame": "sesame", " se same \r\n": " se same "} {
-		if got, err := credential.Secret("password_file", write(t, text)); got != want || err != nil {
-			t.Errorf("%q is read as %q, %v", text, got, err)
+		if got, err := credential.Secret("password_file", write(t, text), nil); got.Get() != want || err != nil {
+			t.Errorf("%q is read as %q, %v", text, got.Get(), err)
 		}
 	}
-	if got, err := credential.Secret("password_file", ""); got != "" || err != nil {
-		t.Errorf("empty path: got %q, %v", got, err)
+	if got, err := credential.Secret("password_file", "", nil); got.Get() != "" || err != nil {
+		t.Errorf("empty path: got %q, %v", got.Get(), err)
 	}
 	for name, file := range map[string]string{
 		"missing": "/nowhere", "a directory": t.TempDir(), "empty": write(t, "\n"),
 		"two lines": write(t, "open\nsesame\n"), "another file": write(t, strings.Repeat("sesame", 1000)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := credential.Secret("password_file", file)
+			_, err := credential.Secret("password_file", file, nil)
 			wantFault(t, err, "password_file", file)
 		})
 	}
@@ -55,13 +57,13 @@ func TestTLS_Faults(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	empty := write(t, "")
 	mine, theirs := ca.Files("parley"), other.Files("parley")
-	_, err := credential.Files{CA: empty, Cert: empty, Key: empty}.TLS()
+	_, err := credential.Files{CA: empty, Cert: empty, Key: empty}.TLS(nil)
 	wantFault(t, err, "ca_file", empty)
 	wantFault(t, err, "cert_file", empty)
-	_, err = credential.Files{CA: "/nowhere", Cert: mine.Cert, Key: "/nowhere"}.TLS()
+	_, err = credential.Files{CA: "/nowhere", Cert: mine.Cert, Key: "/nowhere"}.TLS(nil)
 	wantFault(t, err, "ca_file", "/nowhere")
 	wantFault(t, err, "key_file", "/nowhere")
-	_, err = credential.Files{Cert: mine.Cert, Key: theirs.Key}.TLS()
+	_, err = credential.Files{Cert: mine.Cert, Key: theirs.Key}.TLS(nil)
 	wantFault(t, err, "cert_file", theirs.Key)
 }
 
@@ -69,17 +71,18 @@ func TestTLS_Faults(t *testing.T) {
 // CA, and returns any error.
 func handshake(t *testing.T, server *tls.Config, files credential.Files, name string) error {
 	t.Helper()
-	conf, err := files.TLS()
+	conf, err := files.TLS(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return shake(t, server, conf, name)
 }
 
-func shake(t *testing.T, server, conf *tls.Config, name string) error {
+func shake(t *testing.T, server *tls.Config, newConf func() *tls.Config, name string) error {
 	t.Helper()
+	conf := newConf()
 	conf.ServerName = name
-	a, b := net.Pipe()
+	a, b := socketPair(t)
 	served := make(chan error, 1)
 	go func() {
 		s := tls.Server(a, server)
@@ -99,12 +102,30 @@ func shake(t *testing.T, server, conf *tls.Config, name string) error {
 	return err
 }
 
+// socketPair returns both ends of a TCP connection. With net.Pipe, a client's alert deadlocks while the
+// server is still writing.
+func socketPair(t *testing.T) (server, client net.Conn) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	if client, err = net.Dial("tcp", l.Addr().String()); err == nil {
+		server, err = l.Accept()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return server, client
+}
+
 // New connections present a certificate that was renewed on disk. A partially written renewal is
 // ignored.
 func TestTLS_ShowsARenewedCertificate(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	server, mine, next := ca.Server("engine.test"), other.Files("parley"), ca.Files("parley")
-	conf, err := credential.Files{CA: ca.File(), Cert: mine.Cert, Key: mine.Key}.TLS()
+	conf, err := credential.Files{CA: ca.File(), Cert: mine.Cert, Key: mine.Key}.TLS(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,5 +173,86 @@ func TestTLS_TrustsWhomItShould(t *testing.T) {
 				t.Error("handshake succeeded, want an error")
 			}
 		})
+	}
+}
+
+func TestSecret_Reloads(t *testing.T) {
+	var log strings.Builder
+	volume := credentialtest.NewVolume(t, "password", "sesame-1\n")
+	path := volume.Path("password")
+	secret, err := credential.Secret("password_file", path, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		name       string
+		change     func() error
+		want, logs string
+	}{
+		{"symlink swap", func() error { volume.Set("password", "sesame-2\n"); return nil }, "sesame-2", "reloaded credentials"},
+		{"truncation", func() error { return os.Truncate(path, 0) }, "sesame-2", "is empty"},
+		{"overwrite", func() error { return os.WriteFile(path, []byte("sesame-3"), 0o600) }, "sesame-3", "reloaded credentials"},
+		{"removal", func() error { return os.Remove(path) }, "sesame-3", "cannot read"},
+		{"rename", func() error { return os.Rename(write(t, "sesame-4"), path) }, "sesame-4", "reloaded credentials"},
+	} {
+		log.Reset()
+		if err := step.change(); err != nil {
+			t.Fatal(err)
+		}
+		if first, second := secret.Get(), secret.Get(); first != step.want || second != step.want {
+			t.Errorf("after the %s: got %q and %q, want %q", step.name, first, second, step.want)
+		}
+		if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, step.logs) || strings.Contains(got, "sesame") {
+			t.Errorf("after the %s: want one log line with %q and no secret, got %q", step.name, step.logs, got)
+		}
+	}
+}
+
+func TestAccessKey_ChangesAsAPair(t *testing.T) {
+	volume := credentialtest.NewVolume(t, "id", "0", "secret", "0")
+	key, err := credential.AccessKey(volume.Path("id"), volume.Path("secret"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 200 {
+		version, swapped := strconv.Itoa(i), make(chan struct{})
+		go func() { defer close(swapped); volume.Set("id", version, "secret", version) }()
+		for k := key.Get(); k.ID != version || k.Secret != version; k = key.Get() {
+			if k.ID != k.Secret {
+				t.Errorf("got parts of two keys: %+v", k)
+			}
+		}
+		<-swapped
+	}
+}
+
+// A CA rotation passes through a bundle of both CAs. A partially written bundle is ignored.
+func TestTLS_ReloadsTheCA(t *testing.T) {
+	old, next := credentialtest.New(t), credentialtest.New(t)
+	volume := credentialtest.NewVolume(t, old.ClientFiles("parley")...)
+	conf, err := credential.Files{CA: volume.Path("ca"), Cert: volume.Path("cert"), Key: volume.Path("key")}.TLS(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const name = "192.0.2.1"
+	accepts := func(when string, ca *credentialtest.Authority, want bool) {
+		t.Helper()
+		server := ca.Server(name)
+		server.ClientAuth = tls.NoClientCert
+		if err := shake(t, server, conf, name); (err == nil) != want {
+			t.Errorf("%s: handshake returned %v, want success: %v", when, err, want)
+		}
+	}
+	accepts("new CA before the rotation", next, false)
+	bundle := credentialtest.Read(t, next.File()) + credentialtest.Read(t, old.File())
+	volume.Set("ca", bundle[:len(bundle)-100])
+	accepts("old CA with a partial bundle", old, true)
+	volume.Set("ca", bundle)
+	accepts("old CA with the bundle", old, true)
+	accepts("new CA with the bundle", next, true)
+	volume.Set(next.ClientFiles("parley")...)
+	accepts("old CA after the rotation", old, false)
+	if err := shake(t, next.Server(name), conf, name); err != nil {
+		t.Errorf("handshake with the new client certificate: %v", err)
 	}
 }

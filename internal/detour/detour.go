@@ -64,9 +64,9 @@ func (m Map) Leads(host string) bool {
 type Dialer struct {
 	Via Map
 	Net net.Dialer
-	// TLS, if set, enables TLS. The server name defaults to the host of the original address, not
-	// of the redirect target. Net.Timeout also covers the handshake.
-	TLS *tls.Config
+	// TLS, if set, enables TLS and returns a new config for each connection. The server name is the host
+	// of the original address, not of the redirect target. Net.Timeout also covers the handshake.
+	TLS func() *tls.Config
 }
 
 // DialContext connects to addr or to its redirect target. It implements the dialer interface of
@@ -87,11 +87,8 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	if d.TLS == nil {
 		return raw, nil
 	}
-	conf := d.TLS
-	if conf.ServerName == "" {
-		conf = conf.Clone()
-		conf.ServerName, _, _ = net.SplitHostPort(addr) // the dial succeeded, so addr is valid
-	}
+	conf := d.TLS()
+	conf.ServerName, _, _ = net.SplitHostPort(addr) // the dial succeeded, so addr is valid
 	c := tls.Client(raw, conf)
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, raw.Close())

@@ -155,7 +155,7 @@ func certificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
 func TestDialer_TLSIsWithTheNamedServer(t *testing.T) {
 	cert, pool := certificate(t, "db.example")
 	at := listen(t, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12})
-	d := &detour.Dialer{Via: detour.Map{"db.example:5432": at, "other.example:5432": at}, TLS: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}}
+	d := &detour.Dialer{Via: detour.Map{"db.example:5432": at, "other.example:5432": at}, TLS: func() *tls.Config { return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12} }}
 	if err := greeted(t, d, "db.example:5432"); err != nil {
 		t.Error(err)
 	}
@@ -170,7 +170,7 @@ func TestDialer_TimeoutBoundsTheHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }() // no connection was accepted
-	d := &detour.Dialer{Net: net.Dialer{Timeout: 50 * time.Millisecond}, TLS: &tls.Config{MinVersion: tls.VersionTLS12}}
+	d := &detour.Dialer{Net: net.Dialer{Timeout: 50 * time.Millisecond}, TLS: func() *tls.Config { return &tls.Config{MinVersion: tls.VersionTLS12} }}
 	if err := greeted(t, d, l.Addr().String()); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}

@@ -48,7 +48,7 @@ func (s *Store) explain(ctx context.Context, operation string, err error) error 
 		return unavailable(fmt.Sprintf("the S3 server did not respond within %s; try again later", s.timeout))
 	case untrusted(err):
 		return unavailable("the S3 server's certificate is not trusted; the operator must check endpoint and ca_file")
-	case errors.Is(err, http.ErrSchemeMismatch):
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
 		return unavailable("the S3 server does not use TLS; the operator must check endpoint")
 	case response.StatusCode == 0:
 		return unavailable("the connection to the S3 server failed; try again later")

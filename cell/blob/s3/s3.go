@@ -23,6 +23,7 @@ import (
 
 	"parley/cell/blob"
 	"parley/internal/credential"
+	"parley/internal/detour"
 	"parley/internal/problem"
 )
 
@@ -51,20 +52,20 @@ func New(c Config) (*Store, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	access, accessErr := credential.Secret("access_key_file", c.AccessKeyFile)
-	secret, secretErr := credential.Secret("secret_key_file", c.SecretKeyFile)
-	tlsConfig, tlsErr := credential.Files{CA: c.CAFile}.TLS()
+	key, keyErr := credential.AccessKey(c.AccessKeyFile, c.SecretKeyFile, c.Log)
+	tlsConfig, tlsErr := credential.Files{CA: c.CAFile}.TLS(c.Log)
 	endpoint, urlErr := url.Parse(c.Endpoint)
-	if err := errors.Join(accessErr, secretErr, tlsErr, urlErr); err != nil {
+	if err := errors.Join(keyErr, tlsErr, urlErr); err != nil {
 		return nil, err
 	}
+	secure := &detour.Dialer{Net: net.Dialer{Timeout: 2 * dialTimeout}, TLS: tlsConfig} // includes the handshake
 	transport := &http.Transport{
-		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSClientConfig: tlsConfig,
+		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, DialTLSContext: secure.DialContext,
 		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTimeout,
 		DisableCompression: true, ReadBufferSize: bufferBytes, WriteBufferSize: bufferBytes,
 	}
 	options := &minio.Options{
-		Creds:  credentials.NewStaticV4(cmp.Or(c.AccessKey, access), cmp.Or(c.SecretKey, secret), ""),
+		Creds:  credentials.New(keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key}),
 		Secure: endpoint.Scheme == "https", Transport: transport, MaxRetries: attemptsMax,
 		// Without a region the client would ask the server for it, which needs another permission.
 		Region: cmp.Or(c.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion),
@@ -79,6 +80,28 @@ func New(c Config) (*Store, error) {
 	client.SetS3EnableDualstack(false) // use the host that the operator configured
 	return &Store{client: *client, transport: transport, bucket: c.Bucket, folder: c.folder(), timeout: cmp.Or(c.Timeout, defaultTimeout)}, nil
 }
+
+// keyProvider implements credentials.Provider with the current contents of the key files.
+type keyProvider struct {
+	fixed credential.Key // the parts that have no file
+	files *credential.Source[credential.Key]
+}
+
+// Retrieve returns the current key.
+func (p keyProvider) Retrieve() (credentials.Value, error) {
+	key := p.files.Get()
+	return credentials.Value{
+		AccessKeyID: cmp.Or(p.fixed.ID, key.ID), SecretAccessKey: cmp.Or(p.fixed.Secret, key.Secret), SignerType: credentials.SignatureV4,
+	}, nil
+}
+
+// RetrieveWithCredContext returns the current key.
+func (p keyProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return p.Retrieve()
+}
+
+// IsExpired returns true, so that the client retrieves the key for each request.
+func (keyProvider) IsExpired() bool { return true }
 
 // Close closes the idle connections.
 func (s *Store) Close() { s.transport.CloseIdleConnections() }

@@ -5,6 +5,7 @@ package s3_test
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/pem"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -18,6 +19,7 @@ import (
 	"parley/cell/blob"
 	"parley/cell/blob/blobtest"
 	"parley/cell/blob/s3"
+	"parley/internal/credential/credentialtest"
 )
 
 // engineConfig returns the configuration of an empty folder on the test server.
@@ -112,4 +114,35 @@ func TestS3WithPrivateCA(t *testing.T) {
 	if err := open(t, c).Check(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestS3ReloadsCredentials(t *testing.T) {
+	c := engineConfig(t)
+	id, secret := c.AccessKey, c.SecretKey
+	old, next := credentialtest.New(t), credentialtest.New(t)
+	server := func(ca *credentialtest.Authority) *tls.Config {
+		conf := ca.Server("127.0.0.1")
+		conf.ClientAuth = tls.NoClientCert
+		return conf
+	}
+	proxy := credentialtest.NewProxy(t, "127.0.0.1:0", strings.TrimPrefix(c.Endpoint, "http://"), server(old))
+	files := credentialtest.NewVolume(t, "id", id, "secret", secret, "ca", credentialtest.Read(t, old.File()))
+	c.Endpoint, c.AccessKey, c.SecretKey = "https://"+proxy.Addr, "", ""
+	c.AccessKeyFile, c.SecretKeyFile, c.CAFile = files.Path("id"), files.Path("secret"), files.Path("ca")
+	s := open(t, c)
+	works := func(when string) {
+		t.Helper()
+		if err := s.Check(t.Context()); err != nil {
+			t.Fatalf("%s: %v", when, err)
+		}
+	}
+	works("with the first key")
+	files.Set("id", id+"-next")
+	wantUnavailable(t, s.Check(t.Context()), "check secret_key_file")
+	files.Set("secret", secret+"-next", "ca", credentialtest.Read(t, next.File()))
+	proxy.Restart(server(next))
+	works("with the second key and CA")
+	files.Set("secret", "", "ca", "")
+	proxy.Restart(server(next))
+	works("with empty files")
 }

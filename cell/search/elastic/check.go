@@ -18,16 +18,16 @@ import (
 const checkTimeout = 5 * time.Second
 
 // Check reports all problems with the config, with each address and, if one address works, with the
-// indexes. It is read-only.
+// indexes and the user's privileges. It is read-only.
 func Check(ctx context.Context, cfg Config) error {
-	unavailable, faults := runChecks(ctx, cfg)
+	unavailable, faults := runChecks(ctx, cfg, (*client).checkIndexes, (*client).checkPrivileges)
 	return errors.Join(append(unavailable, faults...)...)
 }
 
 // Ready runs the startup checks of Open. Unlike Check, it tolerates unavailable addresses as long
-// as one responds.
+// as one responds, and the lack of privileges that startup does not need.
 func Ready(ctx context.Context, cfg Config) error {
-	unavailable, faults := runChecks(ctx, cfg)
+	unavailable, faults := runChecks(ctx, cfg, (*client).checkIndexes)
 	if len(faults) > 0 || len(unavailable) == len(cfg.Addresses) {
 		return errors.Join(append(unavailable, faults...)...)
 	}
@@ -35,13 +35,13 @@ func Ready(ctx context.Context, cfg Config) error {
 }
 
 // runChecks returns the errors of unavailable addresses separately from problems that the operator
-// must fix.
-func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
+// must fix. It runs clusterChecks on one address that works.
+func runChecks(ctx context.Context, cfg Config, clusterChecks ...func(*client, context.Context, string) error) (unavailable, faults []error) {
 	cfg = cfg.WithDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, []error{err}
 	}
-	s, err := cfg.loadSecrets()
+	s, err := cfg.loadSecrets(nil)
 	if err != nil {
 		return nil, []error{err}
 	}
@@ -66,8 +66,11 @@ func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
 			faults = append(faults, err)
 		}
 	}
-	if good != nil {
-		if err := good.checkIndexes(ctx, cfg.Prefix); err != nil {
+	for _, check := range clusterChecks {
+		if good == nil {
+			break
+		}
+		if err := check(good, ctx, cfg.Prefix); err != nil {
 			faults = append(faults, err)
 		}
 	}
@@ -111,7 +114,9 @@ func diagnose(err error, address string) error {
 	case status == http.StatusUnauthorized:
 		return problem.Wrap(err, problem.Unauthentic, "elasticsearch %s: authentication failed; check username and password_file, or api_key_file", address)
 	case status == http.StatusForbidden:
-		return problem.Wrap(err, problem.Denied, "elasticsearch %s: the user may not read cluster information; grant the cluster privilege monitor", address)
+		return problem.Wrap(err, problem.Denied, "elasticsearch %s: the request for cluster information was denied (%v); grant the user the cluster privilege monitor", address, err)
+	case status == http.StatusBadGateway, status == http.StatusServiceUnavailable, status == http.StatusGatewayTimeout:
+		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: the server or a proxy in front of it returned %v; check that the cluster is running", address, err)
 	case status != 0:
 		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: the server returned %v", address, err)
 	case strings.Contains(err.Error(), "does not look like a TLS handshake"), strings.Contains(err.Error(), "HTTP response to HTTPS"):
@@ -135,11 +140,13 @@ func (c *client) checkIndexes(ctx context.Context, prefix string) error {
 	if err == nil { // also check indexes that only match our naming pattern, since we could write to them later
 		var named map[string]int
 		named, err = c.schemas(ctx, prefix+indexSuffixPattern)
-		maps.Copy(named, found)
-		found = named
+		if len(named) > 0 {
+			maps.Copy(named, found)
+			found = named
+		}
 	}
 	if err != nil {
-		err = problem.Wrap(err, problem.Unavailable, "elasticsearch: cannot inspect the indexes with prefix %s: %v", prefix, err)
+		err = setupError(err, "inspect the indexes with prefix "+prefix, "the index privileges manage, read and write on "+prefix+" and "+prefix+"-*")
 	} else {
 		err = validateIndexes(found, prefix)
 	}

@@ -41,8 +41,10 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 	}{
 		"nobody there":      {"http://127.0.0.1:1", "can't be reached", problem.Unavailable},
 		"another server":    {answering(t, 200, "", `{"nodes":{}}`), "not Elasticsearch", problem.Invalid},
-		"wrong credentials": {answering(t, 401, es, `{"error":{"type":"security_exception","reason":"no"},"status":401}`), "password_file", problem.Unauthentic},
-		"no privilege":      {answering(t, 403, es, `{"error":{"type":"security_exception","reason":"no"},"status":403}`), "privilege monitor", problem.Denied},
+		"wrong credentials": {answering(t, 401, "", `{"error":{"type":"security_exception","reason":"no"},"status":401}`), "password_file", problem.Unauthentic},
+		"no privilege":      {answering(t, 403, "", `{"error":{"type":"security_exception","reason":"no"},"status":403}`), "privilege monitor", problem.Denied},
+		"proxy's 503":       {answering(t, 503, "", `<html>no healthy upstream</html>`), "a proxy in front of it returned 503 Service Unavailable", problem.Unavailable},
+		"proxy's 404":       {answering(t, 404, "", `no route`), "not Elasticsearch", problem.Invalid},
 		"too old":           {answering(t, 200, es, nodes("7.17.1")), "version 7.17.1; version 8 is needed", problem.Unsupported},
 		"too new":           {answering(t, 200, es, nodes("9.0.0")), "version 9.0.0; version 8 is needed", problem.Unsupported},
 		"garbage":           {answering(t, 200, es, "\x00\x01<html>"), "sent an invalid response", problem.Unavailable},

@@ -27,16 +27,10 @@ type client struct {
 // newClient returns a client for the given addresses, without connecting. If a node is unreachable,
 // requests fail over to the next one, which is safe because they are all idempotent.
 func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
-	web := s.transport()
-	all := &nodePool{transport: web}
+	web := s.transport(c.Via)
+	all := &nodePool{transport: authenticator{c.Username, s, web}}
 	opts := []elastictransport.Option{
 		elastictransport.WithTransport(all), elastictransport.WithConnectionPoolFunc(all.pool), elastictransport.WithRetryOnError(shouldRetry),
-	}
-	if c.Username != "" {
-		opts = append(opts, elastictransport.WithBasicAuth(c.Username, s.password))
-	}
-	if s.apiKey != "" {
-		opts = append(opts, elastictransport.WithAPIKey(s.apiKey))
 	}
 	if len(addresses) > 1 {
 		opts = append(opts, elastictransport.WithMaxRetries(len(addresses)-1))
@@ -60,7 +54,7 @@ func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 func (c *client) close() { c.httpTransport.CloseIdleConnections() }
 
 const (
-	// productHeader is present on every Elasticsearch response and identifies the server.
+	// productHeader identifies the server. Elasticsearch omits it from some errors; see isGatewayError.
 	productHeader = "X-Elastic-Product"
 	product       = "Elasticsearch"
 	// responseBytesMax limits a response body. The largest expected one has 5,000 hits of about 500
@@ -72,12 +66,17 @@ const (
 // responseError is an error response from Elasticsearch.
 type responseError struct {
 	status int
-	kind   string // Elasticsearch error type
+	kind   string // Elasticsearch error type; empty if the body has none
 	reason string
 }
 
 // Error implements error.
-func (s *responseError) Error() string { return fmt.Sprintf("%d %s: %s", s.status, s.kind, s.reason) }
+func (s *responseError) Error() string {
+	if s.kind == "" {
+		return fmt.Sprintf("%d %s", s.status, s.reason)
+	}
+	return fmt.Sprintf("%d %s: %s", s.status, s.kind, s.reason)
+}
 
 // request is implemented by all esapi request types.
 type request interface {
@@ -96,7 +95,7 @@ func (c *client) do(ctx context.Context, r request, out any) error {
 		return err
 	}
 	defer func() { _ = res.Body.Close() }() // a close error does not affect the result
-	if res.Header.Get(productHeader) != product {
+	if res.Header.Get(productHeader) != product && !isGatewayError(res.StatusCode) {
 		return errNotElastic
 	}
 	if res.IsError() {
@@ -109,8 +108,15 @@ func (c *client) do(ctx context.Context, r request, out any) error {
 	return json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 }
 
+// isGatewayError reports whether a status says that the request was stopped on its way, by authentication
+// or by a proxy, so that the lack of productHeader says nothing about the server. Other statuses must come
+// from Elasticsearch, because callers take 404 for a missing index and 400 for a bad document.
+func isGatewayError(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+}
+
 func parseError(res *esapi.Response) error {
-	s := &responseError{status: res.StatusCode, kind: "error", reason: http.StatusText(res.StatusCode)}
+	s := &responseError{status: res.StatusCode, reason: http.StatusText(res.StatusCode)}
 	b, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	var body struct {
 		Error struct {

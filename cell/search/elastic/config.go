@@ -3,6 +3,7 @@ package elastic
 import (
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,7 +18,7 @@ import (
 // Config configures the Elasticsearch cluster that holds a cell's search indexes.
 type Config struct {
 	Addresses    []string      `yaml:"addresses" doc:"HTTP endpoints as http://host:port or https://host:port. With several, requests fail over when a node is unavailable. If empty, the cell uses its embedded search index"`
-	Username     string        `yaml:"username" doc:"user for basic authentication; requires password_file. The user needs the cluster privileges monitor and manage_index_templates, and the privilege all on indexes that start with prefix. Omit with an API key or a cluster without security"`
+	Username     string        `yaml:"username" doc:"user for basic authentication; requires password_file. The user needs the cluster privileges monitor and manage_index_templates, and the index privileges manage, read and write on PREFIX and PREFIX-*. Omit with an API key or a cluster without security"`
 	PasswordFile string        `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); must be set together with username"`
 	APIKeyFile   string        `yaml:"api_key_file" doc:"file containing a base64-encoded API key; an alternative to username that needs the same privileges"`
 	CAFile       string        `yaml:"ca_file" doc:"PEM file with the CA certificates that verify https addresses; if empty, the system's CAs are used"`
@@ -105,30 +106,43 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// secrets holds the credentials loaded from the configured files, and the dialer.
+// secrets holds the sources of the credentials and of the TLS config.
 type secrets struct {
-	password, apiKey string
-	tls              *tls.Config
-	dialer           *detour.Dialer
+	password, apiKey *credential.Source[string]
+	tls              func() *tls.Config
 }
 
-func (c Config) loadSecrets() (s secrets, err error) {
-	var faults []error
-	read := func(field, file string) string {
-		text, err := credential.Secret(field, file)
-		faults = append(faults, err)
-		return text
-	}
-	s.password, s.apiKey = read("password_file", c.PasswordFile), read("api_key_file", c.APIKeyFile)
-	s.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
-	s.tls, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
-	faults = append(faults, err)
-	return s, errors.Join(faults...)
+func (c Config) loadSecrets(log *slog.Logger) (s secrets, err error) {
+	var passwordErr, keyErr, tlsErr error
+	s.password, passwordErr = credential.Secret("password_file", c.PasswordFile, log)
+	s.apiKey, keyErr = credential.Secret("api_key_file", c.APIKeyFile, log)
+	s.tls, tlsErr = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS(log)
+	return s, errors.Join(passwordErr, keyErr, tlsErr)
 }
 
-func (s *secrets) transport() *http.Transport {
+func (s *secrets) transport(via detour.Map) *http.Transport {
+	plain := &detour.Dialer{Via: via, Net: net.Dialer{Timeout: dialTimeout}}
+	secure := &detour.Dialer{Via: via, Net: net.Dialer{Timeout: 2 * dialTimeout}, TLS: s.tls} // includes the handshake
 	return &http.Transport{
-		DialContext: s.dialer.DialContext, TLSClientConfig: s.tls, TLSHandshakeTimeout: dialTimeout,
+		DialContext: plain.DialContext, DialTLSContext: secure.DialContext,
 		MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax, IdleConnTimeout: idleConnTimeout, ResponseHeaderTimeout: responseHeaderTimeout,
 	}
+}
+
+// authenticator adds the current credentials to each request.
+type authenticator struct {
+	user    string
+	secrets *secrets
+	next    http.RoundTripper
+}
+
+// RoundTrip implements http.RoundTripper.
+func (a authenticator) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	if a.user != "" {
+		r.SetBasicAuth(a.user, a.secrets.password.Get())
+	} else if key := a.secrets.apiKey.Get(); key != "" {
+		r.Header.Set("Authorization", "ApiKey "+key)
+	}
+	return a.next.RoundTrip(r)
 }

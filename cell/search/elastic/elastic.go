@@ -54,7 +54,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 	if err := Ready(ctx, cfg); err != nil {
 		return nil, err
 	}
-	s, err := cfg.loadSecrets()
+	s, err := cfg.loadSecrets(log)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,10 @@ func (d *DB) putTemplate(ctx context.Context) error {
 	if statusOf(err) == http.StatusBadRequest {
 		return problem.Wrap(err, problem.Invalid, "elasticsearch rejected the index template %s: %v; if another template matches the same index names, choose another prefix", d.cfg.Prefix, err)
 	}
-	return wrapError(err, "installing the index template")
+	if err != nil {
+		return setupError(err, "install the index template "+d.cfg.Prefix, templatePrivilege)
+	}
+	return nil
 }
 
 // A quarter gets its own index if its first message is at most quarterMaxAge old on arrival.

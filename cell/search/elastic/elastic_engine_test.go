@@ -97,7 +97,7 @@ func open(tb testing.TB, c elastic.Config) *elastic.DB {
 func TestIndex(t *testing.T) {
 	searchtest.Run(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
-		c := config(t)
+		c, _ := restricted(t)
 		// Connect through a proxy that can simulate an outage.
 		to, err := url.Parse(engine(t))
 		if err != nil {

@@ -17,7 +17,8 @@ import (
 func TestForget(t *testing.T) {
 	purgetest.Index(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
-		return searchtest.Harness{Index: open(t, config(t))}
+		c, _ := restricted(t)
+		return searchtest.Harness{Index: open(t, c)}
 	})
 }
 
@@ -53,7 +54,7 @@ func TestExpunge(t *testing.T) {
 		t.Skip("waits for Elasticsearch to renew its retention leases, which it does every 30 s")
 	}
 	t.Parallel()
-	c := config(t)
+	c, _ := restricted(t)
 	db := open(t, c)
 	check := func(err error) {
 		t.Helper()

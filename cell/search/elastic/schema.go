@@ -148,7 +148,7 @@ func (c *client) checkTemplate(ctx context.Context, name string) error {
 	case statusOf(err) == http.StatusNotFound:
 		return nil
 	case err != nil:
-		return problem.Wrap(err, problem.Unavailable, "elasticsearch: cannot read the index template %s: %v", name, err)
+		return setupError(err, "read the index template "+name, templatePrivilege)
 	}
 	for _, t := range got.Templates {
 		switch v := versionIn(t.Template.Meta); {

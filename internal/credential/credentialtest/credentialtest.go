@@ -3,7 +3,6 @@
 package credentialtest
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -11,12 +10,10 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"io"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -138,92 +135,5 @@ func (a *Authority) Front(listen, engine string) (addr string) {
 	if err != nil {
 		a.tb.Fatal(err)
 	}
-	l, err := (&net.ListenConfig{}).Listen(a.tb.Context(), "tcp", listen)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
-	f := &tlsProxy{engine: engine, conf: a.Server(host), open: map[net.Conn]bool{}}
-	f.work.Go(func() { f.accept(l) })
-	a.tb.Cleanup(func() {
-		_ = l.Close() // stops the accept loop
-		f.closeAll()
-		f.work.Wait()
-	})
-	return l.Addr().String()
-}
-
-// tlsProxy is the proxy started by Front.
-type tlsProxy struct {
-	engine string
-	conf   *tls.Config
-	work   sync.WaitGroup
-
-	mu     sync.Mutex
-	closed bool
-	open   map[net.Conn]bool
-}
-
-func (f *tlsProxy) accept(l net.Listener) {
-	for {
-		c, err := l.Accept()
-		if err != nil {
-			return
-		}
-		f.work.Go(func() { f.serve(c) })
-	}
-}
-
-// serve copies in both directions until one side closes. Errors surface at the client.
-func (f *tlsProxy) serve(c net.Conn) {
-	if !f.track(c) {
-		return
-	}
-	defer f.release(c)
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	in := tls.Server(c, f.conf)
-	if in.HandshakeContext(ctx) != nil {
-		return
-	}
-	out, err := (&net.Dialer{}).DialContext(ctx, "tcp", f.engine)
-	if err != nil || !f.track(out) {
-		return
-	}
-	defer f.release(out)
-	back := make(chan struct{})
-	go func() {
-		defer close(back)
-		_, _ = io.Copy(in, out)
-		_ = c.Close()
-	}()
-	_, _ = io.Copy(out, in)
-	_ = out.Close()
-	<-back
-}
-
-func (f *tlsProxy) track(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
-		_ = c.Close()
-		return false
-	}
-	f.open[c] = true
-	return true
-}
-
-func (f *tlsProxy) release(c net.Conn) {
-	_ = c.Close()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.open, c)
-}
-
-func (f *tlsProxy) closeAll() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed = true
-	for c := range f.open {
-		_ = c.Close()
-	}
+	return NewProxy(a.tb, listen, engine, a.Server(host)).Addr
 }
