@@ -131,7 +131,7 @@ func checkDir(dir, node string) error {
 		return problem.Wrap(err, problem.Invalid, "dir: %s is not writable by the current user: %v", at, err)
 	}
 	was, err := os.ReadFile(filepath.Join(dir, ownerFile))
-	if owner := strings.TrimSpace(string(was)); err == nil && owner != "" && owner != node {
+	if owner := ownerName(was); err == nil && owner != "" && owner != node {
 		return wrongOwnerError(dir, owner, node)
 	}
 	return nil

@@ -26,6 +26,7 @@ type Engines struct {
 	Redis         redisdb.Config   `yaml:"redis" doc:"Redis deployment for pub/sub, presence and read state; requires stores.kafka"`
 	Postgres      directory.Config `yaml:"postgres" doc:"Postgres server (version 14 or later) that stores the directory of workspaces, users and channels. A value of 0 selects the default unless stated otherwise"`
 	Elasticsearch elastic.Config   `yaml:"elasticsearch" doc:"Elasticsearch cluster that holds the search indexes"`
+	StartTimeout  time.Duration    `yaml:"start_timeout" doc:"how long a starting cell retries databases that are unavailable or reject its credentials before it exits, 0 (no retry) to 1h"`
 	Via           detour.Map       `yaml:"via" doc:"map from a database's configured or advertised host:port to the host:port to dial instead, for databases behind a NAT or bastion host and for fault drills"`
 }
 
@@ -37,7 +38,10 @@ func (e Engines) withVia() Engines {
 
 // defaultEngines returns the driver defaults, with no servers configured.
 func defaultEngines() Engines {
-	return Engines{Cassandra: cassandra.Default(), Kafka: kafka.Default(), Redis: redisdb.Config{KeyPrefix: "parley"}, Postgres: directory.DefaultConfig()}
+	return Engines{
+		Cassandra: cassandra.Default(), Kafka: kafka.Default(), Redis: redisdb.Config{KeyPrefix: "parley"}, Postgres: directory.DefaultConfig(),
+		StartTimeout: defaultStartTimeout,
+	}
 }
 
 func (e Engines) cassandra() bool     { return len(e.Cassandra.Hosts) > 0 }
@@ -89,12 +93,24 @@ func (e Engines) all(log *slog.Logger) []engine {
 func (e Engines) validate(f *validator) {
 	f.check(e.cassandra() == e.kafka(), "stores.kafka", "must be configured together with stores.cassandra, which tracks the events written to Kafka")
 	f.check(!e.redis() || e.kafka(), "stores.redis", "requires stores.kafka, which is used to restore read state if Redis loses it")
+	f.check(e.StartTimeout >= 0 && e.StartTimeout <= maxStartTimeout, "stores.start_timeout", "must be between 0 and 1h")
 	f.addSection("stores", e.Via.Validate())
 	for _, g := range e.all(nil) {
 		if g.used {
 			f.addSection("stores."+g.name, g.validate())
 		}
 	}
+}
+
+// risks returns warnings about valid but unsafe settings.
+func (e Engines) risks() (risks []string) {
+	if !e.kafka() {
+		return nil
+	}
+	for _, risk := range e.Kafka.Risks() {
+		risks = append(risks, "stores.kafka."+risk)
+	}
+	return risks
 }
 
 // engineCheckTimeout limits the health check of one database. The checks run concurrently.
@@ -114,7 +130,7 @@ func (c Cell) loadIdentity() (*pki.Bundle, error) {
 func (c Cell) readyEtcd(ctx context.Context, identity *pki.Bundle, log *slog.Logger) error {
 	unavailable, errs := regions.Check(ctx, c.Etcd, identity.Client(pki.RoleEtcd))
 	if len(errs) > 0 && len(unavailable)+len(errs) == len(c.Etcd) {
-		return withSection("etcd", errors.Join(append(unavailable, errs...)...))
+		return restartable(withSection("etcd", errors.Join(append(unavailable, errs...)...)))
 	}
 	for _, err := range append(unavailable, errs...) {
 		log.Warn("etcd endpoint is not usable", "err", err)

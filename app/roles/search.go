@@ -104,6 +104,7 @@ func (w *cell) wireUpgrade() {
 	if !ok {
 		return
 	}
+	x.Log = w.log
 	r := w.rebuilder(x.Store)
 	reindex := func(ctx context.Context, p topology.Place) error {
 		for cursor, done := "", false; !done; {

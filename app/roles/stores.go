@@ -64,11 +64,26 @@ func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricS
 			err = errors.Join(err, o.closeAll())
 		}
 	}()
-	if err := c.readyEngines(ctx, log); err != nil {
-		return nil, err
-	}
-	for _, open := range []func(context.Context) error{o.openEmbedded, o.openKafka, o.openCassandra, o.openRedis, o.openDirectory, o.openIndex} {
-		if err := open(ctx); err != nil {
+	ready := func(ctx context.Context) error { return c.readyEngines(ctx, log) }
+	r := startRetrier{deadline: time.Now().Add(c.Stores.StartTimeout), log: log}
+	for _, step := range []struct {
+		run      func(context.Context) error
+		external bool
+	}{
+		{ready, true},
+		{o.openEmbedded, false},
+		{o.openKafka, true},
+		{o.openCassandra, true},
+		{o.openRedis, true},
+		{o.openDirectory, c.Stores.postgres()},
+		{o.openIndex, c.Stores.elasticsearch()},
+	} {
+		if step.external {
+			err = r.retry(ctx, step.run)
+		} else {
+			err = step.run(ctx)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
