@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/internal/failpoint"
 	"parley/internal/topology"
 )
 
@@ -191,7 +192,7 @@ func (c *Cache) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspa
 // watcher this process relies on the cache alone, and another cell acts on a fence as soon as it
 // sees it. With an external database this is a no-op, because Serving rereads the row.
 func (c *Cache) beginWorkspaceWrite(ws topology.WorkspaceID) (done func()) {
-	if c.watcher != nil {
+	if c.watcher != nil || failpoint.Mutant(failpoint.CachedFence) {
 		return func() {}
 	}
 	return c.workspaces.beginWrite(ws)
@@ -209,6 +210,7 @@ func (c *Cache) PutWorkspace(ctx context.Context, w Workspace) error {
 func (c *Cache) Move(ctx context.Context, o Order) (Workspace, error) {
 	defer c.beginWorkspaceWrite(o.Workspace)()
 	w, err := c.Directory.Move(ctx, o)
+	_ = failpoint.At(ctx, failpoint.DirectoryMove, string(o.Step)) // only delays: the step is committed
 	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{o.Workspace}})
 	return w, err
 }

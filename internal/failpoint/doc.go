@@ -22,6 +22,7 @@ const (
 	ChannelPing    = "channel.ping"    // before a ping response
 	ChannelLook    = "channel.look"    // before a server reconciles its shard ownership
 	RosterNotice   = "roster.notice"   // when a user is notified of a membership change; supports drop
+	DirectoryMove  = "directory.move"  // after a step of a move is committed and visible, before the write returns
 	RaftAppend     = "raft.append"     // before a write to the Raft log
 	DiskRoom       = "disk.room"       // an injected error simulates a full disk
 	LeaseRenew     = "lease.renew"     // when a simulated component renews its lease
@@ -46,6 +47,7 @@ const (
 	OldKeys      = "mutant.old-keys"      // outbox entries use the same keys in every cell
 	LeaveMarks   = "mutant.leave-marks"   // the final copy of read positions from a fenced workspace is skipped
 	NoTracking   = "mutant.no-tracking"   // shard owners do not record which channels changed
+	CachedFence  = "mutant.cached-fence"  // a cell uses its cached workspace row until its own write of the fence returns
 )
 
 // Order is a fault injection rule: it selects a failpoint and the action to perform there.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -28,6 +29,7 @@ type scenario struct {
 	seed    uint64
 	lasts   time.Duration
 	mutants []string
+	always  []failpoint.Order // in effect for the whole run
 	faults  []fault
 	gap     time.Duration // maximum delay between faults
 	speed   float64       // playback speed of the chat script
@@ -66,8 +68,12 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 		file := filepath.Join(t.TempDir(), "history.jsonl")
 		rec, err := history.Create(file)
 		must(t, err)
+		rules := slices.Clone(sc.always)
 		for _, m := range sc.mutants {
-			undo, err := failpoint.Set(failpoint.Order{Name: m, Do: "mutate"})
+			rules = append(rules, failpoint.Order{Name: m, Do: "mutate"})
+		}
+		for _, rule := range rules {
+			undo, err := failpoint.Set(rule)
 			must(t, err)
 			defer undo()
 		}

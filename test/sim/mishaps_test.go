@@ -27,7 +27,7 @@ type movement struct {
 
 // allMishaps returns every move fault.
 func allMishaps() []mishap {
-	return append(slices.Concat(crashes(), pauses(), cuts()), mishap{"an operator gives it up", func(m *movement, _ *rand.Rand) {
+	return append(slices.Concat(crashes(), pauses(), cuts()), mishap{"an operator cancels the move", func(m *movement, _ *rand.Rand) {
 		now, _ := m.control.newest()
 		_ = m.control.apply(0, state.AdvanceMove, migration.Advance{Workspace: now.Workspace, Number: now.Number, To: migration.Aborted}) // it may be too late to abort
 	}})
@@ -51,9 +51,9 @@ func edgeHosts() (hs []string) {
 // crashes returns faults in which a component loses its in-memory state.
 func crashes() []mishap {
 	return []mishap{
-		{"the old cell falls dead", func(m *movement, r *rand.Rand) { m.from.crash(while(r, 0, 3*time.Second)) }},
-		{"the new cell falls dead", func(m *movement, r *rand.Rand) { m.to.crash(while(r, 0, 3*time.Second)) }},
-		{"the controller falls dead", func(m *movement, r *rand.Rand) {
+		{"the source cell crashes", func(m *movement, r *rand.Rand) { m.from.crash(while(r, 0, 3*time.Second)) }},
+		{"the target cell crashes", func(m *movement, r *rand.Rand) { m.to.crash(while(r, 0, 3*time.Second)) }},
+		{"the controller crashes", func(m *movement, r *rand.Rand) {
 			m.crash(controllerName)
 			time.Sleep(while(r, 0, 3*time.Second))
 			m.control.start()
@@ -66,20 +66,20 @@ func crashes() []mishap {
 				m.stop(n, nil)
 			}
 		}},
-		{"an edge falls dead", func(m *movement, r *rand.Rand) {
+		{"an edge crashes", func(m *movement, r *rand.Rand) {
 			i := r.IntN(edges)
 			m.stop(edgeName(i), failpoint.ErrCrash)
 			time.Sleep(while(r, 0, 3*time.Second))
 			m.startEdge(i)
 		}},
-		{"a channel server falls dead", func(m *movement, r *rand.Rand) {
+		{"a channel server crashes", func(m *movement, r *rand.Rand) {
 			c := m.either(r)
 			id := c.serverID(r.IntN(servers))
 			c.stop(string(id), failpoint.ErrCrash)
 			time.Sleep(while(r, 0, 3*time.Second))
 			c.startServer(id)
 		}},
-		{"a gateway falls dead", func(m *movement, r *rand.Rand) {
+		{"a gateway crashes", func(m *movement, r *rand.Rand) {
 			c, i := m.either(r), r.IntN(gateways)
 			c.stop(string(c.gatewayID(i)), failpoint.ErrCrash)
 			time.Sleep(while(r, 0, 3*time.Second))
@@ -91,20 +91,23 @@ func crashes() []mishap {
 // pauses returns faults that stall a component or delay writes.
 func pauses() []mishap {
 	return []mishap{
-		{"a cell stands still", func(m *movement, r *rand.Rand) {
+		{"a cell stalls", func(m *movement, r *rand.Rand) {
 			c := m.either(r)
 			goOn := c.net.hold(c.hosts()...)
 			defer goOn()
 			c.still(while(r, 10*time.Millisecond, 6*time.Second))
 		}},
-		{"the controller stands still", func(m *movement, r *rand.Rand) {
+		{"the controller stalls", func(m *movement, r *rand.Rand) {
 			goOn := m.net.hold(controllerHost)
 			defer goOn()
 			time.Sleep(while(r, 10*time.Millisecond, 6*time.Second))
 		}},
-		{"a channel server stands still", func(m *movement, r *rand.Rand) {
+		{"a channel server stalls", func(m *movement, r *rand.Rand) {
 			c := m.either(r)
 			c.during(while(r, 10*time.Millisecond, 4*time.Second), failpoint.Order{Name: failpoint.Everywhere, Of: c.anyServer(r), Do: "block"})
+		}},
+		{"directory writes return late", func(m *movement, r *rand.Rand) {
+			m.from.during(while(r, time.Second, 4*time.Second), failpoint.Order{Name: failpoint.DirectoryMove, Do: "delay", For: while(r, time.Millisecond, 400*time.Millisecond).String()})
 		}},
 		{"writes are late", func(m *movement, r *rand.Rand) {
 			c := m.either(r)

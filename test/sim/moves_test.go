@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/cell/directory"
 	"parley/chaos/check"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
@@ -181,15 +182,37 @@ func TestMoves_EachStepIsNeeded(t *testing.T) {
 			if m.mutant == failpoint.WriteClosing && *seedsFlag == 0 {
 				t.Skip("detecting this mutant takes minutes; pass -seeds to run it")
 			}
-			const tries = 24 // only an undetected mutant uses all attempts
-			for seed := range uint64(tries) {
-				sc := scenario{seed: seed, writes: m.writes, speed: 20, rooms: 1, mutants: []string{m.mutant}}
-				if r := sc.travel(t, m.moves, nil); r.Verdict() == check.Violated {
-					t.Logf("seed %d:\n%s", seed, verdict(r))
-					return
-				}
-			}
-			t.Errorf("no violation detected in %d runs with mutant %s", tries, m.mutant)
+			scenario{writes: m.writes, speed: 20, rooms: 1}.detect(t, m.mutant, m.moves)
 		})
 	}
+}
+
+// TestMoves_FenceAppliesOnceVisible makes the write of the fence return well after its commit, as it
+// does when SQLite checkpoints or the goroutine is descheduled. The target can read the fence in
+// that interval and take the channel heads as final, so the source must already refuse posts.
+func TestMoves_FenceAppliesOnceVisible(t *testing.T) {
+	late := failpoint.Order{Name: failpoint.DirectoryMove, Of: string(directory.StepFence), Do: "delay", For: "400ms"}
+	sc := scenario{speed: 20, rooms: 1, always: []failpoint.Order{late}}
+	const moves = 3
+	if r := sc.travel(t, moves, nil); r.Verdict() != check.OK {
+		t.Error(verdict(r))
+	}
+	t.Run(failpoint.CachedFence, func(t *testing.T) {
+		skipMutantsIfShort(t)
+		sc.detect(t, failpoint.CachedFence, moves)
+	})
+}
+
+// detect fails the test unless some seed reveals a violation with the mutant enabled.
+func (sc scenario) detect(t *testing.T, mutant string, moves int) {
+	t.Helper()
+	const tries = 24 // only an undetected mutant uses all attempts
+	sc.mutants = []string{mutant}
+	for sc.seed = range uint64(tries) {
+		if r := sc.travel(t, moves, nil); r.Verdict() == check.Violated {
+			t.Logf("seed %d:\n%s", sc.seed, verdict(r))
+			return
+		}
+	}
+	t.Errorf("no violation detected in %d runs with mutant %s", tries, mutant)
 }
