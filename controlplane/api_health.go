@@ -2,19 +2,154 @@ package controlplane
 
 import (
 	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync"
 
 	"connectrpc.com/connect"
 
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
-	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/regions"
 )
 
-// GetHealth implements ControlService.
-func (a *api) GetHealth(context.Context, *connect.Request[controlv1.GetHealthRequest]) (*connect.Response[controlv1.GetHealthResponse], error) {
-	return nil, problem.New(problem.Unsupported, "not implemented")
+// Health values of cells and edges.
+const (
+	verdictHealthy     = "healthy"
+	verdictDegraded    = "degraded"
+	verdictLost        = "lost"
+	verdictUnreachable = "unreachable"
+	verdictStopped     = "stopped"
+	verdictDown        = "down"
+	verdictUnknown     = "unknown"
+)
+
+// unservedMax limits the workspaces that a health report names.
+const unservedMax = 1000
+
+// GetHealth implements ControlService. It queries every etcd and every cell concurrently.
+func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHealthRequest]) (*connect.Response[controlv1.GetHealthResponse], error) {
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	l, out := a.n.lead, &controlv1.GetHealthResponse{}
+	var regionRows []state.Region
+	var cells []state.Cell
+	a.n.fsm.read(func(s *state.State) {
+		regionRows, cells = state.Sorted(s.Regions, "", len(s.Regions)), state.Sorted(s.Cells, "", len(s.Cells))
+		if s.Reconciling() {
+			out.Problems = append(out.Problems, s.Restore.Summary()+"; see: parley raft reconcile --status")
+		}
+	})
+	out.Etcd = make([]*controlv1.EtcdStatus, len(regionRows))
+	edges := make([][]*controlv1.EdgeHealth, len(regionRows))
+	var etcd sync.WaitGroup
+	for i, r := range regionRows {
+		etcd.Go(func() { out.Etcd[i] = a.etcdStatus(ctx, r) })
+		etcd.Go(func() { edges[i] = l.edgesOf(ctx, r) })
+	}
+	if !l.observedAll(regionRows) { // a new leader needs the addresses of the gateways first
+		etcd.Wait()
+	}
+	probes := l.probeCells(ctx, l.cellIDs(), probeCellTimeout)
+	etcd.Wait()
+	loads, inUse := l.loads(), map[string]bool{}
+	for _, c := range cells {
+		if p, ok := probes[c.ID]; ok {
+			addCellHealth(out, c, p, loads)
+			inUse[c.Region] = inUse[c.Region] || len(p.active) > 0
+		}
+	}
+	if n := out.GetUnservedCount(); n > 0 {
+		out.Problems = append(out.Problems, fmt.Sprintf("unserved workspaces: %d", n))
+	}
+	out.Edges = slices.Concat(edges...)
+	for i, r := range regionRows {
+		for _, p := range out.GetEtcd()[i].GetProblems() {
+			out.Problems = append(out.Problems, "etcd of region "+r.ID+": "+p)
+		}
+		if inUse[r.ID] && len(edges[i]) > 0 && edges[i][0].GetHealth() == verdictDown {
+			out.Problems = append(out.Problems, "all edges of region "+r.ID+" are down")
+		}
+	}
+	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
+		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
+	}
+	return connect.NewResponse(out), nil
 }
 
-// RemoveLostCell implements ControlService.
-func (a *api) RemoveLostCell(context.Context, *connect.Request[controlv1.RemoveLostCellRequest]) (*connect.Response[controlv1.RemoveLostCellResponse], error) {
-	return nil, problem.New(problem.Unsupported, "not implemented")
+// observedAll reports whether this leader has read the status of all the regions.
+func (l *leader) observedAll(all []state.Region) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !slices.ContainsFunc(all, func(r state.Region) bool { _, ok := l.seen[r.ID]; return !ok })
 }
+
+// edgesOf returns a region's registered edges or, if there are none, the last known ones.
+func (l *leader) edgesOf(ctx context.Context, r state.Region) []*controlv1.EdgeHealth {
+	live, err := l.refreshRegion(ctx, r)
+	if len(live) > 0 {
+		return live
+	}
+	known, _, _, _ := l.liveEndpoints()
+	known = slices.DeleteFunc(known, func(e regions.Edge) bool { return string(e.Region) != r.ID })
+	if err != nil {
+		return edgeHealth(known, verdictUnknown)
+	}
+	return edgeHealth(known, verdictDown)
+}
+
+func edgeHealth(edges []regions.Edge, health string) (out []*controlv1.EdgeHealth) {
+	for _, e := range edges {
+		out = append(out, &controlv1.EdgeHealth{Id: string(e.ID), Region: string(e.Region), Url: e.URL, Health: health})
+	}
+	return out
+}
+
+// addCellHealth adds a cell, its unserved workspaces and its problem to a report.
+func addCellHealth(out *controlv1.GetHealthResponse, c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load) {
+	health, reason, unserved := judgeCell(c, p, loads)
+	out.Cells = append(out.Cells, &controlv1.CellHealth{
+		Id: c.ID, Region: c.Region, Health: health, Reason: reason, Workspaces: count32(p.active), Unserved: count32(unserved), StoreId: c.Store,
+	})
+	if reason != "" {
+		out.Problems = append(out.Problems, fmt.Sprintf("cell %s is %s: %s", c.ID, health, reason))
+	}
+	why := "its cell is " + health
+	if health == verdictDegraded {
+		why = "its cell does not hold it"
+	}
+	out.UnservedCount += count32(unserved)
+	for _, w := range unserved[:min(len(unserved), unservedMax-len(out.GetUnserved()))] {
+		out.Unserved = append(out.Unserved, &controlv1.UnservedWorkspace{Id: w.ID, Slug: w.Slug, Cell: c.ID, Reason: why})
+	}
+}
+
+// judgeCell derives a cell's health from its probe and its load report. reason is empty unless the
+// cell needs attention.
+func judgeCell(c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load) (health, reason string, unserved []state.Workspace) {
+	load, reporting := loads[topology.CellID(c.ID)]
+	switch {
+	case load.StoreFault != "":
+		return verdictLost, load.StoreFault, p.active
+	case p.holdsNone():
+		return verdictLost, holdsNoneReason, p.active
+	case p.err != nil && reporting:
+		return verdictDegraded, "it reports its load, but the control plane cannot query it: " + causeText(p.err), nil
+	case p.err != nil && len(p.active) == 0 && c.State == state.CellCordoned:
+		return verdictStopped, "", nil
+	case p.err != nil:
+		return verdictUnreachable, causeText(p.err), p.active
+	case len(p.missing) > 0:
+		return verdictDegraded, fmt.Sprintf("it does not hold %d of its %d workspaces", len(p.missing), len(p.active)), p.missing
+	case len(load.Refusing) > 0:
+		return verdictDegraded, "these processes have the wrong store: " + strings.Join(load.Refusing, ", "), nil
+	default:
+		return verdictHealthy, "", nil
+	}
+}
+
+func count32[T any](items []T) int32 { return int32(min(len(items), math.MaxInt32)) } //nolint:gosec // limited to the int32 range

@@ -157,7 +157,7 @@ func (a *api) cellProto(c state.Cell) *controlv1.Cell {
 	out := &controlv1.Cell{
 		Id: c.ID, Region: c.Region, State: c.State, Version: c.Version, CreatedUs: c.Created,
 		Capacity: &controlv1.Capacity{Workspaces: c.Capacity.Workspaces, Connections: c.Capacity.Connections, PostsPerS: c.Capacity.PostsPerS},
-		Labels:   c.Labels, Protected: c.Protected,
+		Labels:   c.Labels, Protected: c.Protected, StoreId: c.Store, StoreFault: a.n.lead.storeFaults()[c.ID],
 	}
 	a.n.fsm.read(func(s *state.State) {
 		n, _ := s.PlacedIn(c.ID)
@@ -253,9 +253,20 @@ func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.Set
 // DeleteCell implements ControlService.
 func (a *api) DeleteCell(ctx context.Context, r *connect.Request[controlv1.DeleteCellRequest]) (*connect.Response[controlv1.DeleteCellResponse], error) {
 	m := r.Msg.GetMutation()
-	done, err := a.mutate(ctx, m, state.DeleteCell, state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
+	body := state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()}
+	if err := a.n.lead.storeFault(body.ID); err != nil {
+		return nil, err
+	}
+	if err := a.dryRun(state.DeleteCell, body); err != nil { // fail fast, before waiting for the cell
+		return nil, err
+	}
+	if err := a.checkCellEmpty(ctx, body.ID); err != nil {
+		return nil, err
+	}
+	done, err := a.mutate(ctx, m, state.DeleteCell, body)
 	if err != nil {
 		return nil, err
 	}
+	a.n.lead.stores.update(func(probes map[string]cellProbe) { delete(probes, body.ID) })
 	return connect.NewResponse(&controlv1.DeleteCellResponse{Done: done}), nil
 }

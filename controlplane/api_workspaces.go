@@ -154,7 +154,7 @@ func (a *api) decide(w state.Workspace) placement.Decision {
 
 // placementState returns all cells as input for placement.
 func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {
-	loads := a.n.lead.loads()
+	loads, lost := a.n.lead.loads(), a.n.lead.storeFaults()
 	_, gateways, _, _ := a.n.lead.liveEndpoints()
 	a.n.fsm.read(func(s *state.State) {
 		if free := s.Rules().Headroom; free != nil {
@@ -168,6 +168,9 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 		}
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			n, groups := s.PlacedIn(c.ID)
+			if lost[c.ID] != "" {
+				c.State = verdictLost // placement accepts only active cells
+			}
 			l, reported := loads[topology.CellID(c.ID)]
 			partial[topology.RegionID(c.Region)] = partial[topology.RegionID(c.Region)] || reported && !l.Whole
 			in.Cells = append(in.Cells, placement.Cell{

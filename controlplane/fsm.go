@@ -71,7 +71,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		}
 		return applyResult{} // audit-only entries are not sent to watchers
 	}
-	if e.Type == "cell.remove_lost" { // changes many objects, so readers must reload the state
+	if e.Type == state.RemoveLostCell { // changes many objects, so readers must reload the state
 		f.changes, f.since = nil, l.Index
 		f.recordChange(change{index: l.Index, reset: true})
 		return applyResult{}

@@ -41,6 +41,7 @@ type leader struct {
 	orders        *MoveOrders                  // nil unless this node is the leader
 
 	trends  trends
+	stores  storeChecks
 	balance func(context.Context) // runs automatic rebalancing
 	batches func(context.Context) // runs migration batches
 }

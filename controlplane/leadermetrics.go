@@ -31,6 +31,7 @@ type leaderCollector struct {
 	n                         *Node
 	silent, placed, oldest    *prometheus.Desc
 	etcdFull, etcdSize, inUse *prometheus.Desc
+	lost, unserved            *prometheus.Desc
 }
 
 func newLeaderCollector(n *Node) *leaderCollector {
@@ -39,6 +40,9 @@ func newLeaderCollector(n *Node) *leaderCollector {
 		silent: prometheus.NewDesc("parley_control_cell_silent", "1 if the cell has not reported its load for 30 seconds. Exported by the leader only.",
 			[]string{"cell"}, nil),
 		placed: prometheus.NewDesc("parley_control_cell_workspaces", "Number of workspaces placed in the cell. Exported by the leader only.", []string{"cell"}, nil),
+		lost:   prometheus.NewDesc("parley_control_cell_lost", "1 if the cell is running without its data. Exported by the leader only.", []string{"cell"}, nil),
+		unserved: prometheus.NewDesc("parley_control_cell_unserved_workspaces", "Number of the cell's active workspaces that it does not serve, checked every 30 seconds. Exported by the leader only.",
+			[]string{"cell"}, nil),
 		oldest: prometheus.NewDesc("parley_control_move_phase_seconds", "Longest time that any current move has spent in the phase, excluding moves held by an operator. Exported by the leader only.",
 			[]string{"phase"}, nil),
 		etcdFull: prometheus.NewDesc("parley_control_etcd_full", "1 if the region's etcd has reached its quota and rejects routes and registrations. Exported by the leader only.",
@@ -54,6 +58,8 @@ func newLeaderCollector(n *Node) *leaderCollector {
 func (v *leaderCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- v.silent
 	to <- v.placed
+	to <- v.lost
+	to <- v.unserved
 	to <- v.oldest
 	to <- v.etcdFull
 	to <- v.etcdSize
@@ -68,8 +74,10 @@ func (v *leaderCollector) Collect(to chan<- prometheus.Metric) {
 	loads, now := v.n.lead.loads(), v.n.deps.Now()
 	silent, placed := map[string]bool{}, map[string]int{}
 	oldest := map[migration.Phase]time.Duration{migration.Copying: 0, migration.Switching: 0, migration.Committed: 0, migration.Aborted: 0}
+	var cells []state.Cell
 	v.n.fsm.read(func(s *state.State) {
-		for id := range s.Cells {
+		for id, c := range s.Cells {
+			cells = append(cells, c)
 			_, ok := loads[topology.CellID(id)]
 			silent[id] = !ok
 			placed[id], _ = s.PlacedIn(id)
@@ -83,6 +91,12 @@ func (v *leaderCollector) Collect(to chan<- prometheus.Metric) {
 	for id, is := range silent {
 		to <- prometheus.MustNewConstMetric(v.silent, prometheus.GaugeValue, boolToFloat(is), id)
 		to <- prometheus.MustNewConstMetric(v.placed, prometheus.GaugeValue, float64(placed[id]), id)
+	}
+	probes := v.n.lead.stores.latest()
+	for _, c := range cells {
+		health, _, unserved := judgeCell(c, probes[c.ID], loads)
+		to <- prometheus.MustNewConstMetric(v.lost, prometheus.GaugeValue, boolToFloat(health == verdictLost), c.ID)
+		to <- prometheus.MustNewConstMetric(v.unserved, prometheus.GaugeValue, float64(len(unserved)), c.ID)
 	}
 	for id, c := range v.n.lead.etcdUsage() {
 		to <- prometheus.MustNewConstMetric(v.etcdFull, prometheus.GaugeValue, boolToFloat(c.Full), id)

@@ -286,7 +286,7 @@ func (l *leader) snapshot() (regions.Snapshot, uint64) {
 	edges, gateways, n, _ := l.liveEndpoints()
 	var s *state.State
 	l.n.fsm.read(func(now *state.State) { s = now.Clone() })
-	return regions.Snapshot{Cluster: s.ClusterID(), Index: s.Index, Routes: routes(s), Cells: cells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
+	return regions.Snapshot{Cluster: s.ClusterID(), Index: s.Index, Routes: routes(s), Cells: publishedCells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
 }
 
 // routes yields the routes of active and deleted workspaces.
@@ -322,15 +322,6 @@ func lookupRoute(s *state.State, id string) (topology.Route, bool) {
 	}
 	w := s.Workspaces[id]
 	return routeOf(w), w.State == state.WorkspaceActive
-}
-
-func cells(s *state.State, gateways map[topology.CellID][]regions.Gateway) []regions.Cell {
-	out := make([]regions.Cell, 0, len(s.Cells))
-	for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
-		id := topology.CellID(c.ID)
-		out = append(out, regions.Cell{ID: id, Region: topology.RegionID(c.Region), State: c.State, Gateways: gateways[id]})
-	}
-	return out
 }
 
 func (l *leader) publicKeys(s *state.State) []token.Key {
@@ -375,8 +366,8 @@ func (l *leader) changesOf(changes []change, at uint64) ([]regions.Change, uint6
 					out = append(out, regions.PutRoute(r))
 				}
 			case "cell":
-				if i := slices.IndexFunc(cells(s, gateways), func(x regions.Cell) bool { return string(x.ID) == c.id }); i >= 0 {
-					out = append(out, regions.PutCell(cells(s, gateways)[i]))
+				if i := slices.IndexFunc(publishedCells(s, gateways), func(x regions.Cell) bool { return string(x.ID) == c.id }); i >= 0 {
+					out = append(out, regions.PutCell(publishedCells(s, gateways)[i]))
 				} else {
 					out = append(out, regions.DeleteCell(topology.CellID(c.id)))
 				}
@@ -413,7 +404,7 @@ func (l *leader) cellsAndEdges() []regions.Change {
 	edges, gateways, _, _ := l.liveEndpoints()
 	out := []regions.Change{regions.PutEdges(edges)}
 	l.n.fsm.read(func(s *state.State) {
-		for _, c := range cells(s, gateways) {
+		for _, c := range publishedCells(s, gateways) {
 			out = append(out, regions.PutCell(c))
 		}
 	})

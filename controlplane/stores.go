@@ -1,5 +1,173 @@
 package controlplane
 
-import "context"
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
 
-func (l *leader) runStoreChecks(context.Context) {}
+	"parley/controlplane/state"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/migration"
+	"parley/regions"
+)
+
+// publishedCells returns the cell records for the regions' registries, including those of removed
+// cells whose stores are retired.
+func publishedCells(s *state.State, gateways map[topology.CellID][]regions.Gateway) []regions.Cell {
+	retired := func(cell string) (out []regions.StoreID) {
+		for _, store := range s.Retired[cell].Stores {
+			out = append(out, regions.StoreID(store))
+		}
+		return out
+	}
+	out := make([]regions.Cell, 0, len(s.Cells)+len(s.Retired))
+	for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
+		id := topology.CellID(c.ID)
+		out = append(out, regions.Cell{
+			ID: id, Region: topology.RegionID(c.Region), State: c.State, Gateways: gateways[id], Store: regions.StoreID(c.Store), Retired: retired(c.ID),
+		})
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.Retired)) {
+		if _, reused := s.Cells[id]; !reused {
+			out = append(out, regions.Cell{ID: topology.CellID(id), Region: topology.RegionID(s.Retired[id].Region), State: regions.CellRemoved, Retired: retired(id)})
+		}
+	}
+	return out
+}
+
+// storeFaults returns the reason why each lost cell cannot serve.
+func (l *leader) storeFaults() map[string]string {
+	faults := l.stores.emptyCells()
+	for id, load := range l.loads() {
+		if load.StoreFault != "" {
+			faults[string(id)] = load.StoreFault
+		}
+	}
+	return faults
+}
+
+// storeFault returns an error with the reason and the remedy if a cell has lost its data.
+func (l *leader) storeFault(cell string) error {
+	if reason, lost := l.storeFaults()[cell]; lost {
+		return lostCellError(cell, reason)
+	}
+	return nil
+}
+
+func lostCellError(cell, reason string) error {
+	return problem.New(problem.Conflict, "cell %s has lost its data: %s; put the data back, or run: parley cell remove-lost %s", cell, reason, cell)
+}
+
+// runStoreChecks records the cells' store IDs, aborts the moves of lost cells and looks for unserved
+// workspaces, until ctx is done.
+func (l *leader) runStoreChecks(ctx context.Context) {
+	defer l.stores.reset()
+	var scans sync.WaitGroup
+	defer scans.Wait()
+	scans.Go(func() { l.runScans(ctx) })
+	for sleep.For(ctx, l.n.cfg.GatherEvery) == nil {
+		l.abortMovesOfLostCells()
+		var checks sync.WaitGroup
+		for id, load := range l.loads() {
+			var c state.Cell
+			l.n.fsm.read(func(s *state.State) { c = s.Cells[string(id)] })
+			if c.ID == "" || load.Store == "" || string(load.Store) == c.Store {
+				continue
+			}
+			checks.Go(func() {
+				if err := l.recordStore(ctx, c, load.Store); err != nil && ctx.Err() == nil {
+					l.n.log.Debug("did not record the cell's store", "cell", c.ID, "store", string(load.Store), "err", err)
+				}
+			})
+		}
+		checks.Wait()
+	}
+}
+
+// recordStore makes store the cell's store, unless that would hide a loss of data.
+func (l *leader) recordStore(ctx context.Context, c state.Cell, store regions.StoreID) error {
+	ctx, cancel := context.WithTimeout(ctx, probeCellTimeout)
+	defer cancel()
+	web, err := l.cellClient()
+	if err != nil {
+		return err
+	}
+	_, gateways, _, _ := l.liveEndpoints()
+	open, err := listHoldings(ctx, web, gateways[topology.CellID(c.ID)], cellapi.PathWorkspaces) // a quarantined cell serves only this list
+	if err != nil {
+		return err
+	}
+	var lostCopies []migration.Move
+	l.n.fsm.read(func(s *state.State) {
+		if err = checkStore(s, c, store, open); err == nil && c.Store != "" && len(open) == 0 {
+			lostCopies, err = retainedCopies(s, c.ID)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, m := range lostCopies { // the new store cannot confirm that it has dropped them
+		if _, _, err := l.n.propose(state.AdvanceMove, callerInfo{}, migration.Advance{Workspace: m.Workspace, Number: m.Number, To: migration.Finished}); err != nil {
+			return err
+		}
+	}
+	var who callerInfo
+	if c.Store != "" {
+		who.actor = "control plane" // audit a replacement
+	}
+	_, _, err = l.n.propose(state.Note, who, state.NoteBody{
+		Action: "cell.store", Object: c.ID + " " + c.Store + " to " + string(store), Store: &state.StoreBody{Cell: c.ID, Store: string(store)},
+	})
+	if err != nil {
+		return err
+	}
+	l.n.log.Info("recorded the cell's store", "cell", c.ID, "store", string(store), "previous", c.Store)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.notifyStatusChange() // a note does not wake the publishers
+	return nil
+}
+
+// checkStore returns an error unless store, in which the given workspaces are open, may become the
+// store of c. A replacement must serve every active workspace of the cell. This accepts an empty
+// store for an empty cell, and a backup from before the cell had a store ID.
+func checkStore(s *state.State, c state.Cell, store regions.StoreID, open []cellapi.Holding) error {
+	for _, other := range publishedCells(s, nil) {
+		if store.Overlaps(other.Retired...) || string(other.ID) != c.ID && store.Overlaps(other.Store) {
+			return problem.New(problem.Conflict, "the store has data of cell %s", other.ID)
+		}
+	}
+	// The first ID needs only to rule out a wiped store. So does the ID from a restored snapshot,
+	// which may be out of date.
+	if len(open) > 0 && (c.Store == "" || s.Reconciling()) {
+		return nil
+	}
+	epochs := make(map[string]uint64, len(open))
+	for _, h := range open {
+		epochs[string(h.Workspace)] = uint64(h.Epoch)
+	}
+	for _, w := range s.Workspaces {
+		if w.Cell == c.ID && w.State == state.WorkspaceActive && epochs[w.ID] != w.Epoch {
+			return problem.New(problem.Conflict, "the store does not serve workspace %s", w.Slug)
+		}
+	}
+	return nil
+}
+
+// retainedCopies returns the moves for which a cell retains a copy. It returns an error while a move
+// may still add a workspace or a copy to the cell.
+func retainedCopies(s *state.State, cell string) (moves []migration.Move, err error) {
+	for _, m := range s.Moves {
+		switch {
+		case !m.Over() && (m.From == cell || m.To == cell):
+			return nil, problem.New(problem.Conflict, "move %d is in phase %s", m.Number, m.Phase)
+		case m.Phase == migration.Moved && m.From == cell:
+			moves = append(moves, m)
+		}
+	}
+	return moves, nil
+}

@@ -317,6 +317,10 @@ func (c *cellClient) finalResult(res cellResponse, err error, req cellRequest) (
 		return res, nil
 	case err == nil:
 		_ = res.Body.Close() // the response is not forwarded
+		// Both cells of a move have a record of the workspace, and therefore an epoch.
+		if res.Header.Get(cellapi.HeaderEpoch) == "0" {
+			return cellResponse{}, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's data was not found in its cell; contact your administrator", RetryAfter: time.Second}
+		}
 		return cellResponse{}, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace is being moved; try again", RetryAfter: time.Second}
 	case req.method == http.MethodGet || req.method == http.MethodHead || errors.Is(err, link.ErrNotSent):
 		return cellResponse{}, problem.Wrap(err, problem.Unavailable, "the workspace's cell did not respond; try again")

@@ -9,6 +9,7 @@ import (
 	"parley/internal/pauses"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
 	"parley/regions"
@@ -348,6 +349,10 @@ func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
 }
 
 func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frameBatch) {
+	if w.isOutage(a.s, f) {
+		a.s.close(closeResume, "the workspace is unavailable", errorEvent("", &problem.Error{Kind: f.Kind, Msg: f.Detail, RetryAfter: cellapi.OutageRetry}))
+		return
+	}
 	switch f.Kind {
 	case problem.Moved, problem.Unavailable, problem.Unknown, problem.Internal, problem.Exhausted, problem.Full, problem.NotOwner, problem.Fenced:
 		w.pool.log.Info("gateway refused session; will retry", "gateway", string(w.gateway.ID),
@@ -356,6 +361,21 @@ func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frame
 	default:
 		a.s.closeRejected(problem.New(f.Kind, "%s", f.Detail))
 	}
+}
+
+// outageRefusals is how often a session is retried before its client learns of an outage. The
+// retries take about a second, which paces clients that reconnect without a delay.
+const outageRefusals = 3
+
+// isOutage reports whether a refusal means that the session cannot be served until an operator
+// intervenes. The client then gets the reason without waiting for HomelessMax.
+func (w *gatewayLink) isOutage(s *session, f frame.Refused) bool {
+	if f.Kind != problem.Unavailable || f.RetryMS < uint64(cellapi.OutageRetry.Milliseconds()) || w.pool.hasServingGateway(w.gateway) { //nolint:gosec // a positive constant
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refusals >= outageRefusals
 }
 
 // handleMoved updates the route and reattaches the workspace's sessions in the owning cell.

@@ -186,6 +186,11 @@ func (p *pool) shouldAvoid(g regions.Gateway, now time.Time) bool {
 	return q != nil && q.shouldAvoid(g, now)
 }
 
+// hasServingGateway reports whether the cell of g has another gateway that is not draining.
+func (p *pool) hasServingGateway(g regions.Gateway) bool {
+	return slices.ContainsFunc(p.routes.gateways(g.Cell), func(o regions.Gateway) bool { return o.ID != g.ID && !o.Draining })
+}
+
 // linkDone returns a channel that is closed when the current link to g closes, or nil if there is
 // no link.
 func (p *pool) linkDone(g regions.Gateway) <-chan struct{} {

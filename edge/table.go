@@ -81,7 +81,9 @@ func errDeleted() error { return problem.New(problem.Denied, "the workspace was 
 func (t *routeTable) cellIDs() []topology.CellID {
 	var ids []topology.CellID
 	for _, c := range t.Cells() {
-		ids = append(ids, c.ID)
+		if c.State != regions.CellRemoved {
+			ids = append(ids, c.ID)
+		}
 	}
 	for _, s := range t.seeds {
 		ids = append(ids, s.Cell)

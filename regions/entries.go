@@ -43,7 +43,15 @@ type Cell struct {
 	// Gateways are those that the control plane leader last saw registered in the cell's region.
 	// Edges in other regions use them to reach the cell.
 	Gateways []Gateway `json:"gateways,omitempty"`
+	// Store is the only store that the cell may serve from. It is empty if any store is allowed.
+	Store StoreID `json:"store,omitempty"`
+	// Retired lists the stores of lost cells that were removed under this name.
+	Retired []StoreID `json:"retired,omitempty"`
 }
+
+// CellRemoved is the State of a lost cell that an operator has removed. Its record stays published
+// so that a process that returns with a retired store does not serve.
+const CellRemoved = "removed"
 
 // Load is the load report of a cell or of one of its processes.
 type Load struct {
@@ -62,6 +70,14 @@ type Load struct {
 	// Whole is set if BytesStored is known and DeliveriesPerS counts recipients. Older builds count
 	// deliveries per edge, and a cell that has just started has not measured its storage yet.
 	Whole bool `json:"whole,omitempty"`
+	// Store is the store that the process has opened. It is empty for older builds, and for a store
+	// that has lost a part.
+	Store StoreID `json:"store,omitempty"`
+	// StoreFault is the reason why the process refuses to serve from its store. In a cell's summed
+	// report, it is set only if all processes refuse.
+	StoreFault string `json:"store_fault,omitempty"`
+	// Refusing lists the processes that have a store fault, in a cell's summed report.
+	Refusing []string `json:"-"`
 }
 
 // TopWorkspace is one of the busiest workspaces of a cell.

@@ -20,6 +20,9 @@ func sumLoads(parts []Load) []Load {
 		} else {
 			sum = addLoad(sum, p)
 		}
+		if p.StoreFault != "" {
+			sum.Refusing = append(sum.Refusing, cmp.Or(p.Process, string(p.Cell)))
+		}
 		sum.Process = ""
 		cells[p.Cell] = sum
 	}
@@ -40,6 +43,10 @@ func addLoad(sum, p Load) Load {
 	sum.Workspaces = max(sum.Workspaces, p.Workspaces)
 	sum.BytesStored = max(sum.BytesStored, p.BytesStored)
 	sum.Whole = sum.Whole && p.Whole
+	// One misconfigured process must not make a serving cell appear lost.
+	if p.StoreFault == "" && (sum.StoreFault != "" || sum.Store == "") {
+		sum.Store, sum.StoreFault = p.Store, ""
+	}
 	if p.At.After(sum.At) {
 		sum.At = p.At
 	}

@@ -14,47 +14,141 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
 
+const cellHealthHelp = "Health values of cells:\n\n" +
+	"  healthy      serves all its workspaces\n" +
+	"  degraded     running, but a workspace or a process has a problem\n" +
+	"  lost         running without its data\n" +
+	"  unreachable  not registered and not responding\n" +
+	"  stopped      cordoned, empty and not running; needs no attention"
+
 func statusCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "status", Short: "Show control plane status and node health", Args: exactArgs(),
-		Long: "Show the status of the first control node that responds, the last Raft index published to each\n" +
-			"region's etcd, and the health of every node. Exits with code 1 if any node is unhealthy, and 5 if no\n" +
-			"node responds.\n\n" + healthHelp,
-		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-			r, err := c.GetStatus(cmd.Context(), connect.NewRequest(&controlv1.GetStatusRequest{}))
-			if err != nil {
-				return err
-			}
-			peers, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
-			if err != nil {
-				return err
-			}
-			status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers()}
-			if len(peers.Msg.GetPublished()) > 0 { // a follower's status lacks the published indexes
-				r.Msg.Published = peers.Msg.GetPublished()
-			}
-			var published []string
-			for _, region := range slices.Sorted(maps.Keys(r.Msg.GetPublished())) {
-				published = append(published, fmt.Sprintf("%s@%d", region, r.Msg.GetPublished()[region]))
-			}
-			t := table{head: []string{"NODE", "ROLE", "LEADER", "APPLIED", "PUBLISHED"}}
-			t.add(r.Msg.GetNode(), r.Msg.GetRole(), orDash(r.Msg.GetLeader()), strconv.FormatUint(r.Msg.GetAppliedIndex(), 10), orDash(strings.Join(published, " ")))
-			if err := showJSON(cmd, status, t, peerTable(status.peers)); err != nil {
-				return err
-			}
-			return checkPeerHealth(status.peers)
-		}),
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show the health of control nodes, cells, edges, etcd and workspaces", Args: exactArgs(),
+		Long: "Show the health of the control nodes, the cells, the edges and each region's etcd, and list the\n" +
+			"workspaces that no cell serves. Exits with code 1 and a summary if anything is unhealthy, and with 5\n" +
+			"if no control node responds. Without a leader, it shows only the control nodes.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
+	}
+	controlOnly := cmd.Flags().Bool("control-only", false, "check only the control nodes")
+	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+		r, err := c.GetStatus(cmd.Context(), connect.NewRequest(&controlv1.GetStatusRequest{}))
+		if err != nil {
+			return err
+		}
+		peers, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
+		if err != nil {
+			return err
+		}
+		if len(peers.Msg.GetPublished()) > 0 { // a follower's status lacks the published indexes
+			r.Msg.Published = peers.Msg.GetPublished()
+		}
+		status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers(), health: &controlv1.GetHealthResponse{}}
+		if !*controlOnly && slices.ContainsFunc(status.peers, (*controlv1.Peer).GetLeader) {
+			status.health = clusterHealth(cmd, c)
+		}
+		if err := checkPeerHealth(status.peers); err != nil {
+			status.health.Problems = slices.Insert(status.health.GetProblems(), 0, err.Error())
+		}
+		if err := showJSON(cmd, status, status.tables()...); err != nil {
+			return err
+		}
+		return summarizeProblems(status.health.GetProblems())
+	})
+	return cmd
+}
+
+// clusterHealth returns the leader's health report. If there is none, the result says why.
+func clusterHealth(cmd *cobra.Command, c controlv1connect.ControlServiceClient) *controlv1.GetHealthResponse {
+	r, err := c.GetHealth(cmd.Context(), connect.NewRequest(&controlv1.GetHealthRequest{}))
+	switch {
+	case err == nil:
+		return r.Msg
+	case connect.CodeOf(err) == connect.CodeUnimplemented:
+		fmt.Fprintln(cmd.ErrOrStderr(), "cells, edges and etcd were not checked: the control plane leader runs an older version")
+		return &controlv1.GetHealthResponse{}
+	default:
+		return &controlv1.GetHealthResponse{Problems: []string{"cannot check cells, edges and etcd: " + err.Error()}}
 	}
 }
 
-// statusOutput combines the status and the peer list in one JSON object.
+// statusRowsMax limits the unserved workspaces and the problems that are printed without -o json.
+const statusRowsMax = 20
+
+func summarizeProblems(problems []string) error {
+	switch n := len(problems); {
+	case n == 0:
+		return nil
+	case n == 1:
+		return unhealthyError(problems[0])
+	case n > statusRowsMax:
+		return unhealthyError(fmt.Sprintf("%d problems:\n  %s\n  and %d more; use -o json to list them", n, strings.Join(problems[:statusRowsMax], "\n  "), n-statusRowsMax))
+	default:
+		return unhealthyError(fmt.Sprintf("%d problems:\n  %s", n, strings.Join(problems, "\n  ")))
+	}
+}
+
+// statusOutput combines the status, the peer list and the health report in one JSON object.
 type statusOutput struct {
 	*controlv1.GetStatusResponse
 
-	peers []*controlv1.Peer
+	peers  []*controlv1.Peer
+	health *controlv1.GetHealthResponse
 }
 
 // MarshalJSON implements json.Marshaler.
 func (s *statusOutput) MarshalJSON() ([]byte, error) {
-	return marshalMerged(s.GetStatusResponse, &controlv1.ListPeersResponse{Peers: s.peers})
+	return marshalMerged(&controlv1.ListPeersResponse{Peers: s.peers, Published: s.GetPublished()}, s.GetStatusResponse, s.health)
+}
+
+func (s *statusOutput) tables() []table {
+	var published []string
+	for _, region := range slices.Sorted(maps.Keys(s.GetPublished())) {
+		published = append(published, fmt.Sprintf("%s@%d", region, s.GetPublished()[region]))
+	}
+	node := table{head: []string{"NODE", "ROLE", "LEADER", "APPLIED", "PUBLISHED", "CLUSTER"}}
+	node.add(s.GetNode(), s.GetRole(), orDash(s.GetLeader()), strconv.FormatUint(s.GetAppliedIndex(), 10), orDash(strings.Join(published, " ")), orDash(s.GetClusterId()))
+	cells := table{head: []string{"CELL", "REGION", "HEALTH", "WORKSPACES", "UNSERVED"}}
+	for _, c := range s.health.GetCells() {
+		cells.add(c.GetId(), c.GetRegion(), c.GetHealth(), strconv.Itoa(int(c.GetWorkspaces())), strconv.Itoa(int(c.GetUnserved())))
+	}
+	edges := table{head: []string{"EDGE", "REGION", "HEALTH", "URL"}}
+	for _, e := range s.health.GetEdges() {
+		edges.add(e.GetId(), e.GetRegion(), e.GetHealth(), e.GetUrl())
+	}
+	return nonEmpty(node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health))
+}
+
+func etcdHealthTable(all []*controlv1.EtcdStatus) table {
+	t := table{head: []string{"ETCD OF REGION", "HEALTH", "HEALTHY MEMBERS"}}
+	for _, e := range all {
+		health, healthy := "healthy", 0
+		switch {
+		case !e.GetHasQuorum():
+			health = "unavailable"
+		case len(e.GetProblems()) > 0:
+			health = "degraded"
+		}
+		for _, m := range e.GetMembers() {
+			if m.GetHealthy() {
+				healthy++
+			}
+		}
+		t.add(e.GetRegion(), health, fmt.Sprintf("%d of %d", healthy, len(e.GetMembers())))
+	}
+	return t
+}
+
+func unservedTable(h *controlv1.GetHealthResponse) table {
+	t := table{head: []string{"UNSERVED WORKSPACE", "CELL", "REASON"}}
+	for _, w := range h.GetUnserved()[:min(len(h.GetUnserved()), statusRowsMax)] {
+		t.add(w.GetSlug(), w.GetCell(), w.GetReason())
+	}
+	if more := int(h.GetUnservedCount()) - len(t.rows); more > 0 {
+		t.add(fmt.Sprintf("and %d more", more))
+	}
+	return t
+}
+
+// nonEmpty returns the tables that have rows.
+func nonEmpty(tables ...table) []table {
+	return slices.DeleteFunc(tables, func(t table) bool { return len(t.rows) == 0 })
 }

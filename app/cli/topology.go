@@ -122,6 +122,7 @@ func cellCommands() []*cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer warnLostCells(cmd, rows...)
 		return show(cmd, &controlv1.ListCellsResponse{Cells: rows}, cellTable(rows...))
 	})}
 	get := &cobra.Command{Use: "show CELL", Short: "Show a cell", Args: exactArgs("CELL"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
@@ -129,7 +130,10 @@ func cellCommands() []*cobra.Command {
 		if err != nil {
 			return err
 		}
-		return show(cmd, r.Msg.GetCell(), cellTable(r.Msg.GetCell()))
+		defer warnLostCells(cmd, r.Msg.GetCell())
+		t := cellTable(r.Msg.GetCell())
+		t.head, t.rows[0] = append(t.head, "STORE"), append(t.rows[0], orDash(r.Msg.GetCell().GetStoreId()))
+		return show(cmd, r.Msg.GetCell(), t)
 	})}
 	create := &cobra.Command{Use: "create CELL", Short: "Add a cell to a region", Args: exactArgs("CELL")}
 	region := create.Flags().String("region", "", "the cell's region (required)")
@@ -151,7 +155,7 @@ func cellCommands() []*cobra.Command {
 		list, get, cellWhy(), create, cellUpdate(),
 		cellState("cordon CELL", "Stop placing new workspaces in a cell", "cordoned"),
 		cellState("uncordon CELL", "Resume placing new workspaces in a cell", "active"),
-		cellDrain(), cellUndrain(), cellDelete(),
+		cellDrain(), cellUndrain(), cellDelete(), cellRemoveLost(),
 		group("search", "Manage the search index", rebuildCommand()),
 	}
 }
@@ -191,7 +195,11 @@ func cellTable(rows ...*controlv1.Cell) table {
 		if l := c.GetLoad(); l != nil {
 			conns, posts, at = strconv.FormatInt(l.GetConnections(), 10), fmt.Sprintf("%.1f", l.GetPostsPerS()), formatTime(l.GetReportedUs())
 		}
-		t.add(c.GetId(), c.GetRegion(), c.GetState(), strconv.FormatInt(c.GetWorkspaces(), 10), formatLimit(c.GetCapacity().GetWorkspaces()), conns, posts, at, strconv.FormatUint(c.GetVersion(), 10))
+		state := c.GetState()
+		if c.GetStoreFault() != "" {
+			state = "lost"
+		}
+		t.add(c.GetId(), c.GetRegion(), state, strconv.FormatInt(c.GetWorkspaces(), 10), formatLimit(c.GetCapacity().GetWorkspaces()), conns, posts, at, strconv.FormatUint(c.GetVersion(), 10))
 	}
 	return t
 }

@@ -43,6 +43,7 @@ type Cell struct {
 	ID                 topology.CellID     `yaml:"id" doc:"name of the cell (required)"`
 	Region             topology.RegionID   `yaml:"region" doc:"region of the cell (required)"`
 	Etcd               []string            `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
+	AcceptCluster      string              `yaml:"accept_cluster_id" doc:"ID of a Parley cluster to switch to; by default the cell follows only the first cluster that it saw"`
 	ProcessID          string              `yaml:"process_id" doc:"name of this process, unique within the cell; defaults to the cell name"`
 	Servers            []topology.ServerID `yaml:"servers" doc:"names of up to 64 channel servers to run in this process; required if any store is embedded"`
 	Gateways           []Gateway           `yaml:"gateways" doc:"up to 64 gateways to run in this process; required if any store is embedded"`
@@ -130,6 +131,10 @@ type cell struct {
 	tracer   *tracing.Tracer
 	pacer    *pace.Pacer
 
+	storeID   regions.StoreID
+	lastFound regions.StoreID // latest result of readStoreID; used only by the store check
+	unpaired  bool            // the directory has channels whose messages are not in this message log
+
 	*stores
 	cached   *directory.Cache
 	servers  *channel.Cluster
@@ -156,7 +161,22 @@ type cell struct {
 var pacer = sync.OnceValue(pace.ForProcess) //nolint:gochecknoglobals // all cells in the process share the same CPUs
 
 // RunCell runs a cell until ctx is done.
-func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
+func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error {
+	ready = sync.OnceFunc(ready)
+	for {
+		err := runCell(ctx, ready, c, log)
+		if !errors.Is(err, errReopenStores) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// runCell opens the cell's stores and serves from them. It returns errReopenStores if it must be
+// called again.
+func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
 	w := &cell{
 		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
 		gateways: map[topology.GatewayID]*gateway.Gateway{}, localServers: map[topology.ServerID]*channel.Server{},
@@ -172,6 +192,44 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 	if err := checkFree(ctx, c.listeners()); err != nil {
 		return err
 	}
+	stopStarting := c.serveStarting(ctx, w.log)
+	defer stopStarting()
+	if err := c.preventDowngrade(ctx); err != nil {
+		return err
+	}
+	if err := w.prepare(ctx); err != nil {
+		return err
+	}
+	if w.tap, err = openTap(c.Dir, c.ID); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.tap.close()) }()
+	if c.shared != nil {
+		w.stores, err = c.shared(ctx, w.log)
+	} else {
+		w.stores, err = c.openStores(ctx, w.log, w.metrics, w.pacer)
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil //nolint:nilerr // stopped while waiting for the databases
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.closeAll()) }()
+	if err := w.identifyStore(ctx); err != nil {
+		return err
+	}
+	stopStarting()
+	err = w.serveStores(ctx, ready)
+	if fault, ok := errors.AsType[*storeFault](err); ok {
+		return w.quarantine(ctx, ready, fault)
+	}
+	return err
+}
+
+// prepare loads the keys and certificates of the process, and checks its etcd endpoints.
+func (w *cell) prepare(ctx context.Context) (err error) {
+	c := w.Cell
 	if w.run, err = incarnation(c.Dir, time.Now()); err != nil {
 		return err
 	}
@@ -188,29 +246,18 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 	certs := certificatesOf(w.identity)
 	c.registerHostMetrics(w.metrics.process, certs)
 	w.add(certReloader(certs, w.log))
-	if err := c.readyEtcd(ctx, w.identity, w.log); err != nil {
-		return err
-	}
-	if w.tap, err = openTap(c.Dir, c.ID); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.tap.close()) }()
-	if c.shared != nil {
-		w.stores, err = c.shared(ctx, w.log)
-	} else {
-		w.stores, err = c.openStores(ctx, w.log, w.metrics, w.pacer)
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.closeAll()) }()
-	for _, wire := range []func() error{w.wireRegistry, w.wireCluster, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	return c.readyEtcd(ctx, w.identity, w.log)
+}
+
+// serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
+func (w *cell) serveStores(ctx context.Context, ready func()) error {
+	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCluster, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}
 	}
 	a := &admin.Server{Metrics: w.metrics, Switches: func() []*lifecycle.Switch { return w.switches }}
-	return c.serve(ctx, ready, a, w.log, w.parts)
+	return w.serve(ctx, ready, a, w.log, w.parts)
 }
 
 func (w *cell) add(p lifecycle.Part) { w.parts = append(w.parts, p) }
@@ -218,11 +265,16 @@ func (w *cell) add(p lifecycle.Part) { w.parts = append(w.parts, p) }
 func (w *cell) wireRegistry() (err error) {
 	w.registry, err = regions.Open(regions.Config{
 		Region: w.Region, Endpoints: w.Etcd, TLS: w.identity.Client(pki.RoleEtcd), Dir: w.Dir, WithoutRoutes: true, Log: w.log,
+		AcceptCluster: w.AcceptCluster,
 	})
+	if err != nil {
+		return err
+	}
+	w.registry.RegisterMetrics(w.metrics.newRegistry("registry"))
 	w.add(lifecycle.Part{Name: "store", Run: w.watchStores})
 	w.add(lifecycle.Part{Name: "registry", Run: w.registry.Run})
 	w.add(lifecycle.Part{Name: "engines", Run: w.watchEngines})
-	return err
+	return nil
 }
 
 // wireServers sets up the channel servers. Each one registers in etcd once it is serving.
@@ -359,19 +411,24 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	w.mu.Lock()
 	w.gateways[g.ID] = gw
 	w.mu.Unlock()
-	api := &h3.Server{Addr: cmp.Or(g.APIListen, g.APIAddr), TLS: w.identity.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Handler: w.handler, Log: w.log, Net: w.Net}
-	register := untilDone(func(ctx context.Context) (func(), error) {
-		r, err := w.registry.RegisterGateway(ctx, regions.Gateway{
-			ID: g.ID, Cell: w.ID, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run,
-		})
+	return []lifecycle.Part{
+		{Name: "links", Run: gw.Run, Drain: gw.Drain},
+		w.apiServer(g, w.handler),
+		w.gatewayRegistration(regions.Gateway{ID: g.ID, Cell: w.ID, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run}),
+	}, nil
+}
+
+func (w *cell) apiServer(g Gateway, h http.Handler) lifecycle.Part {
+	s := &h3.Server{Addr: cmp.Or(g.APIListen, g.APIAddr), TLS: w.identity.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Handler: h, Log: w.log, Net: w.Net}
+	return lifecycle.Part{Name: "api", Run: s.Run}
+}
+
+func (w *cell) gatewayRegistration(g regions.Gateway) lifecycle.Part {
+	return lifecycle.Part{Name: "registration", Run: untilDone(func(ctx context.Context) (func(), error) {
+		r, err := w.registry.RegisterGateway(ctx, g)
 		if err != nil {
 			return nil, err
 		}
 		return func() { <-r.Done() }, nil
-	})
-	return []lifecycle.Part{
-		{Name: "links", Run: gw.Run, Drain: gw.Drain},
-		{Name: "api", Run: api.Run},
-		{Name: "registration", Run: register},
-	}, nil
+	})}
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -91,7 +90,7 @@ func lock(dir, node string) (unlock func(), err error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "dir: cannot read %s", file)
 	}
-	switch owner := strings.TrimSpace(string(b)); owner {
+	switch owner := ownerName(b); owner {
 	case node:
 	case "":
 		if _, err := f.WriteString(node + "\n"); err != nil {

@@ -62,14 +62,20 @@ type load struct {
 
 func (w *cell) report(ctx context.Context, l load, top []regions.TopWorkspace) {
 	r := regions.Load{Cell: w.ID, At: time.Now(), PostsPerS: l.posts, DeliveriesPerS: l.deliveries, SearchesPerS: l.searches, Connections: l.connections, Top: top}
-	if w.name() != string(w.ID) {
-		r.Process = w.name()
-	}
+	r.Store = w.storeID
 	if len(w.Gateways) > 0 { // these totals are cell-wide, so not every process needs to count them
 		r.Workspaces = w.countWorkspaces(ctx)
 		r.BytesStored, r.Whole = w.sizes.sum()
 	} else {
 		r.Whole = true
+	}
+	w.publishLoad(r)
+}
+
+// publishLoad publishes a report under this process's name.
+func (w *cell) publishLoad(r regions.Load) {
+	if w.name() != string(w.ID) {
+		r.Process = w.name()
 	}
 	if err := w.registry.ReportLoad(r); err != nil {
 		w.log.Warn("failed to report load", "err", err)

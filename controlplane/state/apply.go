@@ -383,5 +383,8 @@ func note(s *State, _ uint64, _ int64, b NoteBody) (string, error) {
 	if b.Cluster != nil {
 		s.Cluster = *b.Cluster
 	}
+	if b.Store != nil {
+		s.recordStore(*b.Store)
+	}
 	return b.Action + " " + b.Object, nil
 }

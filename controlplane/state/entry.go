@@ -147,5 +147,7 @@ type (
 		Object string `json:"object"`
 		// Cluster, if set, replaces State.Cluster.
 		Cluster *Cluster `json:"cluster,omitempty"`
+		// Store, if set, records a cell's store ID.
+		Store *StoreBody `json:"store,omitempty"`
 	}
 )

@@ -58,7 +58,16 @@ func (*GetHealthRequest) Descriptor() ([]byte, []int) {
 }
 
 type GetHealthResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cells []*CellHealth          `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
+	Edges []*EdgeHealth          `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
+	// One element per region.
+	Etcd []*EtcdStatus `protobuf:"bytes,3,rep,name=etcd,proto3" json:"etcd,omitempty"`
+	// The first 1,000 unserved workspaces, sorted by cell and slug.
+	Unserved      []*UnservedWorkspace `protobuf:"bytes,4,rep,name=unserved,proto3" json:"unserved,omitempty"`
+	UnservedCount int32                `protobuf:"varint,5,opt,name=unserved_count,json=unservedCount,proto3" json:"unserved_count,omitempty"`
+	// Everything that needs attention. Empty if all of the above is healthy.
+	Problems      []string `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,16 +102,299 @@ func (*GetHealthResponse) Descriptor() ([]byte, []int) {
 	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{1}
 }
 
-type RemoveLostCellRequest struct {
+func (x *GetHealthResponse) GetCells() []*CellHealth {
+	if x != nil {
+		return x.Cells
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetEdges() []*EdgeHealth {
+	if x != nil {
+		return x.Edges
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetEtcd() []*EtcdStatus {
+	if x != nil {
+		return x.Etcd
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetUnserved() []*UnservedWorkspace {
+	if x != nil {
+		return x.Unserved
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetUnservedCount() int32 {
+	if x != nil {
+		return x.UnservedCount
+	}
+	return 0
+}
+
+func (x *GetHealthResponse) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+type CellHealth struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// healthy, degraded, lost, unreachable or stopped. A stopped cell is cordoned, has no workspaces
+	// and is not running, which needs no attention.
+	Health string `protobuf:"bytes,3,opt,name=health,proto3" json:"health,omitempty"`
+	// Why the cell is degraded, lost or unreachable.
+	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Workspaces    int32  `protobuf:"varint,5,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	Unserved      int32  `protobuf:"varint,6,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	StoreId       string `protobuf:"bytes,7,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CellHealth) Reset() {
+	*x = CellHealth{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CellHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CellHealth) ProtoMessage() {}
+
+func (x *CellHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CellHealth.ProtoReflect.Descriptor instead.
+func (*CellHealth) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CellHealth) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CellHealth) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *CellHealth) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *CellHealth) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *CellHealth) GetWorkspaces() int32 {
+	if x != nil {
+		return x.Workspaces
+	}
+	return 0
+}
+
+func (x *CellHealth) GetUnserved() int32 {
+	if x != nil {
+		return x.Unserved
+	}
+	return 0
+}
+
+func (x *CellHealth) GetStoreId() string {
+	if x != nil {
+		return x.StoreId
+	}
+	return ""
+}
+
+type EdgeHealth struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	Url    string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
+	// healthy if the edge is registered, down if it was one of the last to be registered in its
+	// region, or unknown if the region's etcd is unavailable.
+	Health        string `protobuf:"bytes,4,opt,name=health,proto3" json:"health,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EdgeHealth) Reset() {
+	*x = EdgeHealth{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EdgeHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EdgeHealth) ProtoMessage() {}
+
+func (x *EdgeHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EdgeHealth.ProtoReflect.Descriptor instead.
+func (*EdgeHealth) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *EdgeHealth) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *EdgeHealth) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *EdgeHealth) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *EdgeHealth) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+// UnservedWorkspace is an active workspace that its cell does not serve.
+type UnservedWorkspace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Slug          string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
+	Cell          string                 `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnservedWorkspace) Reset() {
+	*x = UnservedWorkspace{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnservedWorkspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnservedWorkspace) ProtoMessage() {}
+
+func (x *UnservedWorkspace) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnservedWorkspace.ProtoReflect.Descriptor instead.
+func (*UnservedWorkspace) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UnservedWorkspace) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UnservedWorkspace) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *UnservedWorkspace) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *UnservedWorkspace) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// RemoveLostCellRequest removes a cell that is unreachable or has lost its data. Its expected
+// version is that of the cell.
+type RemoveLostCellRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Mutation *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Id       string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// The list_id that a dry run returned. The removal fails if the list has changed since then.
+	ListId string `protobuf:"bytes,3,opt,name=list_id,json=listId,proto3" json:"list_id,omitempty"`
+	// Confirms the deletion of the copies in the list. Required if there are any.
+	DeleteCopies  bool `protobuf:"varint,4,opt,name=delete_copies,json=deleteCopies,proto3" json:"delete_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveLostCellRequest) Reset() {
 	*x = RemoveLostCellRequest{}
-	mi := &file_parley_control_v1_health_proto_msgTypes[2]
+	mi := &file_parley_control_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +406,7 @@ func (x *RemoveLostCellRequest) String() string {
 func (*RemoveLostCellRequest) ProtoMessage() {}
 
 func (x *RemoveLostCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_health_proto_msgTypes[2]
+	mi := &file_parley_control_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +419,7 @@ func (x *RemoveLostCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLostCellRequest.ProtoReflect.Descriptor instead.
 func (*RemoveLostCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{2}
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RemoveLostCellRequest) GetMutation() *Mutation {
@@ -137,16 +429,48 @@ func (x *RemoveLostCellRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *RemoveLostCellRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RemoveLostCellRequest) GetListId() string {
+	if x != nil {
+		return x.ListId
+	}
+	return ""
+}
+
+func (x *RemoveLostCellRequest) GetDeleteCopies() bool {
+	if x != nil {
+		return x.DeleteCopies
+	}
+	return false
+}
+
 type RemoveLostCellResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	// Why the cell counts as lost.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Identifies the lists below.
+	ListId string `protobuf:"bytes,3,opt,name=list_id,json=listId,proto3" json:"list_id,omitempty"`
+	// The first 10,000 workspaces that are deleted with the cell, sorted by slug.
+	Workspaces     []*LostWorkspace `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	WorkspaceCount int32            `protobuf:"varint,5,opt,name=workspace_count,json=workspaceCount,proto3" json:"workspace_count,omitempty"`
+	// The moves from or to the cell that the removal ends.
+	Moves []*EndedMove `protobuf:"bytes,6,rep,name=moves,proto3" json:"moves,omitempty"`
+	// The copies of lost workspaces that other cells still hold.
+	Copies        []*SurvivingCopy `protobuf:"bytes,7,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveLostCellResponse) Reset() {
 	*x = RemoveLostCellResponse{}
-	mi := &file_parley_control_v1_health_proto_msgTypes[3]
+	mi := &file_parley_control_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +482,7 @@ func (x *RemoveLostCellResponse) String() string {
 func (*RemoveLostCellResponse) ProtoMessage() {}
 
 func (x *RemoveLostCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_health_proto_msgTypes[3]
+	mi := &file_parley_control_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +495,7 @@ func (x *RemoveLostCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLostCellResponse.ProtoReflect.Descriptor instead.
 func (*RemoveLostCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoveLostCellResponse) GetDone() *Done {
@@ -181,17 +505,337 @@ func (x *RemoveLostCellResponse) GetDone() *Done {
 	return nil
 }
 
+func (x *RemoveLostCellResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RemoveLostCellResponse) GetListId() string {
+	if x != nil {
+		return x.ListId
+	}
+	return ""
+}
+
+func (x *RemoveLostCellResponse) GetWorkspaces() []*LostWorkspace {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
+func (x *RemoveLostCellResponse) GetWorkspaceCount() int32 {
+	if x != nil {
+		return x.WorkspaceCount
+	}
+	return 0
+}
+
+func (x *RemoveLostCellResponse) GetMoves() []*EndedMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+func (x *RemoveLostCellResponse) GetCopies() []*SurvivingCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+type LostWorkspace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Slug          string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostWorkspace) Reset() {
+	*x = LostWorkspace{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostWorkspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostWorkspace) ProtoMessage() {}
+
+func (x *LostWorkspace) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostWorkspace.ProtoReflect.Descriptor instead.
+func (*LostWorkspace) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LostWorkspace) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *LostWorkspace) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *LostWorkspace) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LostWorkspace) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+type EndedMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Slug          string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	Phase         string                 `protobuf:"bytes,5,opt,name=phase,proto3" json:"phase,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndedMove) Reset() {
+	*x = EndedMove{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndedMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndedMove) ProtoMessage() {}
+
+func (x *EndedMove) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndedMove.ProtoReflect.Descriptor instead.
+func (*EndedMove) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EndedMove) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *EndedMove) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *EndedMove) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *EndedMove) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *EndedMove) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+type SurvivingCopy struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Slug      string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
+	Cell      string                 `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Move      uint64                 `protobuf:"varint,4,opt,name=move,proto3" json:"move,omitempty"`
+	// Time up to which the copy is complete; 0 for the possibly partial copy of an unfinished move.
+	CompleteUs    int64 `protobuf:"varint,5,opt,name=complete_us,json=completeUs,proto3" json:"complete_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurvivingCopy) Reset() {
+	*x = SurvivingCopy{}
+	mi := &file_parley_control_v1_health_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurvivingCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurvivingCopy) ProtoMessage() {}
+
+func (x *SurvivingCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_health_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurvivingCopy.ProtoReflect.Descriptor instead.
+func (*SurvivingCopy) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_health_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SurvivingCopy) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *SurvivingCopy) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *SurvivingCopy) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *SurvivingCopy) GetMove() uint64 {
+	if x != nil {
+		return x.Move
+	}
+	return 0
+}
+
+func (x *SurvivingCopy) GetCompleteUs() int64 {
+	if x != nil {
+		return x.CompleteUs
+	}
+	return 0
+}
+
 var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\x13\n" +
-	"\x11GetHealthResponse\"P\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\xb5\x02\n" +
+	"\x11GetHealthResponse\x123\n" +
+	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
+	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
+	"\x04etcd\x18\x03 \x03(\v2\x1d.parley.control.v1.EtcdStatusR\x04etcd\x12@\n" +
+	"\bunserved\x18\x04 \x03(\v2$.parley.control.v1.UnservedWorkspaceR\bunserved\x12%\n" +
+	"\x0eunserved_count\x18\x05 \x01(\x05R\runservedCount\x12\x1a\n" +
+	"\bproblems\x18\x06 \x03(\tR\bproblems\"\xbb\x01\n" +
+	"\n" +
+	"CellHealth\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x16\n" +
+	"\x06health\x18\x03 \x01(\tR\x06health\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x05 \x01(\x05R\n" +
+	"workspaces\x12\x1a\n" +
+	"\bunserved\x18\x06 \x01(\x05R\bunserved\x12\x19\n" +
+	"\bstore_id\x18\a \x01(\tR\astoreId\"^\n" +
+	"\n" +
+	"EdgeHealth\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x10\n" +
+	"\x03url\x18\x03 \x01(\tR\x03url\x12\x16\n" +
+	"\x06health\x18\x04 \x01(\tR\x06health\"c\n" +
+	"\x11UnservedWorkspace\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
+	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x9e\x01\n" +
 	"\x15RemoveLostCellRequest\x127\n" +
-	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"E\n" +
+	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x17\n" +
+	"\alist_id\x18\x03 \x01(\tR\x06listId\x12#\n" +
+	"\rdelete_copies\x18\x04 \x01(\bR\fdeleteCopies\"\xcf\x02\n" +
 	"\x16RemoveLostCellResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04doneB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x17\n" +
+	"\alist_id\x18\x03 \x01(\tR\x06listId\x12@\n" +
+	"\n" +
+	"workspaces\x18\x04 \x03(\v2 .parley.control.v1.LostWorkspaceR\n" +
+	"workspaces\x12'\n" +
+	"\x0fworkspace_count\x18\x05 \x01(\x05R\x0eworkspaceCount\x122\n" +
+	"\x05moves\x18\x06 \x03(\v2\x1c.parley.control.v1.EndedMoveR\x05moves\x128\n" +
+	"\x06copies\x18\a \x03(\v2 .parley.control.v1.SurvivingCopyR\x06copies\"]\n" +
+	"\rLostWorkspace\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\"q\n" +
+	"\tEndedMove\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x14\n" +
+	"\x05phase\x18\x05 \x01(\tR\x05phase\"\x8a\x01\n" +
+	"\rSurvivingCopy\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
+	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x12\n" +
+	"\x04move\x18\x04 \x01(\x04R\x04move\x12\x1f\n" +
+	"\vcomplete_us\x18\x05 \x01(\x03R\n" +
+	"completeUsB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_health_proto_rawDescOnce sync.Once
@@ -205,23 +849,37 @@ func file_parley_control_v1_health_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_health_proto_rawDescData
 }
 
-var file_parley_control_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_parley_control_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_parley_control_v1_health_proto_goTypes = []any{
 	(*GetHealthRequest)(nil),       // 0: parley.control.v1.GetHealthRequest
 	(*GetHealthResponse)(nil),      // 1: parley.control.v1.GetHealthResponse
-	(*RemoveLostCellRequest)(nil),  // 2: parley.control.v1.RemoveLostCellRequest
-	(*RemoveLostCellResponse)(nil), // 3: parley.control.v1.RemoveLostCellResponse
-	(*Mutation)(nil),               // 4: parley.control.v1.Mutation
-	(*Done)(nil),                   // 5: parley.control.v1.Done
+	(*CellHealth)(nil),             // 2: parley.control.v1.CellHealth
+	(*EdgeHealth)(nil),             // 3: parley.control.v1.EdgeHealth
+	(*UnservedWorkspace)(nil),      // 4: parley.control.v1.UnservedWorkspace
+	(*RemoveLostCellRequest)(nil),  // 5: parley.control.v1.RemoveLostCellRequest
+	(*RemoveLostCellResponse)(nil), // 6: parley.control.v1.RemoveLostCellResponse
+	(*LostWorkspace)(nil),          // 7: parley.control.v1.LostWorkspace
+	(*EndedMove)(nil),              // 8: parley.control.v1.EndedMove
+	(*SurvivingCopy)(nil),          // 9: parley.control.v1.SurvivingCopy
+	(*EtcdStatus)(nil),             // 10: parley.control.v1.EtcdStatus
+	(*Mutation)(nil),               // 11: parley.control.v1.Mutation
+	(*Done)(nil),                   // 12: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
-	4, // 0: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	5, // 1: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
+	3,  // 1: parley.control.v1.GetHealthResponse.edges:type_name -> parley.control.v1.EdgeHealth
+	10, // 2: parley.control.v1.GetHealthResponse.etcd:type_name -> parley.control.v1.EtcdStatus
+	4,  // 3: parley.control.v1.GetHealthResponse.unserved:type_name -> parley.control.v1.UnservedWorkspace
+	11, // 4: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	12, // 5: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 6: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 7: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 8: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -230,13 +888,14 @@ func file_parley_control_v1_health_proto_init() {
 		return
 	}
 	file_parley_control_v1_common_proto_init()
+	file_parley_control_v1_etcd_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_health_proto_rawDesc), len(file_parley_control_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,116 @@
+package controlplane
+
+import (
+	"context"
+	"time"
+
+	"parley/controlplane/state"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/migration"
+)
+
+// abortMovesOfLostCells aborts the moves that cannot finish because one of their cells is lost.
+func (l *leader) abortMovesOfLostCells() {
+	for cell, reason := range l.storeFaults() {
+		var moves []migration.Move
+		l.n.fsm.read(func(s *state.State) {
+			for _, m := range s.Moves {
+				if m.Undecided() && (m.From == cell || m.To == cell) {
+					moves = append(moves, m)
+				}
+			}
+		})
+		for _, m := range moves {
+			if err := l.abortMove(m, callerInfo{actor: m.Actor}, problem.Show(lostCellError(cell, reason))); err != nil {
+				l.n.log.Warn("failed to abort the move of a lost cell; retrying", "move", m.Number, "cell", cell, "err", err)
+			}
+		}
+	}
+}
+
+func (l *leader) abortMove(m migration.Move, who callerInfo, why string) error {
+	_, _, err := l.n.propose(state.AdvanceMove, who, migration.Advance{Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: why})
+	return err
+}
+
+// Order implements migration.World. It withholds the command to drop a copy while the workspace's
+// own cell is lost, because that copy may be the last. The protocol tolerates lost commands.
+func (w *moveEnv) Order(ctx context.Context, m migration.Move, cell string, o cellapi.MoveOrder) (cellapi.MoveState, error) {
+	if o.Step == "drop" {
+		var row state.Workspace
+		w.n.fsm.read(func(s *state.State) { row = s.Workspaces[m.Workspace] })
+		if row.State == state.WorkspaceActive && w.storeFault(row.Cell) != nil {
+			return cellapi.MoveState{}, problem.New(problem.Unavailable, "the copy is kept because cell %s has lost its data", row.Cell)
+		}
+	}
+	return w.MoveOrders.Order(ctx, m, cell, o)
+}
+
+// settleMove executes the steps that a move still needs in the cell that survives the removal of
+// lost. It aborts an undecided move first.
+func (l *leader) settleMove(ctx context.Context, m migration.Move, lost string, who callerInfo) error {
+	if m.Undecided() {
+		if err := l.abortMove(m, who, "cell "+lost+" is being removed as lost"); err != nil {
+			return err
+		}
+		m.Phase = migration.Aborted
+	}
+	survivor := m.From
+	if m.From == lost {
+		survivor = m.To
+	}
+	err := l.finishSteps(ctx, m, survivor)
+	if err == nil {
+		return nil
+	}
+	var row state.Workspace
+	l.n.fsm.read(func(s *state.State) { row = s.Workspaces[m.Workspace] })
+	_, reporting := l.loads()[topology.CellID(survivor)]
+	mustResume := row.State == state.WorkspaceActive && row.Cell == survivor && m.Phase != migration.Moved
+	if mustResume || reporting && l.storeFault(survivor) == nil {
+		return problem.New(problem.Unavailable, "cannot end move %d of workspace %s in cell %s: %s; try again when that cell is running, or remove it first if it is lost too",
+			m.Number, m.Slug, survivor, problem.Show(err))
+	}
+	l.n.log.Warn("failed to drop a copy in an unavailable cell; the copy remains", "move", m.Number, "cell", survivor, "err", err)
+	return nil
+}
+
+// settleRounds is the most commands that a decided move needs in one cell.
+const settleRounds = 3
+
+// finishSteps plans a decided move as if its other cell had confirmed everything, and sends the
+// remaining commands to survivor.
+func (l *leader) finishSteps(ctx context.Context, m migration.Move, survivor string) error {
+	l.mu.Lock()
+	orders := l.orders
+	l.mu.Unlock()
+	if orders == nil {
+		return problem.New(problem.Unavailable, "this node is not the leader")
+	}
+	k := migration.Known{Same: cellapi.CopyCompared{Done: true}}
+	reply, other := &k.New, &k.Old
+	if survivor == m.From {
+		reply, other = other, reply
+		if m.Phase == migration.Committed {
+			m.Phase = migration.Moved
+		}
+	}
+	other.Move = topology.Move(m.Number + 1) // a cell that has seen a later move needs no command
+	m.Drop = true
+	for range settleRounds {
+		do, _ := migration.Plan(m, k, time.Now())
+		if len(do) == 1 && do[0].Phase != "" {
+			return nil
+		}
+		if len(do) != 1 || do[0].Cell != survivor {
+			break
+		}
+		var err error
+		if *reply, err = orders.Order(ctx, m, survivor, do[0].Order); err != nil {
+			return err
+		}
+	}
+	return problem.New(problem.Conflict, "the workspace is in state %q there", reply.State)
+}

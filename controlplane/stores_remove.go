@@ -1,0 +1,129 @@
+package controlplane
+
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/migration"
+)
+
+// lostWorkspacesMax keeps a response below messageBytesMax.
+const lostWorkspacesMax = 10_000
+
+// RemoveLostCell implements ControlService.
+func (a *api) RemoveLostCell(ctx context.Context, r *connect.Request[controlv1.RemoveLostCellRequest]) (*connect.Response[controlv1.RemoveLostCellResponse], error) {
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	m := r.Msg.GetMutation()
+	if r.Msg.GetListId() == "" && !m.GetDryRun() {
+		return nil, problem.Field("list_id", "is required; a dry run returns it with the list of what is lost")
+	}
+	c, err := a.cell(r.Msg.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if err := a.checkEntrySupport(ctx, state.RemoveLostCell); err != nil {
+		return nil, err
+	}
+	reason, err := a.whyLost(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	var losses state.Losses
+	a.n.fsm.read(func(s *state.State) { losses = s.LossesOf(c.ID) })
+	body := state.RemoveLostCellBody{
+		ID: c.ID, Expected: m.GetExpectedVersion(), Losses: r.Msg.GetListId(), DeleteCopies: r.Msg.GetDeleteCopies(), Store: c.Store,
+	}
+	if body.Losses == "" { // a dry run that asks for the list
+		body.Losses, body.DeleteCopies = losses.ID(), true
+	}
+	if err := a.dryRun(state.RemoveLostCell, body); err != nil { // before other cells delete anything
+		return nil, err
+	}
+	out := lossesProto(losses)
+	out.Reason, out.Done = reason, &controlv1.Done{}
+	if m.GetDryRun() {
+		return connect.NewResponse(out), nil
+	}
+	for _, move := range losses.Moves {
+		if err := a.n.lead.settleMove(ctx, move, c.ID, callerInfo{actor: callerOf(ctx).actor, from: callerOf(ctx).from}); err != nil {
+			return nil, err
+		}
+	}
+	if out.Done, err = a.mutate(ctx, m, state.RemoveLostCell, body); err != nil {
+		return nil, err
+	}
+	a.n.lead.stores.update(func(probes map[string]cellProbe) { delete(probes, c.ID) })
+	return connect.NewResponse(out), nil
+}
+
+// whyLost returns the reason why a cell counts as lost, or an error if it shows any sign of serving.
+// It reads etcd and asks the cell itself, because a new leader has observed neither yet.
+func (a *api) whyLost(ctx context.Context, c state.Cell) (string, error) {
+	l := a.n.lead
+	region, err := a.region(c.Region)
+	if err != nil {
+		return "", err
+	}
+	_, etcdErr := l.refreshRegion(ctx, region)
+	load, reporting := l.loads()[topology.CellID(c.ID)]
+	if load.StoreFault != "" {
+		return load.StoreFault, nil
+	}
+	_, gateways, _, _ := l.liveEndpoints()
+	everyGateway := time.Duration(len(gateways[topology.CellID(c.ID)])+1) * commandTimeout
+	p := l.probeCells(ctx, []string{c.ID}, everyGateway)[c.ID]
+	switch {
+	case ctx.Err() != nil:
+		return "", ctx.Err()
+	case p.holdsNone():
+		return holdsNoneReason, nil
+	case p.err == nil || reporting:
+		return "", problem.New(problem.Conflict, "cell %s is running and has not lost its data; to take it out of service, run: parley cell drain %s", c.ID, c.ID)
+	case etcdErr != nil:
+		return "neither it nor the etcd of its region responds, so it may only be cut off from the control plane", nil
+	default:
+		return "it is not registered and does not respond", nil
+	}
+}
+
+// refreshRegion reads and records a region's current status.
+func (l *leader) refreshRegion(ctx context.Context, r state.Region) (live []*controlv1.EdgeHealth, err error) {
+	p, err := l.publisher(r)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = p.Close() }() // the request has finished
+	s, err := l.fetchRegionStatus(ctx, r, p)
+	if err != nil {
+		return nil, err
+	}
+	live = edgeHealth(s.edges, verdictHealthy)
+	l.observe(r.ID, s)
+	return live, nil
+}
+
+func lossesProto(l state.Losses) *controlv1.RemoveLostCellResponse {
+	out := &controlv1.RemoveLostCellResponse{ListId: l.ID(), WorkspaceCount: count32(l.Workspaces)}
+	for _, w := range l.Workspaces[:min(len(l.Workspaces), lostWorkspacesMax)] {
+		out.Workspaces = append(out.Workspaces, &controlv1.LostWorkspace{Id: w.ID, Slug: w.Slug, Name: w.Name, State: w.State})
+	}
+	for _, m := range l.Moves {
+		out.Moves = append(out.Moves, &controlv1.EndedMove{Number: m.Number, Slug: m.Slug, From: m.From, To: m.To, Phase: string(m.Phase)})
+	}
+	for _, c := range l.Copies {
+		surviving := &controlv1.SurvivingCopy{Workspace: c.Move.Workspace, Slug: c.Move.Slug, Cell: c.Cell, Move: c.Move.Number}
+		if c.Move.Phase == migration.Committed || c.Move.Phase == migration.Moved {
+			surviving.CompleteUs = c.Move.Switched
+		}
+		out.Copies = append(out.Copies, surviving)
+	}
+	return out
+}
