@@ -204,7 +204,7 @@ func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onG
 		if err := s.handleEvent(ctx, Event{Envelope: e, Raw: raw}, resumed); err != nil {
 			return received, err
 		}
-		received = true
+		received = received || e.Type != chat.TypeError // a refused socket must not reset the backoff
 	}
 }
 

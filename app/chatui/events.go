@@ -7,6 +7,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"parley/client"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -23,6 +24,10 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 			m.current.thread.marked = ""
 		}
 		return m.fetchUnread()
+	case chat.TypeError:
+		if reason := outageReason(e); reason != "" {
+			m.status = reason
+		}
 	case chat.TypeMessage:
 		var v chat.MessageEvent
 		if json.Unmarshal(e.Raw, &v) == nil {
@@ -61,6 +66,15 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		return m.fetchUnread()
 	}
 	return nil
+}
+
+// outageReason returns the reason if e reports that the workspace is unavailable, and otherwise "".
+func outageReason(e client.Event) string {
+	var v chat.ErrorEvent
+	if e.Type != chat.TypeError || json.Unmarshal(e.Raw, &v) != nil || v.ID != "" || e.ChannelID != "" || v.Kind != string(problem.Unavailable) {
+		return ""
+	}
+	return oneLine(v.Detail)
 }
 
 // usersLoadedMsg reports a completed user lookup. It may carry an event that was waiting for the

@@ -2,6 +2,7 @@ package chatui
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -76,6 +77,7 @@ type plain struct {
 
 	noTransfers bool
 	transferErr error     // the last failed upload or download; accessed only by postLines
+	outage      string    // the reason that was printed for the current outage
 	lastExpiry  time.Time // when the last notice about expired messages was printed
 
 	mu  sync.Mutex
@@ -105,6 +107,10 @@ func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer
 
 // formatEvent converts an event to an output line. It returns false if there is nothing to print.
 func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
+	if reason := outageReason(e); reason != p.outage && (reason != "" || e.Type == chat.TypeHello) {
+		p.outage = reason
+		return line{Text: cmp.Or(reason, "the workspace is available again")}, true
+	}
 	if e.ChannelID != p.channel.ID {
 		return line{}, false
 	}

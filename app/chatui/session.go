@@ -84,9 +84,12 @@ func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Ch
 	t := time.NewTimer(connectTimeout)
 	defer t.Stop()
 	select {
-	case _, ok := <-s.stream.Events(): // the hello
+	case e, ok := <-s.stream.Events(): // the hello
 		if !ok {
 			return nil, ch, ctx.Err() // g.Wait returns the cause
+		}
+		if reason := outageReason(e); reason != "" {
+			return nil, ch, problem.New(problem.Unavailable, "%s", reason)
 		}
 		return s, ch, nil
 	case <-t.C:
