@@ -26,6 +26,9 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	if err := a.checkPace(pace); err != nil {
 		return nil, err
 	}
+	if err := a.checkReconciled(); err != nil {
+		return nil, err
+	}
 	row, err := a.workspace(r.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err

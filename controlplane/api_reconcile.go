@@ -2,14 +2,104 @@ package controlplane
 
 import (
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
 
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
-	"parley/internal/problem"
+)
+
+const (
+	operatorReconcileReason = "an operator's request"
+	// reconcileWaitPolls is how long an RPC waits for a reconciliation, in multiples of GatherEvery.
+	// The default of 12 s covers the rollback of a cutover.
+	reconcileWaitPolls = 12
+	// previewTimeout leaves time for the response within a client's timeout.
+	previewTimeout = 15 * time.Second
 )
 
 // Reconcile implements ControlService.
-func (a *api) Reconcile(context.Context, *connect.Request[controlv1.ReconcileRequest]) (*connect.Response[controlv1.ReconcileResponse], error) {
-	return nil, problem.New(problem.Unsupported, "not implemented")
+func (a *api) Reconcile(ctx context.Context, r *connect.Request[controlv1.ReconcileRequest]) (*connect.Response[controlv1.ReconcileResponse], error) {
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	out := &controlv1.ReconcileResponse{}
+	var err error
+	switch m := r.Msg.GetMutation(); {
+	case r.Msg.GetStatusOnly():
+		a.n.fsm.read(func(s *state.State) { out.Reconciliation = reconciliationProto(s.Restore) })
+	case m.GetDryRun():
+		out.Done = &controlv1.Done{}
+		out.Reconciliation, err = a.previewReconciliation(ctx)
+	default:
+		if err := a.checkEntrySupport(ctx, state.Reconcile); err != nil {
+			return nil, err
+		}
+		if out.Done, err = a.mutate(ctx, m, state.BeginReconcile, state.ReconcileBody{Reason: operatorReconcileReason}); err == nil {
+			out.Reconciliation = a.awaitReconciliation(ctx)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(out), nil
+}
+
+// previewReconciliation reports the first round of a reconciliation without changing anything.
+func (a *api) previewReconciliation(ctx context.Context) (*controlv1.Reconciliation, error) {
+	s := a.n.cloneState()
+	if !s.Reconciling() {
+		s.BeginReconciliation(a.n.deps.Now().UnixMicro(), operatorReconcileReason)
+	}
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	v, err := a.n.lead.survey(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	p := planCorrections(v, true, a.n.deps.Now())
+	return reconciliationProto(s.Restore.Preview(p.Corrections)), nil
+}
+
+// awaitReconciliation waits a limited time for the reconciliation to finish, and returns its report.
+func (a *api) awaitReconciliation(ctx context.Context) (out *controlv1.Reconciliation) {
+	ctx, cancel := context.WithTimeout(ctx, reconcileWaitPolls*a.n.cfg.GatherEvery)
+	defer cancel()
+	for {
+		changed := a.n.fsm.nextChange()
+		a.n.fsm.read(func(s *state.State) { out = reconciliationProto(s.Restore) })
+		if out.GetFinishedUs() != 0 {
+			return out
+		}
+		select {
+		case <-changed:
+		case <-a.stopping:
+			return out
+		case <-ctx.Done():
+			return out
+		}
+	}
+}
+
+// checkReconciled returns an error while a reconciliation is pending.
+func (a *api) checkReconciled() (err error) {
+	a.n.fsm.read(func(s *state.State) { err = s.CheckReconciled() })
+	return err
+}
+
+func reconciliationProto(r *state.Restore) *controlv1.Reconciliation {
+	if r == nil {
+		return nil
+	}
+	return &controlv1.Reconciliation{
+		Reason: r.Reason, StartedUs: r.Started, FinishedUs: r.Finished, Waiting: r.Waiting, Findings: findingsProto(r.Findings), Omitted: int64(r.Omitted),
+	}
+}
+
+func findingsProto(findings []state.Finding) (out []*controlv1.ReconcileFinding) {
+	for _, f := range findings {
+		out = append(out, &controlv1.ReconcileFinding{Object: f.Object, Detail: f.Detail, Action: f.Action})
+	}
+	return out
 }

@@ -59,7 +59,8 @@ func (n *Node) exportState() (s *state.State) {
 // snapshotBytesMax limits the size of an uploaded snapshot. A million workspaces take about 400 MB.
 const snapshotBytesMax = 2 << 30
 
-// RestoreSnapshot replaces the state of all nodes with an uploaded snapshot.
+// RestoreSnapshot replaces the state of all nodes with an uploaded snapshot, and waits briefly for
+// the reconciliation with the cells.
 func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[controlv1.RestoreSnapshotRequest]) (*connect.Response[controlv1.RestoreSnapshotResponse], error) {
 	s, err := snapshotFrom(from) // validate before replicating
 	if err != nil {
@@ -68,21 +69,27 @@ func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[co
 	if err := a.admit(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.completeKeys(ctx, s); err != nil {
+	if err := a.checkEntrySupport(ctx, state.Reconcile); err != nil {
 		return nil, err
 	}
-	if err := a.n.restore(s); err != nil {
+	var report *controlv1.RestoreReport
+	err = a.n.replaceState(func(now *state.State) (*state.State, error) {
+		report, err = a.prepareRestore(ctx, s, now)
+		return s, err
+	})
+	if err != nil {
 		return nil, err
 	}
 	audit, index, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.snapshot_restore"})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&controlv1.RestoreSnapshotResponse{Done: &controlv1.Done{AuditId: audit, Index: index}}), nil
+	report.Reconciliation = a.awaitReconciliation(ctx)
+	return connect.NewResponse(&controlv1.RestoreSnapshotResponse{Done: &controlv1.Done{AuditId: audit, Index: index}, Report: report}), nil
 }
 
 // CompareSnapshot reports what restoring an uploaded snapshot would change.
-func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[controlv1.CompareSnapshotRequest]) (*connect.Response[controlv1.CompareSnapshotResponse], error) {
+func (a *api) CompareSnapshot(ctx context.Context, from *connect.ClientStream[controlv1.CompareSnapshotRequest]) (*connect.Response[controlv1.CompareSnapshotResponse], error) {
 	then, err := snapshotFrom(from)
 	if err == nil {
 		err = a.n.linearizable()
@@ -91,44 +98,61 @@ func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[cont
 		return nil, err
 	}
 	out := &controlv1.CompareSnapshotResponse{Index: then.Index}
-	if n := len(then.Audits); n > 0 { // the last audit record is that of the save itself
+	if n := len(then.Audits); n > 0 { // the time of the save, or for a scheduled snapshot of the last change
 		out.AtUs = then.Audits[n-1].At
 	}
-	a.n.fsm.read(func(now *state.State) {
-		for _, d := range now.Compare(then) {
-			out.Differences = append(out.Differences, &controlv1.SnapshotDifference{
-				Kind: d.Kind, Now: int64(d.Now), Then: int64(d.Then),
-				Forgotten: int64(d.Forgotten.Count), Returning: int64(d.Returning.Count), Reverted: int64(d.Reverted.Count),
-				ForgottenNames: d.Forgotten.First, ReturningNames: d.Returning.First, RevertedNames: d.Reverted.First,
-			})
-		}
-	})
+	now := a.n.cloneState()
+	if out.Report, err = a.prepareRestore(ctx, then, now); err != nil {
+		return nil, err
+	}
+	for _, d := range now.Compare(then) {
+		out.Differences = append(out.Differences, &controlv1.SnapshotDifference{
+			Kind: d.Kind, Now: int64(d.Now), Then: int64(d.Then),
+			Forgotten: int64(d.Forgotten.Count), Returning: int64(d.Returning.Count), Reverted: int64(d.Reverted.Count),
+			ForgottenNames: d.Forgotten.First, ReturningNames: d.Returning.First, RevertedNames: d.Reverted.First,
+		})
+	}
 	return connect.NewResponse(out), nil
 }
 
-// completeKeys copies this cluster's private signing keys into s, because snapshots omit them. It
-// adds a new key if none can sign.
-func (a *api) completeKeys(ctx context.Context, s *state.State) error {
-	a.n.fsm.read(func(now *state.State) { s.TakeSeeds(now) })
-	now, publicOnly, signs := a.n.deps.Now(), false, false
-	for _, k := range s.Keys {
-		publicOnly = publicOnly || len(k.Seed) == 0
-		signs = signs || k.Signs(now.UnixMicro())
+// prepareRestore turns the snapshot s into the state that replaces now. Snapshots omit the private
+// signing keys, so it adds a new key if none can sign.
+func (a *api) prepareRestore(ctx context.Context, s, now *state.State) (*controlv1.RestoreReport, error) {
+	s.AdoptCluster(now)
+	if s.ClusterID() != now.ClusterID() && now.ClusterID() != "" && len(now.Regions) > 0 {
+		return nil, problem.New(problem.Conflict, "the snapshot is from cluster %s, but this control plane runs cluster %s; restore it into a control plane that has no regions",
+			s.ClusterID(), now.ClusterID())
 	}
-	if publicOnly { // older builds reject keys without a seed
-		if err := a.checkEntrySupport(ctx, state.LimitToken); err != nil {
-			return err
+	at := a.n.deps.Now()
+	known, findings := s.PrepareRestore(now, callerOf(ctx).token, at.UnixMicro())
+	if _, signs := s.Key(at.UnixMicro()); !signs {
+		k, err := newSigningKey(at)
+		if err != nil {
+			return nil, err
 		}
+		s.Keys[k.KID] = k
 	}
-	if signs {
-		return nil
+	return &controlv1.RestoreReport{RevocationsKnown: known, Findings: findingsProto(findings)}, nil
+}
+
+func (n *Node) cloneState() (s *state.State) {
+	n.fsm.read(func(now *state.State) { s = now.Clone() })
+	return s
+}
+
+// replaceState installs the state that next derives from a copy of the current one. Proposals wait
+// meanwhile, so that no acknowledged change is overlooked.
+func (n *Node) replaceState(next func(now *state.State) (*state.State, error)) error {
+	n.proposing.Lock()
+	defer n.proposing.Unlock()
+	if err := n.await(n.raft.Barrier(proposeTimeout)); err != nil {
+		return errNotLeader(err)
 	}
-	k, err := newSigningKey(now)
+	s, err := next(n.cloneState())
 	if err != nil {
 		return err
 	}
-	s.Keys[k.KID] = k
-	return nil
+	return n.restore(s)
 }
 
 // snapshotChunk is a message that carries part of a snapshot.
@@ -187,15 +211,14 @@ func removeRestoreFiles(dir string) error {
 	return err
 }
 
-// restoreIndexGap is the distance from the end of the log to the index of a restored state. Entries
-// proposed before Raft installs the snapshot must fit in the gap.
-const restoreIndexGap = 1 << 16
+const restoreIndexGap = state.RestoreIndexGap
 
 // markRestored prepares a recovered state for installation after a log that ends at lastIndex. It
 // skips the index ahead and makes the next leader reconcile with the cells.
 func markRestored(s *state.State, lastIndex uint64, now time.Time) {
 	s.BeginReconciliation(now.UnixMicro(), "a recovery from lost quorum")
 	s.Index = max(s.Index, lastIndex) + restoreIndexGap
+	s.Restore.CompleteFrom = s.Index
 }
 
 // restore installs s on all nodes, at an index higher than any used by this cluster or by the

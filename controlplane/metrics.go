@@ -67,6 +67,10 @@ func (n *Node) register(r *prometheus.Registry) error {
 			members := n.members()
 			return float64(len(members) - len(members.voters()))
 		}),
+		gauge("reconciling", "1 while a reconciliation with the cells is pending, otherwise 0.", func() (v float64) {
+			n.fsm.read(func(s *state.State) { v = boolToFloat(s.Reconciling()) })
+			return v
+		}),
 		gauge("term", "Current Raft term.", func() float64 { return float64(n.raft.CurrentTerm()) }),
 		gauge("commit_index", "Index of the last committed Raft entry.", func() float64 { return float64(n.raft.CommitIndex()) }),
 		gauge("applied_index", "Index of the last Raft entry applied to the state machine.", func() float64 { return float64(n.raft.AppliedIndex()) }),

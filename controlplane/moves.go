@@ -52,18 +52,26 @@ type moveEnv struct {
 	*MoveOrders
 }
 
-// Moves implements migration.World.
+// Moves implements migration.World. During a reconciliation there are none, because their records
+// may be stale.
 func (w *moveEnv) Moves(do func(all map[uint64]migration.Move)) (changed <-chan struct{}) {
 	changed = w.n.fsm.nextChange()
-	w.n.fsm.read(func(s *state.State) { do(s.Moves) })
+	w.n.fsm.read(func(s *state.State) { do(drivenMoves(s)) })
 	return changed
 }
 
 // Move implements migration.World.
 func (w *moveEnv) Move(number uint64) (m migration.Move, known bool, changed <-chan struct{}) {
 	changed = w.n.fsm.nextChange()
-	w.n.fsm.read(func(s *state.State) { m, known = s.Moves[number] })
+	w.n.fsm.read(func(s *state.State) { m, known = drivenMoves(s)[number] })
 	return m, known, changed
+}
+
+func drivenMoves(s *state.State) map[uint64]migration.Move {
+	if s.Reconciling() {
+		return nil
+	}
+	return s.Moves
 }
 
 // Record implements migration.World. The audit log attributes a move's outcome to the actor who

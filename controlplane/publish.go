@@ -96,6 +96,8 @@ func (l *leader) publishTo(ctx context.Context, r state.Region, cluster string) 
 		refused = errors.Is(err, regions.ErrOtherCluster)
 		switch {
 		case ctx.Err() != nil, refused && wasRefused:
+		case errors.Is(err, errReconciling):
+			continue
 		case refused:
 			log.Error("the region's etcd belongs to another Parley cluster; not publishing to it", "cluster", cluster, "err", err)
 		default:
@@ -205,6 +207,9 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 		return err
 	}
 	l.inherit(cells, edges)
+	if err := l.publishWhileReconciling(ctx, r, p); err != nil {
+		return err
+	}
 	foreign := make(chan []topology.WorkspaceID)
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -212,6 +217,9 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	defer stop(nil)
 	watch.Go(func() { stop(p.Foreign(ctx, foreign)) })
 	snap, seen := l.snapshot()
+	if err := l.checkNoReconciliationSince(snap.Index); err != nil {
+		return err
+	}
 	full, cancel := context.WithTimeout(ctx, syncTimeout)
 	report, err := p.Sync(full, snap)
 	cancel()
@@ -237,6 +245,9 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 		}
 		out = append(out, l.routesOf(repair)...)
 		repair = nil
+		if err := l.checkNoReconciliationSince(at); err != nil {
+			return err
+		}
 		if len(out) > 0 {
 			one, cancel := context.WithTimeout(ctx, etcdTimeout)
 			err := p.Apply(one, index, out...)

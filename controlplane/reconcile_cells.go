@@ -125,7 +125,7 @@ func (a *api) GetCellContents(ctx context.Context, r *connect.Request[controlv1.
 func (a *api) cellContents(ctx context.Context, id string) (*controlv1.GetCellContentsResponse, error) {
 	err := a.n.linearizable()
 	if err == nil {
-		a.n.fsm.read(func(s *state.State) { err = s.CheckReconciled() })
+		err = a.checkReconciled()
 	}
 	if err == nil {
 		_, err = a.n.lead.cellClient()

@@ -162,6 +162,9 @@ func (k *Known) recordTarget(m Move, state cellapi.MoveState, now time.Time) {
 	}
 	if state.Compared != nil {
 		k.Same = *state.Compared
+		if state.State == "" { // the source cell's copy may be the only one
+			k.Same.Differs = "cell " + m.To + " no longer has the workspace, so cell " + m.From + " keeps its copy"
+		}
 	}
 	k.New.Copy, k.New.Compared = nil, nil // the pointers would make equal responses compare unequal
 }

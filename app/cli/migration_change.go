@@ -3,13 +3,16 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/listing"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
 
 // migrationMutator applies a change to migration n.
@@ -60,15 +63,57 @@ func migrationSwitch() *cobra.Command {
 }
 
 func migrationFinalize() *cobra.Command {
-	return migrationChange("finalize NUMBER", "Delete the source cell's copy of a moved workspace", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
+	var timeout time.Duration
+	cmd := migrationChange("finalize NUMBER", "Delete the source cell's copy of a moved workspace", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		r, err := c.FinalizeMigration(ctx, connect.NewRequest(&controlv1.FinalizeMigrationRequest{Number: n, Mutation: m}))
 		if err != nil {
 			return err
 		}
 		move := r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cell %s will delete its copy of workspace %s", move.GetFrom(), move.GetSlug()))
-		return show(cmd, r.Msg, migrationTable(move))
+		printChange(cmd, r.Msg.GetDone(), describeFinalize(ctx, c, move))
+		if !m.GetDryRun() && timeout > 0 {
+			if r.Msg.Migration, err = awaitFinished(ctx, c, move, timeout); err != nil {
+				return err
+			}
+		}
+		return show(cmd, r.Msg, migrationTable(r.Msg.GetMigration()))
 	})
+	cmd.Flags().DurationVar(&timeout, "wait", time.Minute, "how long to wait for the cells to compare and delete the copy; 0 does not wait")
+	return cmd
+}
+
+// describeFinalize says what finalizing a move deletes. A later move into the source cell has
+// already replaced the copy that this one left there.
+func describeFinalize(ctx context.Context, c controlv1connect.ControlServiceClient, move *controlv1.Migration) string {
+	moves, _ := listing.Migrations(ctx, c, move.GetWorkspace()) // without them, the general message is still true
+	for _, later := range moves {
+		if later.GetNumber() > move.GetNumber() && later.GetTo() == move.GetFrom() && (later.GetPhase() == "moved" || later.GetPhase() == "finished") {
+			return fmt.Sprintf("move %d is finalized and nothing is deleted: move %d brought workspace %s back to cell %s and replaced the old copy",
+				move.GetNumber(), later.GetNumber(), move.GetSlug(), move.GetFrom())
+		}
+	}
+	return fmt.Sprintf("cell %s will delete the old copy of workspace %s that move %d left there", move.GetFrom(), move.GetSlug(), move.GetNumber())
+}
+
+// awaitFinished waits until the source cell has deleted its copy.
+func awaitFinished(ctx context.Context, c controlv1connect.ControlServiceClient, move *controlv1.Migration, timeout time.Duration) (*controlv1.Migration, error) {
+	const pollInterval = 100 * time.Millisecond
+	for deadline := time.Now().Add(timeout); move.GetPhase() != "finished"; {
+		if move.GetTrouble() != "" {
+			return nil, problem.New(problem.Conflict, "cell %s has not deleted its copy: %s", move.GetFrom(), move.GetTrouble())
+		}
+		if time.Now().After(deadline) {
+			return nil, problem.New(problem.Unavailable, "cell %s has not deleted its copy after %s: cells %s and %s are still comparing their copies, or one of them is down; "+
+				"the deletion stays requested, see parley status", move.GetFrom(), timeout, move.GetFrom(), move.GetTo())
+		}
+		if err := sleep.For(ctx, pollInterval); err != nil {
+			return nil, err
+		}
+		if now, err := getMigration(ctx, c, move.GetNumber()); err == nil { // keep polling through a leader change
+			move = now
+		}
+	}
+	return move, nil
 }
 
 func migrationTune(use, short, msg string, paused bool) *cobra.Command {

@@ -43,7 +43,7 @@ func raftCommand() *cobra.Command {
 		return show(cmd, r.Msg, table{})
 	})
 	return group("raft", "Manage the control plane's Raft cluster", peers, raftAddPeer(), raftRemovePeer(), raftRecover(), transfer,
-		group("snapshot", "Save and restore control plane snapshots", snapshotSave(), snapshotRestore()))
+		raftReconcile(), group("snapshot", "Save and restore control plane snapshots", snapshotSave(), snapshotRestore()))
 }
 
 const healthHelp = "Health values:\n\n" +

@@ -56,14 +56,16 @@ func snapshotSave() *cobra.Command {
 func snapshotRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the control plane state from a snapshot", Args: exactArgs("FILE"),
-		Long: "Restore the control plane state from a snapshot, discarding all changes made since it was saved. Use\n" +
-			"--dry-run to list the objects that would be removed, restored or reverted.",
+		Long: "Restore the control plane state from a snapshot, and reconcile it with the cells. Workspaces stay\n" +
+			"where the cells have them, and users stay connected. Other changes since the snapshot are discarded.\n" +
+			"Use --dry-run to list the objects that would be removed, restored or reverted, and the revocations\n" +
+			"that would be undone.",
 	}
-	sure := cmd.Flags().Bool("yes", false, "confirm that all changes since the snapshot will be lost")
+	sure := cmd.Flags().Bool("yes", false, "confirm that changes since the snapshot will be lost")
 	dry := cmd.Flags().Bool("dry-run", false, "list the objects that would be removed, restored or reverted")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if !*sure && !*dry {
-			return usage("restoring discards all changes since the snapshot; use --dry-run to preview or --yes to confirm")
+			return usage("restoring discards changes since the snapshot; use --dry-run to preview or --yes to confirm")
 		}
 		f, err := os.Open(args[0])
 		if err != nil {
@@ -82,6 +84,11 @@ func snapshotRestore() *cobra.Command {
 			return err
 		}
 		printChange(cmd, r.Msg.GetDone(), "snapshot restored")
+		report := r.Msg.GetReport()
+		printFindings(cmd, report.GetFindings())
+		if rec := report.GetReconciliation(); rec != nil { // an older control plane does not reconcile
+			printReconciliation(cmd, rec)
+		}
 		return show(cmd, r.Msg, table{})
 	})
 	return cmd
@@ -101,6 +108,7 @@ func compareSnapshot(cmd *cobra.Command, c controlv1connect.ControlServiceClient
 		return err
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "dry run: the control plane would be restored to its state at %s\n", formatTime(r.Msg.GetAtUs()))
+	printFindings(cmd, r.Msg.GetReport().GetFindings())
 	t := table{head: []string{"KIND", "CURRENT", "SNAPSHOT", "REMOVED", "RESTORED", "REVERTED"}}
 	for _, d := range r.Msg.GetDifferences() {
 		t.add(strings.ReplaceAll(d.GetKind(), "_", " "), strconv.FormatInt(d.GetNow(), 10), strconv.FormatInt(d.GetThen(), 10),

@@ -35,6 +35,8 @@ type Restore struct {
 	// Revoked lists the operator tokens and signing keys that earlier restores kept revoked. A
 	// restore replaces the audit log, which is the only other record of them.
 	Revoked []string `json:"revoked,omitempty"`
+	// CompleteFrom is the Raft index before which revocations may have been lost.
+	CompleteFrom uint64 `json:"complete_from,omitempty"`
 
 	Waiting  []string  `json:"waiting,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
@@ -72,16 +74,29 @@ func (s *State) CheckReconciled() error {
 }
 
 // BeginReconciliation marks the state as possibly stale, at a Unix time in microseconds. reason
-// completes the phrase "reconciling after".
+// completes the phrase "reconciling after". It ends the records of undecided moves, whose outcome
+// only the cells know.
 func (s *State) BeginReconciliation(at int64, reason string) {
 	r := &Restore{Reason: reason, Started: at, KeysIndex: s.Index}
 	if s.Restore != nil {
-		r.Started, r.Revoked = max(at, s.Restore.Started+1), s.Restore.Revoked
+		r.Started, r.Revoked, r.CompleteFrom = max(at, s.Restore.Started+1), s.Restore.Revoked, s.Restore.CompleteFrom
 	}
 	for _, c := range Sorted(s.Cells, "", len(s.Cells)) {
 		r.Cells = append(r.Cells, c.ID)
 	}
+	for _, m := range Sorted(s.Moves, 0, len(s.Moves)) {
+		if !m.Undecided() {
+			continue
+		}
+		r.report(Finding{
+			"workspace " + m.Slug, fmt.Sprintf("move %d to cell %s was recorded as in progress and is not resumed", m.Number, m.To),
+			"unless it is now in that cell, run: parley workspace move " + m.Slug + " --to " + m.To,
+		})
+		m.Phase, m.Why, m.Decided, m.Ended, m.Paused = migration.Stayed, "interrupted by "+reason, at, at, false
+		s.Moves[m.Number] = m
+	}
 	s.Restore = r
+	s.buildIndexes()
 }
 
 // ReconcileBody is the body of BeginReconcile.
@@ -106,6 +121,19 @@ type Corrections struct {
 	Findings []Finding `json:"findings,omitempty"`
 	Waiting  []string  `json:"waiting,omitempty"` // replaces the previous list
 	Finish   bool      `json:"finish,omitempty"`
+}
+
+// Edits reports whether the corrections change any object.
+func (c Corrections) Edits() bool {
+	return len(c.Cells)+len(c.Keys)+len(c.DropKeys)+len(c.Owners)+len(c.Deleted)+len(c.Moves) > 0
+}
+
+// Preview returns the report as it would be after the corrections.
+func (r *Restore) Preview(c Corrections) *Restore {
+	out := *r
+	out.Waiting, out.Findings = c.Waiting, slices.Clip(r.Findings)
+	out.report(c.Findings...)
+	return &out
 }
 
 // Owner states which cell serves a workspace.
@@ -153,10 +181,8 @@ func reconcile(s *State, index uint64, at int64, c Corrections) (string, error) 
 	if !s.Reconciling() || s.Restore.Started != c.Started {
 		return "", problem.New(problem.Conflict, "the reconciliation has finished or was replaced by another")
 	}
-	r := *s.Restore
-	r.Regions, r.Waiting, r.KeysIndex = union(r.Regions, c.Regions), c.Waiting, max(r.KeysIndex, c.KeysIndex)
-	r.Findings = slices.Clip(r.Findings)
-	r.report(c.Findings...)
+	r := s.Restore.Preview(c)
+	r.Regions, r.KeysIndex = union(r.Regions, c.Regions), max(r.KeysIndex, c.KeysIndex)
 	for _, cell := range c.Cells {
 		s.adoptCell(cell, index, at)
 	}
@@ -184,7 +210,7 @@ func reconcile(s *State, index uint64, at int64, c Corrections) (string, error) 
 	if c.Finish {
 		r.Finished, r.FinishedIndex, r.Regions, r.Cells = at, index, nil, nil
 	}
-	s.Restore = &r
+	s.Restore = r
 	s.buildIndexes()
 	return fmt.Sprintf("%d cells, %d workspaces, %d deletions, %d moves, %d signing keys", len(c.Cells), len(c.Owners), len(c.Deleted), len(c.Moves), len(c.Keys)+len(c.DropKeys)), nil
 }
@@ -253,7 +279,7 @@ func (s *State) setOwner(o Owner, index uint64, at int64) (findings []Finding) {
 		if w.Slug != o.Slug {
 			findings = append(findings, Finding{
 				"workspace " + w.Slug, "its slug " + o.Slug + " is not available, so it is listed under this one; its users are not affected",
-				"check which workspace should have the slug: parley workspace get " + o.Slug,
+				"check which workspace should have the slug: parley workspace show " + o.Slug,
 			})
 		}
 	}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/problem"
+)
+
+func raftReconcile() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "reconcile", Short: "Correct the control plane's records from what the cells store", Args: exactArgs(),
+		Long: "Ask every cell which workspaces it stores, and correct the control plane's records: the highest epoch\n" +
+			"wins, and unknown workspaces and cells are adopted. Moves in progress are rolled back unless they are\n" +
+			"committed. A snapshot restore does this by itself.\n\n" +
+			"Until every cell has responded, workspaces cannot be created, moved or deleted, and the command exits\n" +
+			"with code 1. The reconciliation continues in the background.",
+		Example: "  parley raft reconcile --dry-run\n  parley raft reconcile\n  parley raft reconcile --status",
+	}
+	request := &controlv1.ReconcileRequest{Mutation: &controlv1.Mutation{}}
+	cmd.Flags().BoolVar(&request.Mutation.DryRun, "dry-run", false, "list the corrections without applying them")
+	cmd.Flags().BoolVar(&request.StatusOnly, "status", false, "show the pending or most recent reconciliation without starting one")
+	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+		r, err := c.Reconcile(cmd.Context(), connect.NewRequest(request))
+		if connect.CodeOf(err) == connect.CodeUnimplemented {
+			return problem.New(problem.Unsupported, "the control plane leader's version does not support reconciliation; upgrade it first")
+		}
+		if err != nil {
+			return err
+		}
+		rec := r.Msg.GetReconciliation()
+		pending := rec != nil && rec.GetFinishedUs() == 0
+		switch {
+		case rec == nil:
+			fmt.Fprintln(cmd.ErrOrStderr(), "no reconciliation has run")
+		case request.GetMutation().GetDryRun() && !request.GetStatusOnly():
+			pending = len(rec.GetWaiting()) > 0
+			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: %d findings, nothing was changed\n", int64(len(rec.GetFindings()))+rec.GetOmitted())
+			printReconciliationDetails(cmd, rec)
+		default:
+			printReconciliation(cmd, rec)
+		}
+		if err := show(cmd, r.Msg, table{}); err != nil || !pending {
+			return err
+		}
+		return unhealthyError("the reconciliation is not complete")
+	})
+	return cmd
+}
+
+// printReconciliation prints the report of a finished or pending reconciliation.
+func printReconciliation(cmd *cobra.Command, r *controlv1.Reconciliation) {
+	if r.GetFinishedUs() != 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "reconciled with the cells at %s, after %s: %d findings\n", formatTime(r.GetFinishedUs()), r.GetReason(), int64(len(r.GetFindings()))+r.GetOmitted())
+	} else {
+		fmt.Fprintf(cmd.ErrOrStderr(), "still reconciling with the cells, since %s; workspaces cannot be created, moved or deleted until then; to check, run: %s\n",
+			formatTime(r.GetStartedUs()), withProgramName(cmd, "parley raft reconcile --status"))
+	}
+	printReconciliationDetails(cmd, r)
+}
+
+func printReconciliationDetails(cmd *cobra.Command, r *controlv1.Reconciliation) {
+	printFindings(cmd, r.GetFindings())
+	if r.GetOmitted() > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "  and %d more\n", r.GetOmitted())
+	}
+	for _, what := range r.GetWaiting() {
+		fmt.Fprintln(cmd.ErrOrStderr(), "waiting for "+what)
+	}
+	if len(r.GetWaiting()) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "if a cell no longer exists, run: %s\n", withProgramName(cmd, "parley cell remove-lost CELL"))
+	}
+}
+
+func printFindings(cmd *cobra.Command, findings []*controlv1.ReconcileFinding) {
+	for _, f := range findings {
+		fmt.Fprintf(cmd.ErrOrStderr(), "  %s: %s\n", f.GetObject(), f.GetDetail())
+		if f.GetAction() != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "    to do: %s\n", withProgramName(cmd, f.GetAction()))
+		}
+	}
+}

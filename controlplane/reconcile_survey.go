@@ -1,0 +1,246 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"parley/controlplane/state"
+	"parley/internal/pki"
+	"parley/internal/token"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/regions"
+)
+
+// survey is what the regions' etcd and the cells report in one round of a reconciliation.
+type survey struct {
+	state *state.State
+	web   *http.Client
+
+	registries map[string]*registryContents // by region, if it was read
+	routes     map[string]topology.Route    // by workspace: the published route with the highest epoch
+	gateways   map[topology.CellID][]regions.Gateway
+	regionOf   map[string]string // by cell: where its gateways run
+	adopt      []string          // cells that the state lacks
+
+	responded map[string]bool                       // see migration.Evidence
+	rows      map[string]map[string]cellapi.Holding // by workspace and cell
+	highest   uint64                                // the highest Raft index or move number in use
+	waiting   []string
+}
+
+// registryContents is what one region's etcd stores.
+type registryContents struct {
+	index    uint64
+	complete bool
+	cells    []regions.Cell
+	edges    []regions.Edge
+	routes   map[topology.WorkspaceID]topology.Route
+
+	live       []regions.Gateway
+	keys       []token.Key
+	unverified []string // IDs of the keys without a valid signature
+}
+
+// counterMax is the highest plausible Raft index. Skipping past a corrupt counter would exhaust the
+// range that cells can store.
+const counterMax = 1 << 53
+
+// survey reads the regions and then the cells. Those that do not respond are listed as waiting.
+func (l *leader) survey(ctx context.Context, s *state.State) (*survey, error) {
+	web, err := l.cellClient()
+	if err != nil {
+		return nil, err
+	}
+	v := &survey{
+		state: s, web: web, registries: map[string]*registryContents{}, routes: map[string]topology.Route{},
+		regionOf: map[string]string{}, responded: map[string]bool{}, rows: map[string]map[string]cellapi.Holding{},
+	}
+	all := state.Sorted(s.Regions, "", len(s.Regions))
+	contents, errs := inParallel(all, func(r state.Region) (*registryContents, error) { return l.readRegion(ctx, r) })
+	for i, r := range all {
+		if errs[i] == nil {
+			v.addRegistry(r.ID, contents[i])
+		} else if slices.ContainsFunc(slices.Collect(maps.Values(s.Cells)), func(c state.Cell) bool { return c.Region == r.ID }) {
+			v.waiting = append(v.waiting, fmt.Sprintf("region %s (%s; if its members have changed, run: parley region update %s --etcd ENDPOINTS)", r.ID, causeText(errs[i]), r.ID))
+		}
+	}
+	_, v.gateways, _, _ = l.liveEndpoints()
+	published := v.findGateways()
+	v.readCells(ctx, published)
+	return v, nil
+}
+
+// inParallel calls do for each element with bounded concurrency, and returns the results in order.
+func inParallel[In, Out any](all []In, do func(In) (Out, error)) ([]Out, []error) {
+	out, errs := make([]Out, len(all)), make([]error, len(all))
+	var work errgroup.Group
+	work.SetLimit(reconcileWorkers)
+	for i, in := range all {
+		work.Go(func() error {
+			out[i], errs[i] = do(in)
+			return nil
+		})
+	}
+	_ = work.Wait() // the errors are in errs
+	return out, errs
+}
+
+func (l *leader) readRegion(ctx context.Context, r state.Region) (*registryContents, error) {
+	p, err := l.publisher(r)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = p.Close() }() // the requests have finished
+	if err := l.checkOwner(ctx, p); err != nil {
+		return nil, err
+	}
+	c, err := readRegistry(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	live, err := p.Live(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.live = live.Gateways
+	keys, err := p.ReadKeys(ctx)
+	verify := l.n.deps.Identity.SignedBy(pki.RoleControl)
+	for _, k := range keys {
+		if verify(k.Statement(), k.Signer, k.Signature) == nil {
+			c.keys = append(c.keys, k)
+		} else {
+			c.unverified = append(c.unverified, k.KID)
+		}
+	}
+	return c, err
+}
+
+// readRegistry reads the index, cells, edges and routes that are published in a region.
+func readRegistry(ctx context.Context, p *regions.Publisher) (c *registryContents, err error) {
+	c = &registryContents{routes: map[topology.WorkspaceID]topology.Route{}}
+	if c.index, c.complete, err = p.Index(ctx); err != nil {
+		return nil, err
+	}
+	if c.cells, c.edges, err = p.Published(ctx); err != nil {
+		return nil, err
+	}
+	return c, p.ReadRoutes(ctx, func(r topology.Route) { c.routes[r.Workspace] = r })
+}
+
+func (v *survey) addRegistry(region string, c *registryContents) {
+	v.registries[region] = c
+	v.noteCounter(c.index)
+	for id, r := range c.routes {
+		if r.Epoch > v.routes[string(id)].Epoch && r.Epoch < counterMax {
+			v.routes[string(id)] = r
+		}
+	}
+}
+
+func (v *survey) noteCounter(n uint64) {
+	if n < counterMax {
+		v.highest = max(v.highest, n)
+	}
+}
+
+// findGateways adds the gateways that the registries list, preferring the live ones. It returns the
+// cells that were published with gateways.
+func (v *survey) findGateways() (published map[string]bool) {
+	published = map[string]bool{}
+	ids := slices.Sorted(maps.Keys(v.registries))
+	for _, region := range ids {
+		for _, c := range v.registries[region].cells {
+			if len(c.Gateways) > 0 {
+				published[string(c.ID)], v.regionOf[string(c.ID)] = true, string(c.Region)
+			}
+			if len(v.gateways[c.ID]) == 0 {
+				v.gateways[c.ID] = c.Gateways
+			}
+		}
+	}
+	for _, region := range ids {
+		live := map[topology.CellID][]regions.Gateway{}
+		for _, g := range v.registries[region].live {
+			live[g.Cell], v.regionOf[string(g.Cell)] = append(live[g.Cell], g), region
+		}
+		maps.Copy(v.gateways, live)
+	}
+	return published
+}
+
+func (v *survey) allGateways() map[topology.CellID][]regions.Gateway { return v.gateways }
+
+// removed reports whether an operator has removed a cell during the reconciliation.
+func (v *survey) removed(cell string) bool {
+	_, exists := v.state.Cells[cell]
+	return !exists && slices.Contains(v.state.Restore.Cells, cell)
+}
+
+// readCells reads the inventory of every cell that the state or a registry lists.
+func (v *survey) readCells(ctx context.Context, published map[string]bool) {
+	cells := slices.Concat(slices.Collect(maps.Keys(v.state.Cells)), slices.Collect(maps.Keys(v.regionOf)))
+	slices.Sort(cells)
+	cells = slices.DeleteFunc(slices.Compact(cells), v.removed)
+	inventories, errs := inParallel(cells, func(cell string) ([]cellapi.Holding, error) {
+		return listHoldings(ctx, v.web, v.gateways[topology.CellID(cell)], cellapi.PathInventory)
+	})
+	for i, cell := range cells {
+		_, known := v.state.Cells[cell]
+		if !known && !published[cell] && !v.hasNewest(cell, inventories[i]) { // running, but never registered
+			continue
+		}
+		if _, ok := v.state.Regions[v.regionOf[cell]]; !known && !ok {
+			v.responded[cell] = false
+			v.waiting = append(v.waiting, fmt.Sprintf("cell %s (its region is not registered; run: parley region create %s --etcd ENDPOINTS)", cell, v.regionOf[cell]))
+			continue
+		}
+		if !known {
+			v.adopt = append(v.adopt, cell)
+		}
+		v.responded[cell] = errs[i] == nil || errors.Is(errs[i], errNoGateway) && v.neverRan(cell)
+		if !v.responded[cell] {
+			v.waiting = append(v.waiting, fmt.Sprintf("cell %s (%s)", cell, causeText(errs[i])))
+		}
+		v.addRows(cell, inventories[i])
+	}
+}
+
+func (v *survey) hasNewest(cell string, rows []cellapi.Holding) bool {
+	return slices.ContainsFunc(rows, func(h cellapi.Holding) bool {
+		_, newest, _ := v.state.Classify(cell, h)
+		return newest
+	})
+}
+
+// neverRan reports whether a cell without gateways was only registered.
+func (v *survey) neverRan(cell string) bool {
+	for _, r := range v.routes {
+		if string(r.Cell) == cell {
+			return false
+		}
+	}
+	for _, w := range v.state.Workspaces {
+		if w.Cell == cell && w.State == state.WorkspaceActive {
+			return false
+		}
+	}
+	return v.state.Cells[cell].Store == ""
+}
+
+func (v *survey) addRows(cell string, rows []cellapi.Holding) {
+	for _, h := range rows {
+		id := string(h.Workspace)
+		if v.rows[id] == nil {
+			v.rows[id] = map[string]cellapi.Holding{}
+		}
+		v.rows[id][cell] = h
+		v.noteCounter(max(uint64(h.Move), uint64(h.Reading), uint64(h.Generation)))
+	}
+}

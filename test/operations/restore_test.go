@@ -1,0 +1,213 @@
+//go:build e2e
+
+package operations_test
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"parley/controlplane"
+	"parley/internal/link"
+	"parley/internal/network"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/migration"
+	"parley/regions"
+	"parley/test/workload"
+)
+
+// placedWorkspace is the part of `workspace show -o json` that these tests read.
+type placedWorkspace struct{ ID, Cell string }
+
+func (c *cluster) placementOf(slug string) placedWorkspace {
+	c.t.Helper()
+	var out placedWorkspace
+	c.decode(&out, "workspace", "show", slug)
+	if out.ID == "" {
+		c.t.Fatalf("workspace %s has no ID", slug)
+	}
+	return out
+}
+
+func (c *cluster) expectPlacement(slug, cell string) {
+	c.t.Helper()
+	if got := c.placementOf(slug).Cell; got != cell {
+		c.t.Fatalf("workspace %s is listed in cell %s, want %s", slug, got, cell)
+	}
+}
+
+// replaceControlPlane wipes all control nodes and starts them as a new, empty control plane.
+func (c *cluster) replaceControlPlane() {
+	c.t.Helper()
+	for _, n := range c.role("control") {
+		n.wipe()
+	}
+	start(c.role("control")...)
+	c.eventually("region", "list")
+}
+
+func expectRestoreOutput(t *testing.T, r result, patterns ...string) {
+	t.Helper()
+	for _, p := range patterns {
+		if !regexp.MustCompile(p).MatchString(r.output()) {
+			t.Errorf("the output does not match %q:\n%s", p, r.output())
+		}
+	}
+}
+
+// TestRestoreAfterLosingTheControlPlane follows backups.md with a scheduled snapshot that predates
+// a move, a new cell, a new workspace, a deletion and a new signing key.
+func TestRestoreAfterLosingTheControlPlane(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.addNodes(shape{cells: 2})
+	c.node("control-1").config["snapshots"] = map[string]any{"dir": c.path("backups"), "interval": "1s", "keep": 1000}
+	c.startNodes()
+	c.createWorkspace("acme", "eu-1")
+	c.createWorkspace("gone", "eu-1")
+	c.parley("token", "create", "leaked")
+	list := func() []string {
+		files, err := filepath.Glob(c.path("backups", "control-1-*.snap"))
+		c.must(err)
+		return files
+	}
+	before := len(list())
+	c.until("two more snapshots exist", func() bool { return len(list()) >= before+2 })
+	snapshot := list()[before+1]
+
+	var keys struct{ Keys []struct{ ID string } }
+	c.decode(&keys, "key", "list")
+	c.parley("key", "drop", keys.Keys[0].ID)
+	c.parley("cell", "create", "eu-3", "--region", region)
+	start(c.addCell("eu-3"))
+	c.awaitReport("eu-3")
+	c.createWorkspace("late", "eu-3")
+	users := []*workload.Users{c.startUsers("acme"), c.startUsers("late")}
+	c.parley("workspace", "move", "acme", "--to", "eu-2")
+	c.parley("workspace", "delete", "gone", "--yes")
+	c.until("the deletion has finished", func() bool { return c.run("workspace", "show", "gone").code != 0 })
+
+	c.replaceControlPlane()
+	expectRestoreOutput(t, c.parley("raft", "snapshot", "restore", snapshot, "--dry-run"), `WARNING: revocations .* leaked`)
+	restored := c.parley("raft", "snapshot", "restore", snapshot, "--yes")
+	expectRestoreOutput(t, restored, `WARNING: revocations .* leaked`)
+	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"),
+		`workspace acme: recorded in cell eu-1`, `workspace late: .*adopted in cell eu-3`, `cell eu-3: .*adopted`, `workspace gone: .*stays deleted`,
+		`signing key \w+: .*adopted`, `signing key `+keys.Keys[0].ID+`: .*stays dropped`)
+	c.expectPlacement("acme", "eu-2")
+	c.expectPlacement("late", "eu-3")
+	c.fails("not found", "workspace", "show", "gone")
+
+	c.parley("cell", "drain", "eu-2")
+	c.expectPlacement("acme", "eu-1")
+	var moves struct{ Migrations []struct{ Number string } }
+	c.decode(&moves, "migration", "list")
+	expectRestoreOutput(t, c.parley("migration", "finalize", moves.Migrations[1].Number), `nothing is deleted`)
+	expectRestoreOutput(t, c.parley("migration", "finalize", moves.Migrations[0].Number), `cell eu-2 will delete the old copy`, `finished`)
+	c.eventually("status")
+	for _, u := range users {
+		u.AwaitPosts()
+		if n := u.Verify(); n > 0 {
+			t.Errorf("%d sockets closed", n)
+		}
+	}
+}
+
+// TestRestoreWaitsForACell restores over a running control plane while a cell is down, and changes
+// the leader before the cell returns.
+func TestRestoreWaitsForACell(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{controls: 3, cells: 3})
+	c.createWorkspace("acme", "eu-1")
+	c.createWorkspace("idle", "eu-3")
+	users := c.startUsers("acme")
+	leaked := strings.TrimSpace(c.parley("token", "create", "leaked").stdout)
+	c.parley("raft", "snapshot", "save", "control.snap")
+	c.parley("workspace", "move", "acme", "--to", "eu-2")
+	id := regexp.MustCompile(`(?m)^(\S+) +leaked`).FindStringSubmatch(c.parley("token", "list").stdout)[1]
+	c.parley("token", "revoke", id)
+	c.node("eu-3").kill()
+
+	expectRestoreOutput(t, c.parley("raft", "snapshot", "restore", "control.snap", "--yes"), `operator token leaked: .*stays revoked`, `still reconciling`)
+	c.until("eu-3 is awaited", func() bool {
+		return strings.Contains(c.run("raft", "reconcile", "--status").stderr, "waiting for cell eu-3")
+	})
+	c.expectPlacement("acme", "eu-2")
+	c.fails("waiting for cell eu-3", "cell", "drain", "eu-2")
+	c.fails("waiting for cell eu-3", "cell", "delete", "eu-1")
+	c.fails("waiting for cell eu-3", "workspace", "delete", "acme", "--yes")
+	c.token = leaked
+	c.fails("revoked", "region", "list")
+	c.token = bootstrapToken
+	c.parley("raft", "transfer-leader")
+	users.AwaitPosts()
+
+	start(c.node("eu-3"))
+	c.eventually("raft", "reconcile", "--status")
+	expectRestoreOutput(t, c.parley("raft", "reconcile", "--dry-run"), `dry run: 0 findings`)
+	if n := users.Verify(); n > 0 {
+		t.Errorf("%d sockets closed", n)
+	}
+}
+
+// TestRestoreDuringCutover loses the control plane while two workspaces are paused. The test sends
+// the lost control plane's commands itself, so that it can stop at the exact step.
+func TestRestoreDuringCutover(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{cells: 2})
+	for _, slug := range []string{"fenced", "committed"} {
+		c.createWorkspace(slug, "eu-1")
+	}
+	c.parley("raft", "snapshot", "save", "control.snap")
+	identity, err := pki.LoadBundle(c.node("control-1").path("certs"))
+	c.must(err)
+	requests := link.NewRequests(identity.Client(pki.RoleGateway), network.Network{})
+	defer func() { c.must(requests.Close()) }()
+	orders := controlplane.NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
+		out := map[topology.CellID][]regions.Gateway{}
+		for _, n := range c.role("cell") {
+			out[topology.CellID(n.name)] = []regions.Gateway{{Cell: topology.CellID(n.name), APIAddr: n.addr(gatewayPort)}}
+		}
+		return out
+	})
+	seeds := map[string][]byte{}
+	for i, slug := range []string{"fenced", "committed"} {
+		seeds[slug] = []byte(c.eventually(append(workload.SeedArgs(slug), "-o", "json")...).stdout)
+		// The number is beyond the gap that a restore leaves in any case.
+		m := migration.Move{Number: uint64(1_000_000 + i), Workspace: c.placementOf(slug).ID, From: "eu-1", To: "eu-2"}
+		step := func(cell, step string, epoch topology.Epoch, owner topology.CellID, level cellapi.CopyLevel) {
+			c.until(slug+": "+step, func() bool {
+				got, err := orders.Order(t.Context(), m, cell, cellapi.MoveOrder{Move: topology.Move(m.Number), Step: step, Epoch: epoch, Owner: owner, Slug: slug, Name: slug, Await: level})
+				if problem.Is(err, problem.Invalid) || problem.Is(err, problem.Unsupported) {
+					t.Fatal(err)
+				}
+				return err == nil && !got.Pending && (level == 0 || got.Copy.Level >= level)
+			})
+		}
+		step("eu-1", "lend", 1, "eu-2", 0)
+		step("eu-2", "copy", 1, "eu-1", cellapi.CopyOnce)
+		step("eu-1", "closing", 1, "eu-1", 0)
+		step("eu-2", "copy", 1, "eu-1", cellapi.CopyClosed)
+		step("eu-1", "fence", 1, "eu-1", 0)
+		step("eu-2", "copy", 1, "eu-1", cellapi.CopyWhole)
+		if slug == "committed" {
+			step("eu-1", "moved", 2, "eu-2", 0)
+		}
+	}
+
+	c.replaceControlPlane()
+	c.parley("raft", "snapshot", "restore", "control.snap", "--yes")
+	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"), `workspace fenced: .*rolled back`, `workspace committed: move 1000001 was committed`)
+	c.expectPlacement("fenced", "eu-1")
+	c.expectPlacement("committed", "eu-2")
+	users := []*workload.Users{workload.Start(t, seeds["fenced"], c.urls("edge")...), workload.Start(t, seeds["committed"], c.urls("edge")...)}
+	c.awaitReport("eu-2")
+	c.parley("workspace", "move", "fenced", "--to", "eu-2") // the cells accept only a higher move number
+	for _, u := range users {
+		u.Verify()
+	}
+}
