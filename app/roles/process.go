@@ -109,10 +109,11 @@ func (c Control) Risks() []string {
 
 // Risks returns the configuration warnings shown at startup and by --check-config.
 func (c Cell) Risks() []string {
+	out := append(c.risks(), c.Stores.risks()...)
 	if len(c.Gateways) == 0 {
-		return c.risks()
+		return out
 	}
-	return append(c.risks(), udpBufferWarnings(linkBuffers)...)
+	return append(out, udpBufferWarnings(linkBuffers)...)
 }
 
 // Risks returns the configuration warnings shown at startup and by --check-config.
