@@ -165,6 +165,8 @@ conformance-engines: ## Start real engines, run every driver's conformance and o
 .PHONY: test-engines
 test-engines: conformance-engines ## Run conformance-engines, the three-node failure tests and e2e-engines-short
 	bash tools/engines/test.sh suite3
+	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+	bash tools/engines/test.sh secure
 	$(MAKE) e2e-engines-short
 
 ##@ Terraform and monitoring
