@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -154,10 +155,11 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lost := make(chan struct{})
-	var lostErr error // set before lost is closed
-	go func() {       // stopped and awaited by the deferred function below
+	var lostErr error        // set before lost is closed
+	var watched atomic.Int64 // revision of the last event
+	go func() {              // stopped and awaited by the deferred function below
 		defer close(lost)
-		lostErr = r.probe(ctx, at)
+		lostErr = r.probe(ctx, at, &watched)
 	}()
 	events := r.client.watch(clientv3.WithRequireLeader(ctx), prefix, r.rangeEnd(), at)
 	defer func() {
@@ -175,10 +177,7 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 			if !ok {
 				return errReload
 			}
-			if err := resp.Err(); err != nil {
-				return err
-			}
-			if err := r.applyEvents(resp.Events); err != nil {
+			if err := r.applyEvents(resp, &watched); err != nil {
 				return err
 			}
 		case <-grace.C:
@@ -196,12 +195,16 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	}
 }
 
-// applyEvents applies watch events. It stops with an error at the first transaction of another
-// Parley cluster, which always writes the meta key before any other.
-func (r *Registry) applyEvents(events []*clientv3.Event) error {
+// applyEvents applies watch events and records their revision. It stops with an error at the first
+// transaction of another Parley cluster, which always writes the meta key before any other.
+func (r *Registry) applyEvents(resp clientv3.WatchResponse, watched *atomic.Int64) error {
+	if err := resp.Err(); err != nil || len(resp.Events) == 0 {
+		return err
+	}
+	watched.Store(resp.Events[len(resp.Events)-1].Kv.ModRevision)
 	var us []update
 	defer func() { r.applyUpdates(us) }()
-	for _, t := range transactions(events) {
+	for _, t := range transactions(resp.Events) {
 		if i := slices.IndexFunc(t, func(u update) bool { return u.key == keyMeta }); i >= 0 {
 			m, _ := parseMeta(t[i].value) // zero if deleted or corrupt
 			if r.isOtherCluster(m) {
@@ -243,9 +246,9 @@ func (r *Registry) filterUnsigned(us []update) []update {
 }
 
 // probe checks etcd every probeInterval and updates Connected. It returns when ctx is done, or when
-// etcd has been wiped or restored from a backup, because the watch would then miss the reused
-// revisions.
-func (r *Registry) probe(ctx context.Context, at etcdPosition) error {
+// etcd has been wiped, restored from a backup or republished, because the watch may then have missed
+// reused revisions.
+func (r *Registry) probe(ctx context.Context, at etcdPosition, watched *atomic.Int64) error {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
@@ -254,6 +257,7 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) error {
 			return ctx.Err()
 		case <-tick.C:
 		}
+		at.revision = max(at.revision, watched.Load())
 		now, err := r.readPosition(ctx, probeTimeout)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -262,7 +266,7 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) error {
 			r.setConnected(false)
 			continue
 		}
-		if now.cluster != at.cluster || now.revision < at.revision || now.term < at.term {
+		if now.cluster != at.cluster || now.revision < at.revision || now.term < at.term || now.meta.Index < at.meta.Index {
 			r.log.Warn("region's etcd has lost data; reloading", "rev", now.revision, "before", at.revision)
 			return errReload
 		}

@@ -130,10 +130,11 @@ func (a Admin) inspectAll(ctx context.Context, endpoints []string) []memberState
 				if resp, err := pb.NewMaintenanceClient(c.ActiveConnection()).Status(ctx, &pb.StatusRequest{}); err == nil {
 					s.status = (*clientv3.StatusResponse)(resp)
 				}
-				// Without a leader, only the member's local list is available.
-				req := &pb.MemberListRequest{Linearizable: s.status != nil && s.status.Leader != 0}
-				if resp, err := pb.NewClusterClient(c.ActiveConnection()).MemberList(ctx, req); err == nil {
-					s.members = resp.GetMembers()
+				// The member's local list may be stale, but it is the only one available without a quorum.
+				for _, linearizable := range []bool{false, true} {
+					if resp, err := pb.NewClusterClient(c.ActiveConnection()).MemberList(ctx, &pb.MemberListRequest{Linearizable: linearizable}); err == nil {
+						s.members = resp.GetMembers()
+					}
 				}
 			})
 		})

@@ -192,8 +192,12 @@ func (ms Membership) CheckRemove(m Member) error {
 }
 
 // Remove removes a member that has passed CheckRemove. If it is the leader, Remove first transfers
-// leadership, so that writes do not pause for an election.
+// leadership, so that writes do not pause for an election. It ignores an endpoint that belongs to no
+// member.
 func (a Admin) Remove(ctx context.Context, ms Membership, m Member) error {
+	if m.ID == 0 {
+		return nil
+	}
 	if m.Leader {
 		next := slices.DeleteFunc(slices.Clone(ms.Members), func(o Member) bool { return !o.Voter() || !o.Healthy() || o.ID == m.ID })
 		if len(next) == 0 {
