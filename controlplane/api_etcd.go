@@ -124,12 +124,21 @@ func (a *api) auditEtcd(ctx context.Context, m *controlv1.Mutation, action, obje
 }
 
 // setEtcdEndpoints replaces a region's endpoints unless the region has changed since it was read.
-func (a *api) setEtcdEndpoints(ctx context.Context, m *controlv1.Mutation, r state.Region, endpoints []string) error {
+// The audit record of the membership change covers this step.
+func (a *api) setEtcdEndpoints(r state.Region, endpoints []string) error {
 	if slices.Equal(r.Etcd, endpoints) {
 		return nil
 	}
-	_, err := a.update(ctx, m, state.UpdateRegion, state.UpdateRegionBody{ID: r.ID, Etcd: endpoints, Expected: r.Version})
+	_, _, err := a.n.propose(state.UpdateRegion, callerInfo{}, state.UpdateRegionBody{ID: r.ID, Etcd: endpoints, Expected: r.Version})
 	return err
+}
+
+// prepareEtcdChange checks that setEtcdEndpoints would succeed, and audits the change.
+func (a *api) prepareEtcdChange(ctx context.Context, m *controlv1.Mutation, r state.Region, endpoints []string, action string, member regions.Member) (*controlv1.Done, error) {
+	if _, err := a.update(ctx, &controlv1.Mutation{DryRun: true}, state.UpdateRegion, state.UpdateRegionBody{ID: r.ID, Etcd: endpoints, Expected: r.Version}); err != nil {
+		return nil, err
+	}
+	return a.auditEtcd(ctx, m, action, r.ID+" "+member.String())
 }
 
 // AddEtcdMember implements ControlService.
@@ -177,21 +186,21 @@ func (a *api) PromoteEtcdMember(ctx context.Context, r *connect.Request[controlv
 	if !listed {
 		out.EtcdEndpoints = append(slices.Clone(c.region.Etcd), m.Endpoint)
 	}
-	if err := a.setEtcdEndpoints(ctx, &controlv1.Mutation{DryRun: true}, c.region, out.GetEtcdEndpoints()); err != nil {
+	if out.Done, err = a.prepareEtcdChange(ctx, mutation, c.region, out.GetEtcdEndpoints(), "region.etcd_promote", m); err != nil {
 		return nil, err
 	}
-	if out.Done, err = a.auditEtcd(ctx, mutation, "region.etcd_promote", c.region.ID+" "+m.String()); err != nil {
-		return nil, err
+	out.Changed, out.Member.Learner = true, false
+	if mutation.GetDryRun() {
+		return connect.NewResponse(out), nil
 	}
-	if m.Learner && !mutation.GetDryRun() {
+	if m.Learner {
 		if err := c.admin.Promote(ctx, c.Membership, m); err != nil {
 			return nil, err
 		}
 	}
-	if err := a.setEtcdEndpoints(ctx, mutation, c.region, out.GetEtcdEndpoints()); err != nil {
+	if err := a.setEtcdEndpoints(c.region, out.GetEtcdEndpoints()); err != nil {
 		return nil, err
 	}
-	out.Changed, out.Member.Learner = true, false
 	return connect.NewResponse(out), nil
 }
 
@@ -214,14 +223,14 @@ func (a *api) RemoveEtcdMember(ctx context.Context, r *connect.Request[controlv1
 		return connect.NewResponse(&controlv1.RemoveEtcdMemberResponse{EtcdEndpoints: c.region.Etcd}), nil
 	}
 	out := &controlv1.RemoveEtcdMemberResponse{Changed: true, Member: etcdMemberProto(m), EtcdEndpoints: c.endpointsWithout(m)}
-	if err := a.setEtcdEndpoints(ctx, mutation, c.region, out.GetEtcdEndpoints()); err != nil {
+	if out.Done, err = a.prepareEtcdChange(ctx, mutation, c.region, out.GetEtcdEndpoints(), "region.etcd_remove_member", m); err != nil {
 		return nil, err
 	}
-	if out.Done, err = a.auditEtcd(ctx, mutation, "region.etcd_remove_member", c.region.ID+" "+m.String()); err != nil {
-		return nil, err
-	}
-	if m.ID == 0 || mutation.GetDryRun() {
+	if mutation.GetDryRun() {
 		return connect.NewResponse(out), nil
+	}
+	if err := a.setEtcdEndpoints(c.region, out.GetEtcdEndpoints()); err != nil {
+		return nil, err
 	}
 	if m.Voter() && m.Healthy() {
 		if err := c.awaitPublished(ctx, out.GetEtcdEndpoints()); err != nil {
@@ -280,9 +289,10 @@ func (a *api) ClaimEtcd(ctx context.Context, r *connect.Request[controlv1.ClaimE
 	if out.PreviousOwner, err = p.Owner(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.n.lead.checkOwner(ctx, p); err == nil {
+	switch err := a.n.lead.checkOwner(ctx, p); {
+	case err == nil:
 		return connect.NewResponse(out), nil
-	} else if !errors.Is(err, regions.ErrOtherCluster) {
+	case !errors.Is(err, regions.ErrOtherCluster):
 		return nil, err
 	}
 	err = p.ReadRoutes(ctx, func(route topology.Route) {

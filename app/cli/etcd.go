@@ -96,7 +96,7 @@ func etcdAddMember() *cobra.Command {
 		} else {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s is already a member\n", args[1])
 		}
-		if r.Msg.GetMember().GetLearner() {
+		if added := r.Msg.GetMember(); added.GetLearner() && !added.GetHealthy() {
 			printEtcdSettings(cmd, r.Msg)
 		}
 		if *noWait || m.GetDryRun() {
