@@ -4,8 +4,15 @@ output "id" {
 }
 
 output "etcd" {
-  description = "host:port of the region's etcd members, for the cell module's etcd input."
+  description = "host:port of the region's first etcd member, for the cell module's etcd input. Cells learn the other members from it."
+  value       = toset([local.client])
+  depends_on  = [parley_region.this, terraform_data.etcd_members]
+}
+
+output "etcd_endpoints" {
+  description = "host:port of all etcd members of the region."
   value       = parley_region.this.etcd_endpoints
+  depends_on  = [terraform_data.etcd_members]
 }
 
 output "endpoints" {

@@ -24,6 +24,24 @@ variable "ports" {
   type        = object({ etcd = number, etcd_peer = number, edge = number, admin = number })
 }
 
+variable "etcd_members" {
+  description = "Additional etcd members by name, each with two unused TCP ports. Two make a three-member cluster. They are added and removed one at a time."
+  type        = map(object({ etcd = number, etcd_peer = number }))
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = length(var.etcd_members) <= 8 && alltrue([for name in keys(var.etcd_members) : can(regex("^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", name))])
+    error_message = "etcd_members takes at most 8 members, with names of lowercase letters, digits and hyphens."
+  }
+}
+
+variable "control" {
+  description = "Control plane to use when etcd_members changes. By default, the module uses PARLEY_CONTROL, PARLEY_TOKEN and PARLEY_CA from the environment."
+  type        = object({ endpoints = list(string), token_file = string })
+  default     = null
+}
+
 variable "parley" {
   description = "Path to the parley binary."
   type        = string
