@@ -33,6 +33,9 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	if err != nil {
 		return nil, err
 	}
+	if err := a.n.lead.storeFault(row.Cell); err != nil {
+		return nil, err
+	}
 	if precopy, ready := a.precopyMove(row.ID); ready && pace.AheadUntil == 0 && precopy.To == r.Msg.GetToCell() { // a pre-copy to this cell exists: let it cut over
 		m, done, err := a.tune(ctx, r.Msg.GetMutation(), migration.Tune{Number: precopy.Number, AheadUntil: new(int64)})
 		return connect.NewResponse(&controlv1.MoveWorkspaceResponse{Migration: a.moveProto(m), Done: done}), err
@@ -307,6 +310,9 @@ func (a *api) tune(ctx context.Context, mutation *controlv1.Mutation, t migratio
 func (a *api) FinalizeMigration(ctx context.Context, r *connect.Request[controlv1.FinalizeMigrationRequest]) (*connect.Response[controlv1.FinalizeMigrationResponse], error) {
 	m, err := a.move(r.Msg.GetNumber())
 	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(a.n.lead.storeFault(m.From), a.n.lead.storeFault(m.To)); err != nil && m.Phase == migration.Moved {
 		return nil, err
 	}
 	done, err := a.mutate(ctx, r.Msg.GetMutation(), state.DropMove, migration.Advance{Workspace: m.Workspace, Number: m.Number})

@@ -137,6 +137,9 @@ func (a *api) cellContents(ctx context.Context, id string) (*controlv1.GetCellCo
 	if err != nil {
 		return nil, err
 	}
+	if err := a.n.lead.storeFault(id); err != nil {
+		return nil, err
+	}
 	rows, err := a.n.lead.cellInventory(ctx, id)
 	neverRan := errors.Is(err, errNoGateway) && cell.Store == ""
 	if err != nil && !neverRan {
