@@ -282,7 +282,7 @@ func (p *correctionPlan) planMoves(id, owner string) {
 		if !p.survey.responded[m.To] { // the target was removed after the workspace left it
 			m.To = owner
 		}
-		m.Phase, m.Why, m.Drop, m.Switched, m.Decided, m.Ended = migration.Moved, "", drop, 0, p.now, p.now
+		m.Phase, m.Why, m.Drop, m.Switched, m.Decided, m.Ended = migration.Moved, "", drop, p.now, p.now, p.now
 		p.final.Moves = append(p.final.Moves, m)
 	}
 	for _, m := range p.moves[id] {

@@ -203,7 +203,7 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
 	bar := newProgress(stderr, "changes copied:", 0)
 	defer bar.stop()
-	phase := ""
+	phase, abort := "", convoy.AbortWatch{}
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
@@ -221,6 +221,9 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		case "stayed":
 			bar.stop()
 			return problem.New(problem.Conflict, "move aborted, workspace %s remains in cell %s: %s", move.GetSlug(), move.GetFrom(), move.GetWhy())
+		}
+		if err := abort.Check(move); err != nil {
+			return err
 		}
 		if convoy.PhaseOf(move) == "ready" {
 			bar.stop()

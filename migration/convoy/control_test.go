@@ -1,6 +1,7 @@
 package convoy_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,8 @@ type control struct {
 	refuses    string            // if set, every cell rejects workspaces with this reason
 	atOnce     int               // peak number of concurrent moves
 
-	contents map[string]*controlv1.GetCellContentsResponse // what cells report; empty by default
+	abortPhase string                                        // the last phase of an aborted move; default "stayed"
+	contents   map[string]*controlv1.GetCellContentsResponse // what cells report; empty by default
 }
 
 func (c *control) cell(id, region string, most int64) *control {
@@ -187,7 +189,7 @@ func (c *control) GetMigration(_ context.Context, r *connect.Request[controlv1.G
 	case m.GetPasses() == 1:
 		return nil, refuse(connect.CodeUnavailable, "%w", errors.New("no leader for now"))
 	case c.stays[m.GetSlug()] != "":
-		m.Phase, m.Why = "stayed", c.stays[m.GetSlug()]
+		m.Phase, m.Why = cmp.Or(c.abortPhase, "stayed"), c.stays[m.GetSlug()]
 	default:
 		m.Phase, m.EndedUs = "moved", c.pause[m.GetSlug()]
 		i := slices.IndexFunc(c.workspaces, func(w *controlv1.Workspace) bool { return w.GetId() == m.GetWorkspace() })

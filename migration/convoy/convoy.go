@@ -183,8 +183,13 @@ func (r *execution) move(ctx context.Context, i int) {
 	}
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
+	var abort AbortWatch
 	for !slices.Contains([]string{"moved", "finished", "stayed"}, m.GetPhase()) {
 		r.Moves[i] = m
+		if err := abort.Check(m); err != nil {
+			r.stop(err)
+			return
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -203,6 +208,26 @@ func (r *execution) move(ctx context.Context, i int) {
 		r.stop(&Waited{m.GetSlug(), waited})
 	}
 	r.reportProgress(m)
+}
+
+// abortTimeout is how long a caller waits for both cells to confirm that a move was aborted.
+const abortTimeout = 10 * time.Second
+
+// AbortWatch ends the wait for an aborted move whose rollback is held up by an unavailable cell.
+type AbortWatch struct{ since time.Time }
+
+// Check takes the latest state of the move, and returns an error once it has been in phase
+// "aborted" for too long.
+func (w *AbortWatch) Check(m *controlv1.Migration) error {
+	switch {
+	case m.GetPhase() != "aborted":
+	case w.since.IsZero():
+		w.since = time.Now()
+	case time.Since(w.since) > abortTimeout:
+		return problem.New(problem.Conflict, "move of workspace %s was aborted: %s; the rollback continues until cells %s and %s have confirmed it",
+			m.GetSlug(), m.GetWhy(), m.GetFrom(), m.GetTo())
+	}
+	return nil
 }
 
 // PauseOf returns the duration of a move's write pause.

@@ -188,3 +188,17 @@ func TestDrain_RefusedForTheSameReason(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+// A cell that is down never confirms the abort, so the move does not reach phase "stayed".
+func TestDrainStopsAtAnUnconfirmedAbort(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := (&control{stays: map[string]string{"acme": "the disk is gone"}, abortPhase: "aborted"}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
+		c.workspace("acme", "eu-1", 0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := plan(t, convoy.Drain{Client: c, Cell: "eu-1"}).Run(ctx, nil); err == nil || !strings.Contains(err.Error(), "the disk is gone") {
+			t.Errorf("Run returned %v", err)
+		}
+	})
+}
