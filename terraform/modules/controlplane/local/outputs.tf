@@ -1,7 +1,7 @@
 output "endpoints" {
   description = "Control API URLs. Join them with commas for PARLEY_CONTROL."
   value       = [for p in local.peers : p.api_url]
-  depends_on  = [module.node]
+  depends_on  = [terraform_data.nodes]
 }
 
 output "token_file" {

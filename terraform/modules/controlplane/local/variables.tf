@@ -1,6 +1,22 @@
 variable "nodes" {
   description = "Map of 1, 3 or 5 node names to unused TCP ports: raft, api and admin (health checks and metrics)."
   type        = map(object({ raft = number, api = number, admin = number }))
+
+  validation {
+    condition     = contains([1, 3, 5, 7], length(var.nodes))
+    error_message = "The control plane needs 1, 3, 5 or 7 nodes."
+  }
+
+  validation {
+    condition     = alltrue([for name in keys(var.nodes) : can(regex("^[^\\s/*?\\[]+$", name))])
+    error_message = "A node name must not contain spaces, slashes or wildcards."
+  }
+}
+
+variable "operator_token_file" {
+  description = "File with an operator token of scope all, used to add and remove nodes. Defaults to the bootstrap token."
+  type        = string
+  default     = null
 }
 
 variable "ca" {
