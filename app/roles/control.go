@@ -102,7 +102,7 @@ func RecoverControl(ctx context.Context, c Control, confirm func(controlplane.Re
 		return plan, problem.Field("dir", "cannot open %s: %v", c.Dir, unwrapPathError(err))
 	}
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && stat.Uid != 0 { // the node could not read the new files
-		return plan, problem.New(problem.Denied, "%s belongs to user %d; run the command as that user, for example with sudo -u '#%d'", c.Dir, stat.Uid, stat.Uid)
+		return plan, problem.New(problem.Denied, "%s belongs to user %d; run the command as that user, for example with runuser -u parley", c.Dir, stat.Uid)
 	}
 	release, err := lockPrivateDir(c.Dir, c.dirOwner(), slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -55,7 +55,7 @@ func (*health) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasour
 				"leader":  schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the node is the leader."},
 				"voter":   schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the node votes in leader elections."},
 				"health": schema.StringAttribute{Computed: true, MarkdownDescription: "`well` (healthy), `silent` (not responding), `apart` (no contact with a leader), `behind` (lagging by more than 1,000 log entries), " +
-					"`stalled` (disk writes are blocked) or `full` (low on disk space). Empty if the responding node runs an older release."},
+					"`stalled` (disk writes are blocked), `full` (low on disk space), `joining` (started without data and has not caught up) or `foreign` (has another cluster's data). Empty if the responding node runs an older release."},
 				"since":         schema.StringAttribute{Computed: true, MarkdownDescription: "Start time of the node or, for a `silent` node, its last contact with the leader, such as `2027-01-31T12:00:00Z`. Empty if unknown."},
 				"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "Last Raft log index applied by the node, or 0 if it is not responding."},
 				"behind":        schema.Int64Attribute{Computed: true, MarkdownDescription: "Replication lag of the node, in log entries."},
