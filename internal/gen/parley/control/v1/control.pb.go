@@ -5024,8 +5024,10 @@ func (x *DeleteCellRequest) GetMutation() *Mutation {
 }
 
 type DeleteCellResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  *Done                  `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
+	// Why the cell itself could not confirm that it is empty; empty if it did.
+	NotAsked      string `protobuf:"bytes,2,opt,name=not_asked,json=notAsked,proto3" json:"not_asked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5065,6 +5067,13 @@ func (x *DeleteCellResponse) GetDone() *Done {
 		return x.Done
 	}
 	return nil
+}
+
+func (x *DeleteCellResponse) GetNotAsked() string {
+	if x != nil {
+		return x.NotAsked
+	}
+	return ""
 }
 
 type ListWorkspacesRequest struct {
@@ -7896,9 +7905,10 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\\\n" +
 	"\x11DeleteCellRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
-	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"A\n" +
+	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"^\n" +
 	"\x12DeleteCellResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x91\x01\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x1b\n" +
+	"\tnot_asked\x18\x02 \x01(\tR\bnotAsked\"\x91\x01\n" +
 	"\x15ListWorkspacesRequest\x12+\n" +
 	"\x04page\x18\x01 \x01(\v2\x17.parley.control.v1.PageR\x04page\x12\x16\n" +
 	"\x06search\x18\x02 \x01(\tR\x06search\x12\x12\n" +
