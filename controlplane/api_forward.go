@@ -50,6 +50,11 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 			a.writeError(w, r, problem.New(problem.Unavailable, "node %s cannot serve requests: %s", a.n.cfg.ID, problem.Show(err)))
 			return
 		}
+		members := a.n.members()
+		if _, ok := members.find(a.n.cfg.ID); !ok {
+			a.writeError(w, r, problem.New(problem.Unavailable, "node %s is not a member of the cluster; try another node", a.n.cfg.ID))
+			return
+		}
 		_, id := a.n.raft.LeaderWithID()
 		if a.n.stall.active() && !servedLocally(r) {
 			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk is stalled; try another node"))
@@ -59,7 +64,7 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		p, ok := a.n.members().find(string(id))
+		p, ok := members.find(string(id))
 		target, err := url.Parse(p.APIURL)
 		_, forwarded := forwardedFor(r) // prevents a loop between two nodes that each consider the other the leader
 		if !ok || p.APIURL == "" || err != nil || forwarded {

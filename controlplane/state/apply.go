@@ -381,7 +381,7 @@ func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 
 func note(s *State, _ uint64, _ int64, b NoteBody) (string, error) {
 	if b.Cluster != nil {
-		s.Cluster = *b.Cluster
+		s.setCluster(*b.Cluster)
 	}
 	if b.Store != nil {
 		s.recordStore(*b.Store)

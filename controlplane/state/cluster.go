@@ -27,6 +27,15 @@ type Cluster struct {
 // ClusterID returns the ID of the cluster, or "" if no leader has assigned it yet.
 func (s *State) ClusterID() string { return s.Cluster.ID }
 
+// setCluster replaces the cluster record, except for what only a restore may change. The leader may
+// have prepared c just before a restore.
+func (s *State) setCluster(c Cluster) {
+	if s.Cluster.ID != "" && s.Cluster.LogID == c.LogID {
+		c.ID, c.Replaces = s.Cluster.ID, s.Cluster.Replaces
+	}
+	s.Cluster = c
+}
+
 // DerivedClusterID returns the ID for a cluster that has none. It derives from the oldest signing
 // key, so that a snapshot saved before the ID was assigned yields the same ID. It returns "" if the
 // state is not initialized.

@@ -38,6 +38,7 @@ func TestControlPlaneMembership(t *testing.T) {
 		}
 	}
 	places := c.regionModule(t, "eu") + c.cellModule(t, "eu", "eu-1")
+	c.edges["us"] = c.edges["eu"] // there is only one region
 	c.free(t)
 
 	base, clusterID := c.newModule(t), ""
