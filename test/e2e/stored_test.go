@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,7 +72,24 @@ func TestStoredData(t *testing.T) {
 			checkStoredSearch(t, d, dir, want)
 			checkStoredNotifications(t, d, want)
 			checkStoredAmendments(t, d, want)
+			checkDowngradeRefused(t, dir)
 		})
+	}
+}
+
+// checkDowngradeRefused checks that the upgraded cell's owner file has changed, which makes earlier
+// builds refuse its directory.
+func checkDowngradeRefused(t *testing.T, dir string) {
+	t.Helper()
+	var owner []byte
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) (err error) { // the running cell deletes files
+		if filepath.Base(path) == "directory.db" && filepath.Base(filepath.Dir(path)) == "eu-1" { // the archive's only cell
+			owner, err = os.ReadFile(filepath.Join(filepath.Dir(path), "owner"))
+		}
+		return err
+	})
+	if err != nil || !strings.Contains(string(owner), "upgraded by a newer release") {
+		t.Errorf("the cell's owner file contains %q, %v; want a note about the upgrade", owner, err)
 	}
 }
 
