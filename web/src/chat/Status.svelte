@@ -23,6 +23,7 @@
   <div>
     <Notice kind="warn">
       {#if workspace.status === 'offline'}{t.offline}
+      {:else if workspace.status === 'reconnecting' && workspace.outage}{t.outage(workspace.outage)}
       {:else if workspace.status === 'reconnecting'}{t.reconnecting}
       {:else}{t.signedOut}{/if}
       {#if waiting > 0 && workspace.status !== 'signedout'}{t.waiting(waiting)}{/if}

@@ -65,6 +65,7 @@
       silent: () => t.state.silent(a.subject),
       trouble: () => t.state.error(a.count),
       halted: () => t.state.halted(a.subject),
+      lostCell: () => t.state.lostCell(a.subject, a.count),
       drained: () => t.state.drained(a.subject, a.count),
     })[a.kind]()
 </script>
@@ -105,7 +106,7 @@
           <Notice kind="warn">{t.state.failover(all?.node ?? '')}</Notice>
         {/if}
         {#each alerts as a (a.kind + a.subject)}
-          <Notice kind={a.kind === 'drained' ? 'info' : 'warn'}>
+          <Notice kind={a.kind === 'drained' ? 'info' : a.kind === 'lostCell' ? 'bad' : 'warn'}>
             {alertText(a)}
             {#if a.to && a.to !== route.path}<a href={a.to}>{t.state.viewDetails}</a>{/if}
           </Notice>

@@ -218,6 +218,21 @@ describe('a post', () => {
     expect(same.items.map((m) => m.state)).toEqual(['sent', 'sent', 'sent'])
   })
 
+  it('is queued during an outage whose reason is shown, and sent afterwards', async () => {
+    const ws = first(await browser.open())
+    const room = ws.open('C1')
+    await advance(50)
+    server.outage = 'the workspace is unavailable because of a storage failure'
+    server.cut()
+    room.post('later')
+    await advance(10_000)
+    expect([ws.status, ws.outage]).toEqual(['reconnecting', server.outage])
+    server.outage = ''
+    await advance(20_000)
+    expect([ws.status, ws.outage]).toEqual(['online', ''])
+    expect(server.rooms.get('C1')?.messages.map((m) => m.text)).toEqual(['later'])
+  })
+
   it('shows the reason when rejected, and can be retried or discarded', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')

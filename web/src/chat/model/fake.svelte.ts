@@ -156,6 +156,7 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
 
 class FakeWorkspace implements T.Workspace {
   status = $state<T.Status>('online')
+  outage = $state('')
   all = $state<FakeChannel[]>([])
   userCache = new Map<string, FakeUser>()
   rooms = new SvelteMap<string, FakeTimeline>()

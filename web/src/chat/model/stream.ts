@@ -13,6 +13,8 @@ export interface Listener {
   change(change: Change, replayed: boolean): void
   /** Called when the stream connects or disconnects. */
   setConnected(setConnected: boolean): void
+  /** Called while disconnected with the server's reason why the workspace is unavailable, or '' if it gave none. */
+  onOutage(reason: string): void
   /** Called when the user is signed out or the workspace is deleted. */
   onSessionEnded(why: ErrorEvent): void
 }
@@ -53,7 +55,7 @@ export class Stream {
   /** Consecutive connections that failed to open or closed early. */
   #failures = 0
   #retryTimer?: ReturnType<typeof setTimeout>
-  #sessionCheck?: Promise<undefined>
+  #sessionCheck?: Promise<void>
   #active = true
 
   constructor(
@@ -162,7 +164,6 @@ export class Stream {
       if (urgent) this.#dialer.expedite()
       return
     }
-    const clearCheck = () => (this.#sessionCheck = undefined)
     const timeoutMs = Math.min(maxDialTimeoutMs, initialDialTimeoutMs * 2 ** Math.min(this.#dialTimeouts, 4))
     this.#dialer = new Dialer(this.api, urgent, timeoutMs, {
       found: (conn, hello) => {
@@ -173,11 +174,23 @@ export class Stream {
       failed: (timedOut) => {
         this.#dialer = undefined
         if (timedOut) this.#dialTimeouts++
-        // Browsers hide why a WebSocket was rejected, so use an HTTP request to detect an expired session.
-        if (!this.#conn) this.#sessionCheck ??= this.api.get('/api/v1/users/me').then(clearCheck, clearCheck)
+        if (!this.#conn) this.#sessionCheck ??= this.#checkSession()
         this.#scheduleReconnect()
       },
     })
+  }
+
+  /** Detects an expired session or an outage with an HTTP request, because browsers hide why a WebSocket was rejected. */
+  async #checkSession(): Promise<void> {
+    let reason = ''
+    try {
+      await this.api.get('/api/v1/users/me')
+    } catch (err) {
+      // An unknown outcome means that the error came from a proxy, which cannot explain the outage.
+      if (err instanceof ApiError && err.kind === 'unavailable' && !err.outcomeUnknown) reason = err.message
+    }
+    this.#sessionCheck = undefined
+    if (!this.#conn) this.listener.onOutage(reason)
   }
 
   /** Schedules a reconnect: immediately the first time, then with exponential backoff and jitter. */

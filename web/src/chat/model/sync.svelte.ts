@@ -19,6 +19,7 @@ export class Sync implements Listener {
   #status = $state<Status>('starting')
   /** True between the browser's `offline` and `online` events. */
   browserOffline = $state(false)
+  outage = $state('')
   #disconnectTimer?: ReturnType<typeof setTimeout>
   #keyTimer?: ReturnType<typeof setInterval>
   /** The latest retention cutoff of each channel that waits for its reload. */
@@ -41,6 +42,10 @@ export class Sync implements Listener {
     clearTimeout(this.#disconnectTimer)
     clearInterval(this.#keyTimer)
     this.ws.stream.stop()
+  }
+
+  onOutage(reason: string): void {
+    this.outage = reason
   }
 
   onSessionEnded(): void {
@@ -96,6 +101,7 @@ export class Sync implements Listener {
     this.#disconnectTimer = undefined
     this.#status = 'online'
     this.browserOffline = false
+    this.outage = ''
     const { ws } = this
     void ws.outbox.drain()
     ws.readState.resend()

@@ -65,6 +65,8 @@ export interface Workspace {
   readonly name: string
   readonly me: User
   readonly status: Status
+  /** While `reconnecting`, the server's reason why the workspace is unavailable. Empty if it gave none. */
+  readonly outage: string
   /** The user's channels, sorted by name, without direct conversations and archived channels. */
   readonly channels: readonly Channel[]
   /** The open direct conversations, most recently active first. */

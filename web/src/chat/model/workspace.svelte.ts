@@ -109,6 +109,9 @@ export class WorkspaceModel implements T.Workspace {
   get status() {
     return this.sync.status
   }
+  get outage() {
+    return this.sync.outage
+  }
   get channels(): readonly ChannelModel[] {
     return this.channelList.joined
   }

@@ -26,6 +26,7 @@ export interface ControlService {
   AddEtcdMember: [AddEtcdMemberRequest, AddEtcdMemberResponse]
   PromoteEtcdMember: [PromoteEtcdMemberRequest, PromoteEtcdMemberResponse]
   RemoveEtcdMember: [RemoveEtcdMemberRequest, RemoveEtcdMemberResponse]
+  ClaimEtcd: [ClaimEtcdRequest, ClaimEtcdResponse]
   ListCells: [ListCellsRequest, ListCellsResponse]
   GetCell: [GetCellRequest, GetCellResponse]
   CreateCell: [CreateCellRequest, CreateCellResponse]
@@ -63,6 +64,8 @@ export interface ControlService {
   ListSigningKeys: [ListSigningKeysRequest, ListSigningKeysResponse]
   DropSigningKey: [DropSigningKeyRequest, DropSigningKeyResponse]
   ListPeers: [ListPeersRequest, ListPeersResponse]
+  AddPeer: [AddPeerRequest, AddPeerResponse]
+  RemovePeer: [RemovePeerRequest, RemovePeerResponse]
   TransferLeader: [TransferLeaderRequest, TransferLeaderResponse]
   Reconcile: [ReconcileRequest, ReconcileResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
@@ -108,6 +111,8 @@ export interface Cell {
   protected?: boolean
   usual?: Load
   peak?: Load
+  storeId?: string
+  storeFault?: string
 }
 
 export interface Labels {
@@ -198,6 +203,7 @@ export interface Peer {
   sinceUs?: Digits
   appliedIndex?: Digits
   behind?: Digits
+  configDifference?: string
 }
 
 export interface AuditEntry {
@@ -450,6 +456,7 @@ export interface GetStatusResponse {
   role?: string
   appliedIndex?: Digits
   published?: Record<string, Digits>
+  clusterId?: string
 }
 
 export interface ListRegionsRequest {
@@ -557,6 +564,7 @@ export interface DeleteCellRequest {
 
 export interface DeleteCellResponse {
   done?: Done
+  notAsked?: string
 }
 
 export interface ListWorkspacesRequest {
@@ -691,6 +699,31 @@ export type ListPeersRequest = Record<string, never>
 export interface ListPeersResponse {
   peers?: Peer[]
   published?: Record<string, Digits>
+  clusterId?: string
+  membershipVersion?: Digits
+}
+
+export interface AddPeerRequest {
+  id?: string
+  address?: string
+  apiUrl?: string
+  mutation?: Mutation
+}
+
+export interface AddPeerResponse {
+  done?: Done
+  outcome?: string
+  voters?: string[]
+}
+
+export interface RemovePeerRequest {
+  id?: string
+  mutation?: Mutation
+}
+
+export interface RemovePeerResponse {
+  done?: Done
+  voters?: string[]
 }
 
 export interface TransferLeaderRequest {
@@ -815,56 +848,206 @@ export type SignOutRequest = Record<string, never>
 
 export type SignOutResponse = Record<string, never>
 
-export type ListEtcdMembersRequest = Record<string, never>
+export interface EtcdStatus {
+  region?: string
+  etcdClusterId?: string
+  hasQuorum?: boolean
+  members?: EtcdMember[]
+  owner?: string
+  problems?: string[]
+}
 
-export type ListEtcdMembersResponse = Record<string, never>
+export interface EtcdMember {
+  id?: string
+  name?: string
+  peerUrls?: string[]
+  endpoint?: string
+  learner?: boolean
+  leader?: boolean
+  healthy?: boolean
+  error?: string
+  etcdClusterId?: string
+  lag?: Digits
+  version?: string
+  dbBytes?: Digits
+}
+
+export interface ListEtcdMembersRequest {
+  region?: string
+}
+
+export interface ListEtcdMembersResponse {
+  status?: EtcdStatus
+}
 
 export interface AddEtcdMemberRequest {
   mutation?: Mutation
+  region?: string
+  name?: string
+  peerUrl?: string
 }
 
 export interface AddEtcdMemberResponse {
   done?: Done
+  changed?: boolean
+  member?: EtcdMember
+  initialCluster?: string
 }
 
 export interface PromoteEtcdMemberRequest {
   mutation?: Mutation
+  region?: string
+  member?: string
 }
 
 export interface PromoteEtcdMemberResponse {
   done?: Done
+  changed?: boolean
+  member?: EtcdMember
+  waitingFor?: string
+  etcdEndpoints?: string[]
 }
 
 export interface RemoveEtcdMemberRequest {
   mutation?: Mutation
+  region?: string
+  member?: string
 }
 
 export interface RemoveEtcdMemberResponse {
   done?: Done
+  changed?: boolean
+  member?: EtcdMember
+  etcdEndpoints?: string[]
+}
+
+export interface ClaimEtcdRequest {
+  mutation?: Mutation
+  region?: string
+}
+
+export interface ClaimEtcdResponse {
+  done?: Done
+  changed?: boolean
+  clusterId?: string
+  previousOwner?: string
+  unknownRoutes?: Digits
 }
 
 export type GetHealthRequest = Record<string, never>
 
-export type GetHealthResponse = Record<string, never>
+export interface GetHealthResponse {
+  cells?: CellHealth[]
+  edges?: EdgeHealth[]
+  etcd?: EtcdStatus[]
+  unserved?: UnservedWorkspace[]
+  unservedCount?: number
+  problems?: string[]
+}
+
+export interface CellHealth {
+  id?: string
+  region?: string
+  health?: string
+  reason?: string
+  workspaces?: number
+  unserved?: number
+  storeId?: string
+}
+
+export interface EdgeHealth {
+  id?: string
+  region?: string
+  url?: string
+  health?: string
+}
+
+export interface UnservedWorkspace {
+  id?: string
+  slug?: string
+  cell?: string
+  reason?: string
+}
 
 export interface RemoveLostCellRequest {
   mutation?: Mutation
+  id?: string
+  listId?: string
+  deleteCopies?: boolean
 }
 
 export interface RemoveLostCellResponse {
   done?: Done
+  reason?: string
+  listId?: string
+  workspaces?: LostWorkspace[]
+  workspaceCount?: number
+  moves?: EndedMove[]
+  copies?: SurvivingCopy[]
 }
 
-export type RestoreReport = Record<string, never>
+export interface LostWorkspace {
+  id?: string
+  slug?: string
+  name?: string
+  state?: string
+}
 
-export type GetCellContentsRequest = Record<string, never>
+export interface EndedMove {
+  number?: Digits
+  slug?: string
+  from?: string
+  to?: string
+  phase?: string
+}
 
-export type GetCellContentsResponse = Record<string, never>
+export interface SurvivingCopy {
+  workspace?: string
+  slug?: string
+  cell?: string
+  move?: Digits
+  completeUs?: Digits
+}
+
+export interface RestoreReport {
+  revocationsKnown?: boolean
+  findings?: ReconcileFinding[]
+  reconciliation?: Reconciliation
+}
+
+export interface Reconciliation {
+  reason?: string
+  startedUs?: Digits
+  finishedUs?: Digits
+  waiting?: string[]
+  findings?: ReconcileFinding[]
+  omitted?: Digits
+}
+
+export interface ReconcileFinding {
+  object?: string
+  detail?: string
+  action?: string
+}
+
+export interface GetCellContentsRequest {
+  cell?: string
+}
+
+export interface GetCellContentsResponse {
+  unreachable?: string
+  workspaces?: Digits
+  names?: string[]
+  unlisted?: Digits
+  unlistedNames?: string[]
+}
 
 export interface ReconcileRequest {
   mutation?: Mutation
+  statusOnly?: boolean
 }
 
 export interface ReconcileResponse {
   done?: Done
+  reconciliation?: Reconciliation
 }

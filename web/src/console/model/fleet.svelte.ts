@@ -65,7 +65,7 @@ export const isReachable = (s: Sighting | undefined, now = Date.now()) =>
 
 /** A condition that needs an operator's attention, with a link to the relevant page. */
 export interface Alert {
-  kind: 'unseen' | 'node' | 'silent' | 'trouble' | 'halted' | 'drained'
+  kind: 'lostCell' | 'unseen' | 'node' | 'silent' | 'trouble' | 'halted' | 'drained'
   subject: string
   count: number
   to: string
@@ -73,6 +73,9 @@ export interface Alert {
 
 export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   const out: Alert[] = []
+  for (const c of f.cells)
+    if (c.storeFault)
+      out.push({ kind: 'lostCell', subject: c.id ?? '', count: Number(c.workspaces ?? 0), to: `/cells/${c.id}` })
   const unreachable = f.regionStatuses.filter((s) => !isReachable(s, now)).map((s) => s.region ?? '')
   for (const region of unreachable) out.push({ kind: 'unseen', subject: region, count: 1, to: '' })
   const unhealthy = f.peers.filter(isUnhealthy).map((p) => p.id ?? '')

@@ -113,13 +113,25 @@
     <h1 tabindex="-1">{t.cell.title} {cell.id}</h1>
     <span class="quiet">{t.cell.of(cell.region ?? '')}</span>
     {#if !cell.load}<Badge text={t.cell.silent} tone="bad" />{/if}
-    <Badge
-      text={drain ? t.cell.draining : cell.state === 'cordoned' ? t.cell.cordoned : t.cell.active}
-      tone={drain ? 'busy' : cell.state === 'cordoned' ? 'warn' : 'good'}
-    />
+    {#if cell.storeFault}
+      <Badge text={t.cell.lost} tone="bad" />
+    {:else}
+      <Badge
+        text={drain ? t.cell.draining : cell.state === 'cordoned' ? t.cell.cordoned : t.cell.active}
+        tone={drain ? 'busy' : cell.state === 'cordoned' ? 'warn' : 'good'}
+      />
+    {/if}
     {#if cell.protected}<Badge text={t.cell.protected} />{/if}
     <div class="actions"><Actions main of={id} {actions} /></div>
   </header>
+
+  {#if cell.storeFault}
+    <section class="card" aria-labelledby="lost">
+      <h2 id="lost">{t.cell.lostTitle}</h2>
+      <p>{t.cell.lostReason(cell.storeFault)}</p>
+      <p>{t.cell.lostRemedy} <code>parley cell remove-lost {cell.id}</code></p>
+    </section>
+  {/if}
 
   {#if drain}<Batch convoy={drain} />{/if}
 

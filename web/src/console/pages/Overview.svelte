@@ -29,6 +29,7 @@
   const isDrained = (r: Region) => cellsOf(r).length > 0 && cellsOf(r).every((c) => c.state === 'cordoned')
 
   function stateOf(c: Cell): { text: string; tone: 'good' | 'warn' | 'busy' | 'bad' } {
+    if (c.storeFault) return { text: t.cell.lost, tone: 'bad' }
     if (!c.load) return { text: t.cell.silent, tone: 'bad' }
     if (drainOf(all, c)) return { text: t.cell.draining, tone: 'busy' }
     return c.state === 'cordoned' ? { text: t.cell.cordoned, tone: 'warn' } : { text: t.cell.active, tone: 'good' }

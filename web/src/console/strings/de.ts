@@ -57,6 +57,7 @@ export const de: Strings = {
     asOf: (when) => `Stand ${when}`,
     unreachableRegion: (region) =>
       `Region ${region} ist nicht erreichbar: Ihr etcd-Cluster antwortet nicht. Die Daten ihrer Zellen und Edges können veraltet sein.`,
+    lostCell: (cell, n) => `Zelle ${cell} läuft ohne ihre Daten (nicht verfügbare Workspaces: ${n}).`,
     silent: (cells) => `Diese Zellen haben seit 30 Sekunden keine Last gemeldet: ${cells}.`,
     error: (n) => (n === 1 ? '1 Migration meldet Fehler.' : `${n} Migrationen melden Fehler.`),
     node: (nodes) => `Fehlerhafte Control-Plane-Knoten: ${nodes}.`,
@@ -87,6 +88,11 @@ export const de: Strings = {
     cordoned: 'gesperrt',
     draining: 'Drain läuft',
     silent: 'keine Daten',
+    lost: 'Datenverlust',
+    lostTitle: 'Datenverlust',
+    lostReason: (reason) => `Die Zelle bedient keine Anfragen. Sie meldet: ${reason}.`,
+    lostRemedy:
+      'Stoppe die Zelle, stelle ihre Daten wieder her und starte sie. Sind die Daten endgültig verloren, entferne die Zelle:',
     protected: 'geschützt',
     workspaces: 'Workspaces',
     connections: 'Verbindungen',

@@ -56,6 +56,7 @@ export const en = {
     asOf: (when: string) => `Last updated ${when}`,
     unreachableRegion: (region: string) =>
       `Region ${region} is unreachable: its etcd cluster is not responding. Data for its cells and edges may be stale.`,
+    lostCell: (cell: string, n: number) => `Cell ${cell} is running without its data (unavailable workspaces: ${n}).`,
     silent: (cells: string) => `These cells have not reported their load for 30 seconds: ${cells}.`,
     error: (n: number) => (n === 1 ? '1 move is reporting errors.' : `${n} moves are reporting errors.`),
     node: (nodes: string) => `Unhealthy control nodes: ${nodes}.`,
@@ -86,6 +87,10 @@ export const en = {
     cordoned: 'cordoned',
     draining: 'draining',
     silent: 'not reporting',
+    lost: 'data lost',
+    lostTitle: 'Lost data',
+    lostReason: (reason: string) => `The cell does not serve because ${reason}.`,
+    lostRemedy: 'Stop the cell, put its data back and start it. If the data is gone for good, remove the cell:',
     protected: 'protected',
     workspaces: 'Workspaces',
     connections: 'Connections',

@@ -51,6 +51,8 @@ export class Server {
   old = false
   /** If set, posts and amendments are rejected with this error message. */
   rejectWith = ''
+  /** If set, the workspace's cell refuses all requests and sockets with this reason. */
+  outage = ''
   /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
   maxReplay = 10_000
   #ids = 0
@@ -293,6 +295,7 @@ export class Server {
     }
     if (network.down) throw new TypeError('Failed to fetch')
     this.requests.push(`${init?.method ?? 'GET'} ${u.pathname}${u.search}`)
+    if (this.outage) return new Response(JSON.stringify({ kind: 'unavailable', detail: this.outage }), { status: 503 })
     const response = this.#handle(
       init?.method ?? 'GET',
       u,

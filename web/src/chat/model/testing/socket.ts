@@ -33,7 +33,7 @@ export class Socket {
   #open(): void {
     const userId = this.server.sessions.get(this.session)?.user.id
     if (this.readyState !== 0) return
-    if (this.server.network(this.edge).down || !userId) return this.end()
+    if (this.server.network(this.edge).down || this.server.outage || !userId) return this.end()
     this.userId = userId
     this.readyState = 1
     this.server.sockets.add(this)
