@@ -56,6 +56,24 @@ groups:
         annotations:
           summary: "Cell {{ $labels.cell }} has stopped reporting. If it is down, its users cannot read or post."
           runbook_url: docs/runbooks/cell-silent.md
+      - alert: ParleyCellLost
+        # The second metric comes from the cell, so the alert also fires while the control plane is down.
+        expr: max by (cell) (parley_control_cell_lost) == 1 or max by (cell) (parley_cell_store_fault) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Cell {{ $labels.cell }} is running without its data and refuses to serve."
+          runbook_url: docs/runbooks/cell-lost.md
+      - alert: ParleyWorkspacesUnserved
+        expr: |
+          max by (cell) (parley_control_cell_unserved_workspaces) > 0
+          unless max by (cell) (parley_control_cell_lost) == 1
+          unless max by (cell) (parley_control_cell_silent) == 1
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Cell {{ $labels.cell }} is running but does not hold {{ $value }} of its workspaces."
+          runbook_url: docs/runbooks/workspaces-unserved.md
       - alert: ParleyNotificationBacklog
         # The size threshold keeps one user's unreachable push endpoint from paging the operator.
         expr: |
@@ -103,6 +121,34 @@ groups:
         annotations:
           summary: "Control node {{ $labels.instance }} is lagging. Users are not affected, but another node failure may cause loss of quorum."
           runbook_url: docs/runbooks/control-behind.md
+      - alert: ParleyClusterMismatch
+        expr: parley_registry_cluster_mismatch == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} ignores its region's etcd, which belongs to another cluster."
+          runbook_url: docs/runbooks/cluster-mismatch.md
+      - alert: ParleyEtcdSplit
+        expr: parley_registry_etcd_split == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The etcd endpoints of {{ $labels.instance }} reach more than one etcd cluster."
+          runbook_url: docs/runbooks/etcd-split.md
+      - alert: ParleyReconciliationPending
+        expr: max(parley_control_reconciling) == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The control plane is still reconciling with the cells. Workspaces cannot be created, moved or deleted."
+          runbook_url: docs/runbooks/reconciliation-pending.md
+      - alert: ParleySnapshotStale
+        expr: time() - parley_control_snapshot_last_success_timestamp_seconds > 3 * parley_control_snapshot_interval_seconds
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Control node {{ $labels.instance }} has not written a scheduled snapshot for three intervals."
+          runbook_url: docs/runbooks/snapshot-stale.md
       - alert: ParleyMoveStuck
         expr: max by (phase) (parley_control_move_phase_seconds{phase=~"switching|committed"}) > 30
         for: 1m

@@ -183,3 +183,85 @@ tests:
           - {labels: '{alertname="ParleyNotificationBacklog", severity="page", cell="us-1"}', value: 1}
           - {labels: '{alertname="ParleyNotificationsFail", severity="ticket", cell="eu-1", provider="email"}', value: 1}
           - {labels: '{alertname="ParleyFileStorageFails", severity="page", cell="eu-1"}', value: 1}
+
+  - name: lost and incomplete cells
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_cell_lost{cell="eu-1"}', values: '0x5 1x30'}
+      - {series: 'parley_control_cell_unserved_workspaces{cell="eu-1"}', values: '0x5 7x30'}
+      - {series: 'parley_cell_store_fault{cell="eu-2", instance="cell-2"}', values: '0x5 1x30'}
+      - {series: 'parley_control_cell_lost{cell="eu-3"}', values: '0x35'}
+      - {series: 'parley_control_cell_unserved_workspaces{cell="eu-3"}', values: '0x5 3x30'}
+      - {series: 'parley_control_cell_silent{cell="eu-4"}', values: '0x5 1x30'}
+      - {series: 'parley_control_cell_unserved_workspaces{cell="eu-4"}', values: '0x5 2x30'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: ParleyCellLost
+      - eval_time: 30m
+        alertname: ParleyCellLost
+        exp_alerts:
+          - exp_labels: {severity: page, cell: eu-1}
+            exp_annotations:
+              summary: "Cell eu-1 is running without its data and refuses to serve."
+              runbook_url: docs/runbooks/cell-lost.md
+          - exp_labels: {severity: page, cell: eu-2}
+            exp_annotations:
+              summary: "Cell eu-2 is running without its data and refuses to serve."
+              runbook_url: docs/runbooks/cell-lost.md
+      - eval_time: 4m
+        alertname: ParleyWorkspacesUnserved
+      - eval_time: 30m
+        alertname: ParleyWorkspacesUnserved
+        exp_alerts:
+          - exp_labels: {severity: page, cell: eu-3}
+            exp_annotations:
+              summary: "Cell eu-3 is running but does not hold 3 of its workspaces."
+              runbook_url: docs/runbooks/workspaces-unserved.md
+
+  - name: the wrong etcd, a pending reconciliation and missing snapshots
+    interval: 1m
+    input_series:
+      - {series: 'parley_registry_cluster_mismatch{instance="edge-1"}', values: '0x5 1x30'}
+      - {series: 'parley_registry_etcd_split{instance="edge-2"}', values: '0x5 1x30'}
+      - {series: 'parley_control_reconciling{instance="control-1"}', values: '0x5 1x30'}
+      - {series: 'parley_control_snapshot_interval_seconds{instance="control-1"}', values: '120x35'}
+      - {series: 'parley_control_snapshot_last_success_timestamp_seconds{instance="control-1"}', values: '0x35'}
+      - {series: 'parley_control_snapshot_interval_seconds{instance="control-2"}', values: '120x35'}
+      - {series: 'parley_control_snapshot_last_success_timestamp_seconds{instance="control-2"}', values: '0+60x35'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: ParleyClusterMismatch
+      - eval_time: 30m
+        alertname: ParleyClusterMismatch
+        exp_alerts:
+          - exp_labels: {severity: page, instance: edge-1}
+            exp_annotations:
+              summary: "edge-1 ignores its region's etcd, which belongs to another cluster."
+              runbook_url: docs/runbooks/cluster-mismatch.md
+      - eval_time: 4m
+        alertname: ParleyEtcdSplit
+      - eval_time: 30m
+        alertname: ParleyEtcdSplit
+        exp_alerts:
+          - exp_labels: {severity: page, instance: edge-2}
+            exp_annotations:
+              summary: "The etcd endpoints of edge-2 reach more than one etcd cluster."
+              runbook_url: docs/runbooks/etcd-split.md
+      - eval_time: 4m
+        alertname: ParleyReconciliationPending
+      - eval_time: 30m
+        alertname: ParleyReconciliationPending
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "The control plane is still reconciling with the cells. Workspaces cannot be created, moved or deleted."
+              runbook_url: docs/runbooks/reconciliation-pending.md
+      - eval_time: 4m
+        alertname: ParleySnapshotStale
+      - eval_time: 30m
+        alertname: ParleySnapshotStale
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: control-1}
+            exp_annotations:
+              summary: "Control node control-1 has not written a scheduled snapshot for three intervals."
+              runbook_url: docs/runbooks/snapshot-stale.md
