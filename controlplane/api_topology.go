@@ -9,6 +9,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/migration/convoy"
 	"parley/placement"
 	"parley/regions"
 )
@@ -250,23 +251,31 @@ func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.Set
 	return connect.NewResponse(&controlv1.SetCellStateResponse{Cell: a.cellProto(row), Done: done}), nil
 }
 
-// DeleteCell implements ControlService.
+// DeleteCell implements ControlService. It asks the cell whether it is empty. A cell that does not
+// respond is deleted according to the records, because operators stop a drained cell first.
+// The state machine refuses that while the records may be out of date.
 func (a *api) DeleteCell(ctx context.Context, r *connect.Request[controlv1.DeleteCellRequest]) (*connect.Response[controlv1.DeleteCellResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()}
-	if err := a.n.lead.storeFault(body.ID); err != nil {
-		return nil, err
-	}
 	if err := a.dryRun(state.DeleteCell, body); err != nil { // fail fast, before waiting for the cell
+		if fault := a.n.lead.storeFault(body.ID); fault != nil {
+			return nil, fault // the usual remedies need a working cell
+		}
 		return nil, err
 	}
-	if err := a.checkCellEmpty(ctx, body.ID); err != nil {
+	askCtx, cancel := context.WithTimeout(ctx, 2*probeCellTimeout)
+	defer cancel()
+	contents, err := a.cellContents(askCtx, body.ID)
+	if err == nil && contents.GetUnreachable() == "" {
+		err = convoy.CheckEmpty(body.ID, contents)
+	}
+	if err != nil {
 		return nil, err
 	}
 	done, err := a.mutate(ctx, m, state.DeleteCell, body)
 	if err != nil {
 		return nil, err
 	}
-	a.n.lead.stores.update(func(probes map[string]cellProbe) { delete(probes, body.ID) })
-	return connect.NewResponse(&controlv1.DeleteCellResponse{Done: done}), nil
+	a.n.lead.stores.forget(body.ID)
+	return connect.NewResponse(&controlv1.DeleteCellResponse{Done: done, NotAsked: contents.GetUnreachable()}), nil
 }

@@ -43,6 +43,10 @@ type storeChecks struct {
 
 func (c *storeChecks) reset() { c.update(func(probes map[string]cellProbe) { clear(probes) }) }
 
+func (c *storeChecks) forget(cell string) {
+	c.update(func(probes map[string]cellProbe) { delete(probes, cell) })
+}
+
 func (c *storeChecks) update(do func(probes map[string]cellProbe)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -183,6 +183,9 @@ func cellDelete() *cobra.Command {
 			return err
 		}
 		printChange(cmd, r.Msg.GetDone(), "cell "+args[0]+" deleted")
+		if why := r.Msg.GetNotAsked(); why != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "the cell is empty according to the control plane, but could not be asked itself: %s\n", why)
+		}
 		return show(cmd, r.Msg, table{})
 	})
 	return cmd
