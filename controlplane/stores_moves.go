@@ -36,16 +36,25 @@ func (l *leader) abortMove(m migration.Move, who callerInfo, why string) error {
 }
 
 // Order implements migration.World. It withholds the command to drop a copy while the workspace's
-// own cell is lost, because that copy may be the last. The protocol tolerates lost commands.
+// own cell may be lost, because that copy may be the last. The protocol tolerates lost commands.
 func (w *moveEnv) Order(ctx context.Context, m migration.Move, cell string, o cellapi.MoveOrder) (cellapi.MoveState, error) {
 	if o.Step == "drop" {
 		var row state.Workspace
 		w.n.fsm.read(func(s *state.State) { row = s.Workspaces[m.Workspace] })
-		if row.State == state.WorkspaceActive && w.storeFault(row.Cell) != nil {
-			return cellapi.MoveState{}, problem.New(problem.Unavailable, "the copy is kept because cell %s has lost its data", row.Cell)
+		if row.State == state.WorkspaceActive && !w.isSafe(ctx, row) {
+			return cellapi.MoveState{}, problem.New(problem.Unavailable, "the copy is kept because cell %s is down or has lost its data", row.Cell)
 		}
 	}
 	return w.MoveOrders.Order(ctx, m, cell, o)
+}
+
+// isSafe reports whether a workspace's cell is running with its data.
+func (l *leader) isSafe(ctx context.Context, w state.Workspace) bool {
+	if _, reporting := l.loads()[topology.CellID(w.Cell)]; reporting {
+		return l.storeFault(w.Cell) == nil
+	}
+	held, err := l.heldWorkspaces(ctx, w.Cell, probeCellTimeout) // only its etcd may be down
+	return err == nil && held[w.ID]
 }
 
 // settleMove executes the steps that a move still needs in the cell that survives the removal of
