@@ -18,13 +18,13 @@ import (
 
 // Health values of cells and edges.
 const (
-	verdictHealthy     = "healthy"
-	verdictDegraded    = "degraded"
-	verdictLost        = "lost"
-	verdictUnreachable = "unreachable"
-	verdictStopped     = "stopped"
-	verdictDown        = "down"
-	verdictUnknown     = "unknown"
+	conditionHealthy     = "healthy"
+	conditionDegraded    = "degraded"
+	conditionLost        = "lost"
+	conditionUnreachable = "unreachable"
+	conditionStopped     = "stopped"
+	conditionDown        = "down"
+	conditionUnknown     = "unknown"
 )
 
 // unservedMax limits the workspaces that a health report names.
@@ -71,7 +71,7 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 		for _, p := range out.GetEtcd()[i].GetProblems() {
 			out.Problems = append(out.Problems, "etcd of region "+r.ID+": "+p)
 		}
-		if inUse[r.ID] && len(edges[i]) > 0 && edges[i][0].GetHealth() == verdictDown {
+		if inUse[r.ID] && len(edges[i]) > 0 && edges[i][0].GetHealth() == conditionDown {
 			out.Problems = append(out.Problems, "all edges of region "+r.ID+" are down")
 		}
 	}
@@ -97,9 +97,9 @@ func (l *leader) edgesOf(ctx context.Context, r state.Region) []*controlv1.EdgeH
 	known, _, _, _ := l.liveEndpoints()
 	known = slices.DeleteFunc(known, func(e regions.Edge) bool { return string(e.Region) != r.ID })
 	if err != nil {
-		return edgeHealth(known, verdictUnknown)
+		return edgeHealth(known, conditionUnknown)
 	}
-	return edgeHealth(known, verdictDown)
+	return edgeHealth(known, conditionDown)
 }
 
 func edgeHealth(edges []regions.Edge, health string) (out []*controlv1.EdgeHealth) {
@@ -119,7 +119,7 @@ func addCellHealth(out *controlv1.GetHealthResponse, c state.Cell, p cellProbe, 
 		out.Problems = append(out.Problems, fmt.Sprintf("cell %s is %s: %s", c.ID, health, reason))
 	}
 	why := "its cell is " + health
-	if health == verdictDegraded {
+	if health == conditionDegraded {
 		why = "its cell does not hold it"
 	}
 	out.UnservedCount += count32(unserved)
@@ -134,21 +134,21 @@ func judgeCell(c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load
 	load, reporting := loads[topology.CellID(c.ID)]
 	switch {
 	case load.StoreFault != "":
-		return verdictLost, load.StoreFault, p.active
+		return conditionLost, load.StoreFault, p.active
 	case p.holdsNone():
-		return verdictLost, holdsNoneReason, p.active
+		return conditionLost, holdsNoneReason, p.active
 	case p.err != nil && reporting:
-		return verdictDegraded, "it reports its load, but the control plane cannot query it: " + causeText(p.err), nil
+		return conditionDegraded, "it reports its load, but the control plane cannot query it: " + causeText(p.err), nil
 	case p.err != nil && len(p.active) == 0 && c.State == state.CellCordoned:
-		return verdictStopped, "", nil
+		return conditionStopped, "", nil
 	case p.err != nil:
-		return verdictUnreachable, causeText(p.err), p.active
+		return conditionUnreachable, causeText(p.err), p.active
 	case len(p.missing) > 0:
-		return verdictDegraded, fmt.Sprintf("it does not hold %d of its %d workspaces", len(p.missing), len(p.active)), p.missing
+		return conditionDegraded, fmt.Sprintf("it does not hold %d of its %d workspaces", len(p.missing), len(p.active)), p.missing
 	case len(load.Refusing) > 0:
-		return verdictDegraded, "these processes have the wrong store: " + strings.Join(load.Refusing, ", "), nil
+		return conditionDegraded, "these processes have the wrong store: " + strings.Join(load.Refusing, ", "), nil
 	default:
-		return verdictHealthy, "", nil
+		return conditionHealthy, "", nil
 	}
 }
 

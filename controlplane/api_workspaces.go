@@ -169,7 +169,7 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			n, groups := s.PlacedIn(c.ID)
 			if lost[c.ID] != "" {
-				c.State = verdictLost // placement accepts only active cells
+				c.State = conditionLost // placement accepts only active cells
 			}
 			l, reported := loads[topology.CellID(c.ID)]
 			partial[topology.RegionID(c.Region)] = partial[topology.RegionID(c.Region)] || reported && !l.Whole

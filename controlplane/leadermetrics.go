@@ -95,7 +95,7 @@ func (v *leaderCollector) Collect(to chan<- prometheus.Metric) {
 	probes := v.n.lead.stores.latest()
 	for _, c := range cells {
 		health, _, unserved := judgeCell(c, probes[c.ID], loads)
-		to <- prometheus.MustNewConstMetric(v.lost, prometheus.GaugeValue, boolToFloat(health == verdictLost), c.ID)
+		to <- prometheus.MustNewConstMetric(v.lost, prometheus.GaugeValue, boolToFloat(health == conditionLost), c.ID)
 		to <- prometheus.MustNewConstMetric(v.unserved, prometheus.GaugeValue, float64(len(unserved)), c.ID)
 	}
 	for id, c := range v.n.lead.etcdUsage() {

@@ -60,7 +60,7 @@ func (a *api) RemoveLostCell(ctx context.Context, r *connect.Request[controlv1.R
 	if out.Done, err = a.mutate(ctx, m, state.RemoveLostCell, body); err != nil {
 		return nil, err
 	}
-	a.n.lead.stores.update(func(probes map[string]cellProbe) { delete(probes, c.ID) })
+	a.n.lead.stores.forget(c.ID)
 	return connect.NewResponse(out), nil
 }
 
@@ -105,7 +105,7 @@ func (l *leader) refreshRegion(ctx context.Context, r state.Region) (live []*con
 	if err != nil {
 		return nil, err
 	}
-	live = edgeHealth(s.edges, verdictHealthy)
+	live = edgeHealth(s.edges, conditionHealthy)
 	l.observe(r.ID, s)
 	return live, nil
 }

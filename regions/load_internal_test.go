@@ -87,3 +87,16 @@ func TestServer_WithoutAnAddress(t *testing.T) {
 		t.Errorf("%v, unreadable: %v", got, bad)
 	}
 }
+
+func TestSumLoads_ACellIsLostOnlyIfAllProcessesRefuse(t *testing.T) {
+	good := Load{Cell: "eu-1", Process: "good", Store: "a-b"}
+	bad := Load{Cell: "eu-1", Process: "bad", Store: "x-y", StoreFault: "empty"}
+	for _, parts := range [][]Load{{good, bad}, {bad, good}} {
+		if sum := sumLoads(parts)[0]; sum.Store != "a-b" || sum.StoreFault != "" || !slices.Equal(sum.Refusing, []string{"bad"}) {
+			t.Errorf("one process refuses: %+v", sum)
+		}
+	}
+	if sum := sumLoads([]Load{bad, bad})[0]; sum.Store != "x-y" || sum.StoreFault != "empty" {
+		t.Errorf("all processes refuse: %+v", sum)
+	}
+}

@@ -255,7 +255,8 @@ func TestOperatorsCommands(t *testing.T) {
 		{"console", 0, `^https://127\.0\.0\.1:\d+/#in=pop_\S+\n$`, `^single-use console link, expires at `},
 		{"console --for 25h", 2, `^$`, `ttl_seconds`},
 		{"console --for 0s", 2, `^$`, `--ttl`},
-		{"status", 0, `^NODE +ROLE +LEADER +APPLIED`, `^$`},
+		{"status --control-only", 0, `^NODE +ROLE +LEADER +APPLIED`, `^$`},
+		{"status", 1, `\nETCD OF REGION(.|\n)*\neu +healthy +1 of 1\n\nCELL `, `no edge is registered`},
 		{"raft transfer-leader --to n9", 3, `^$`, `node "n9" not found`},
 	} {
 		s.run(t)
@@ -267,7 +268,7 @@ func TestOperatorsCommands(t *testing.T) {
 	c.Await("the new leader responds", func() bool { return parley(t, "region", "list").code == 0 })
 	asJSON(t)
 	step{"status --token wrong", 1, `^$`, `operator token`}.run(t)
-	step{"status --control https://" + deaf(t) + "," + c.Nodes[2].URL(), 0, `n3`, ``}.run(t)
+	step{"status --control-only --control https://" + deaf(t) + "," + c.Nodes[2].URL(), 0, `n3`, ``}.run(t)
 	gone := c.Follower()
 	gone.Stop()
 	c.Leader()
@@ -303,7 +304,7 @@ func asJSON(t *testing.T) {
 		"workspace list": "workspaces", "workspace show acme": "epoch", "workspace why acme": "verdicts", "workspace token acme --user U01ARZ3NDEKTSV4RRFFQ69G5FAV": "token",
 		"workspace delete acme --dry-run":                 "state",
 		"workspace create --slug j --region eu --dry-run": "verdicts", "raft list-peers": "peers", "token list": "tokens",
-		"token create j --dry-run": "operator_token", "audit": "entries", "console": "url", "status": "applied_index",
+		"token create j --dry-run": "operator_token", "audit": "entries", "console": "url", "status --control-only": "applied_index",
 	} {
 		r := parley(t, append(strings.Fields(command), "-o", "json")...)
 		var answer map[string]json.RawMessage

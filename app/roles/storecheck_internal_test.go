@@ -1,0 +1,151 @@
+package roles
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"parley/cell/directory"
+	"parley/cell/msglog"
+	"parley/cell/purge"
+	"parley/internal/pki"
+	"parley/internal/topology"
+	"parley/regions"
+)
+
+func TestCheckPublished(t *testing.T) {
+	t.Parallel()
+	cells := []regions.Cell{{ID: "eu-1", Store: "a-b"}, {ID: "eu-2", Store: "c-d"}, {ID: "eu-3", State: regions.CellRemoved, Retired: []regions.StoreID{"e-f"}}}
+	for _, tc := range []struct {
+		cell  topology.CellID
+		store regions.StoreID
+		want  string
+	}{
+		{"eu-1", "a-b", ""},
+		{"eu-1", "x-b", "its directory is empty"},
+		{"eu-1", "a-y", "its message log is empty"},
+		{"eu-1", "x-y", "its directory and its message log"},
+		{"eu-1", "c-b", "has data of cell eu-2"},
+		{"eu-3", "e-y", "removed as lost"},
+		{"eu-3", "x-y", ""},
+		{"eu-4", "x-y", ""},
+		{"eu-4", "e-f", "removed as lost"},
+	} {
+		fault := checkPublished(tc.cell, tc.store, cells)
+		if (fault == nil) != (tc.want == "") || fault != nil && !strings.Contains(fault.reason, tc.want) {
+			t.Errorf("cell %s with store %s: got %v, want %q", tc.cell, tc.store, fault, tc.want)
+		}
+	}
+}
+
+func putChannel(t *testing.T, d *directory.Directory) {
+	t.Helper()
+	place := topology.Place{Workspace: "W1", Generation: 1}
+	must(t, d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	_, err := d.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ada"}})
+	must(t, err)
+	_, _, err = d.CreateChannel(t.Context(), place, directory.Channel{ID: "C1", Name: "general", CreatedBy: "U1"}, []topology.UserID{"U1"})
+	must(t, err)
+}
+
+// TestIdentifyStore_LostMessageLog checks that a cell notices the loss of its message log without
+// etcd, whether or not its data had an ID before.
+func TestIdentifyStore_LostMessageLog(t *testing.T) {
+	t.Parallel()
+	for _, hadID := range []bool{false, true} {
+		dir := t.TempDir()
+		open := func(do func(w *cell)) {
+			w := &cell{Cell: Cell{Process: Process{Dir: dir}}}
+			var err error
+			w.stores, err = w.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), nil)
+			must(t, err)
+			do(w)
+			must(t, w.closeAll())
+		}
+		expect := func(what string, unpaired bool) (id regions.StoreID) {
+			open(func(w *cell) {
+				must(t, w.identifyStore(t.Context()))
+				if id = w.storeID; w.unpaired != unpaired {
+					t.Errorf("had an ID: %t; %s: unpaired is %t", hadID, what, w.unpaired)
+				}
+			})
+			return id
+		}
+		open(func(w *cell) {
+			putChannel(t, w.directory)
+			_, err := w.messages.Raise(t.Context(), "cs-1", []msglog.Claim{{Shard: 1}})
+			must(t, err)
+		})
+		var first regions.StoreID
+		if hadID {
+			first = expect("existing data", false)
+		}
+		log, aside := filepath.Join(dir, "store"), filepath.Join(dir, "aside")
+		must(t, os.Rename(log, aside))
+		expect("log lost", true)
+		expect("log lost, second start", true)
+		must(t, os.RemoveAll(log))
+		must(t, os.Rename(aside, log))
+		if again := expect("log put back", false); hadID && again != first {
+			t.Errorf("the ID changed from %s to %s", first, again)
+		}
+	}
+}
+
+// wipeable is a message log whose ID can vanish, as if its engine had been wiped.
+type wipeable struct {
+	msglog.Store
+	identified
+	wiped *atomic.Bool
+}
+
+func (w wipeable) StoreID(ctx context.Context) (int64, error) {
+	if w.wiped.Load() {
+		return 0, nil
+	}
+	return w.identified.StoreID(ctx)
+}
+
+// TestCell_EngineWipedWhileRunning checks that a running process stops serving, and serves again
+// without a restart once the data is back.
+func TestCell_EngineWipedWhileRunning(t *testing.T) {
+	c := newCellOfProcesses(t)
+	var wiped atomic.Bool
+	c.stores.messages = struct {
+		wipeable
+		purge.Channels
+	}{wipeable{c.stores.messages, c.stores.messages.(identified), &wiped}, c.stores.messages.(purge.Channels)}
+	must(t, c.stores.directory.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	_, err := c.stores.directory.PutUsers(t.Context(), topology.Place{Workspace: "W1", Generation: 1}, []directory.User{{ID: "U1", Name: "ada"}})
+	must(t, err)
+	api := freeUDP(t)
+	c.run(c.config("a", pki.RoleGateway, func(cfg *Cell) {
+		cfg.Servers, cfg.Gateways = []topology.ServerID{"cs-1"}, []Gateway{{ID: "gw-1", LinkAddr: freeUDP(t), APIAddr: api}}
+	}))
+	await := func(what string, holds func(error) bool) {
+		t.Helper()
+		tick := time.NewTicker(100 * time.Millisecond)
+		defer tick.Stop()
+		for end := time.Now().Add(2 * startMax); ; {
+			err := c.ask(api, http.MethodGet, "/api/v1/users/me", nil, &struct{}{})
+			if holds(err) {
+				return
+			}
+			if (<-tick.C).After(end) {
+				t.Fatalf("timed out waiting until %s: %v", what, err)
+			}
+		}
+	}
+	serves := func(err error) bool { return err == nil }
+	await("the cell serves", serves)
+	wiped.Store(true)
+	await("the cell refuses", func(err error) bool { return err != nil && strings.Contains(err.Error(), storeFaultMessage) })
+	wiped.Store(false)
+	await("the cell serves again", serves)
+}
