@@ -26,6 +26,12 @@ type publishTask struct {
 	stop    func() // cancels the task and waits for it
 }
 
+// sharesEtcd reports whether r differs only in some of its etcd members, so that the observed status
+// of the region remains valid.
+func (t publishTask) sharesEtcd(r state.Region, cluster string) bool {
+	return cluster == t.cluster && slices.ContainsFunc(r.Etcd, func(e string) bool { return slices.Contains(t.etcd, e) })
+}
+
 // runPublishers runs one publisher per region. It restarts a publisher when the region's etcd
 // endpoints or the cluster ID change, for example after a snapshot restore.
 func (l *leader) runPublishers(ctx context.Context) {
@@ -44,9 +50,13 @@ func (l *leader) runPublishers(ctx context.Context) {
 			cluster = s.ClusterID()
 		})
 		for id, p := range running {
-			if r, ok := rs[id]; !ok || !slices.Equal(r.Etcd, p.etcd) || cluster != p.cluster {
-				p.stop()
-				delete(running, id)
+			r, ok := rs[id]
+			if slices.Equal(r.Etcd, p.etcd) && cluster == p.cluster {
+				continue
+			}
+			p.stop()
+			delete(running, id)
+			if !p.sharesEtcd(r, cluster) {
 				l.dropRegion(id, !ok)
 			}
 		}
@@ -169,9 +179,15 @@ func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge,
 	}
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
-	es, err := p.LiveEdges(ctx)
-	_ = p.Close() // the request has finished
-	return es, err
+	defer func() { _ = p.Close() }() // the requests have finished
+	switch err := l.checkOwner(ctx, p); {
+	case errors.Is(err, regions.ErrOtherCluster):
+		return nil, nil // the edges are not this cluster's
+	case err != nil:
+		return nil, err
+	default:
+		return p.LiveEdges(ctx)
+	}
 }
 
 func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regions.Publisher) (regionStatus, error) {
@@ -228,7 +244,13 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	}
 	l.setPublished(r.ID, snap.Index)
 	l.n.log.Debug("region synced", "region", r.ID, "puts", report.Puts, "deletes", report.Deletes)
-	at, wrote := snap.Index, snap.Index
+	return l.publishChanges(ctx, r, p, snap.Index, seen, foreign)
+}
+
+// publishChanges publishes everything after Raft index at and status version seen, and restores the
+// routes of the workspaces received from foreign. It returns on the first error.
+func (l *leader) publishChanges(ctx context.Context, r state.Region, p *regions.Publisher, at, seen uint64, foreign <-chan []topology.WorkspaceID) error {
+	wrote := at
 	var repair []topology.WorkspaceID // workspaces whose routes must be rewritten
 	check := time.NewTicker(indexCheckPolls * l.n.cfg.GatherEvery)
 	defer check.Stop()
