@@ -3,12 +3,14 @@ package controlplane
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
+	"parley/migration"
 	"parley/regions"
 )
 
@@ -86,6 +88,35 @@ func TestCellHealth(t *testing.T) {
 		}
 		if int(out.GetUnservedCount()) != tc.unserved || len(out.GetUnserved()) != min(tc.unserved, unservedMax) {
 			t.Errorf("%s: %d unserved workspaces, %d listed", name, out.GetUnservedCount(), len(out.GetUnserved()))
+		}
+	}
+}
+
+// TestFinishSteps checks which commands the surviving cell of a move gets when the other is removed.
+func TestFinishSteps(t *testing.T) {
+	t.Parallel()
+	after := map[string]cellapi.MoveState{
+		"reopen": {Move: 7, State: "open", Generation: 1}, "open": {Move: 7, State: "open", Generation: 7},
+		"moved": {Move: 7, State: "moved", Generation: 1}, "drop": {Move: 7, State: "moved"},
+	}
+	for _, tc := range []struct {
+		phase          migration.Phase
+		survivor, want string
+	}{
+		{migration.Aborted, "source", "reopen"},
+		{migration.Aborted, "target", "drop"},
+		{migration.Committed, "source", "moved drop"},
+		{migration.Committed, "target", "open"},
+		{migration.Moved, "source", "moved drop"},
+		{migration.Moved, "target", ""},
+	} {
+		var steps []string
+		err := finishSteps(migration.Move{Number: 7, From: "source", To: "target", Epoch: 1, Phase: tc.phase}, tc.survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) {
+			steps = append(steps, o.Step)
+			return after[o.Step], nil
+		})
+		if got := strings.Join(steps, " "); err != nil || got != tc.want {
+			t.Errorf("phase %s: the %s got %q, want %q: %v", tc.phase, tc.survivor, got, tc.want, err)
 		}
 	}
 }

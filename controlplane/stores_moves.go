@@ -70,7 +70,13 @@ func (l *leader) settleMove(ctx context.Context, m migration.Move, lost string, 
 	if m.From == lost {
 		survivor = m.To
 	}
-	err := l.finishSteps(ctx, m, survivor)
+	l.mu.Lock()
+	orders := l.orders
+	l.mu.Unlock()
+	if orders == nil {
+		return problem.New(problem.Unavailable, "this node is not the leader")
+	}
+	err := finishSteps(m, survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) { return orders.Order(ctx, m, survivor, o) })
 	if err == nil {
 		return nil
 	}
@@ -91,13 +97,7 @@ const settleRounds = 3
 
 // finishSteps plans a decided move as if its other cell had confirmed everything, and sends the
 // remaining commands to survivor.
-func (l *leader) finishSteps(ctx context.Context, m migration.Move, survivor string) error {
-	l.mu.Lock()
-	orders := l.orders
-	l.mu.Unlock()
-	if orders == nil {
-		return problem.New(problem.Unavailable, "this node is not the leader")
-	}
+func finishSteps(m migration.Move, survivor string, send func(cellapi.MoveOrder) (cellapi.MoveState, error)) error {
 	k := migration.Known{Same: cellapi.CopyCompared{Done: true}}
 	reply, other := &k.New, &k.Old
 	if survivor == m.From {
@@ -117,7 +117,7 @@ func (l *leader) finishSteps(ctx context.Context, m migration.Move, survivor str
 			break
 		}
 		var err error
-		if *reply, err = orders.Order(ctx, m, survivor, do[0].Order); err != nil {
+		if *reply, err = send(do[0].Order); err != nil {
 			return err
 		}
 	}

@@ -146,6 +146,19 @@ func TestProxy_NeverShows421(t *testing.T) {
 	}
 }
 
+// A cell that has no record of the workspace is not part of a move.
+func TestProxy_CellWithoutTheWorkspace(t *testing.T) {
+	w := newWorld(t)
+	w.gateway(t, "gw-1", "eu-1").answer(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.Header().Set("Parley-Epoch", "0")
+		rw.WriteHeader(http.StatusMisdirectedRequest)
+	})
+	res := w.request(t, w.edge(t), "GET", "/api/v1/unread", "", "Authorization", "Bearer "+w.token(t, "U1"))
+	if res.code != http.StatusServiceUnavailable || !strings.Contains(string(res.body), "data was not found in its cell") {
+		t.Errorf("status %d, %s", res.code, res.body)
+	}
+}
+
 func TestProxy_DeadGateway(t *testing.T) {
 	w := newWorld(t)
 	dead := w.gateway(t, "gw-dead", "eu-1")
