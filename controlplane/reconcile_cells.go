@@ -95,7 +95,7 @@ func getHoldings(ctx context.Context, web *http.Client, g regions.Gateway, path 
 	case http.StatusOK:
 		err = json.NewDecoder(io.LimitReader(res.Body, inventoryPageBytesMax)).Decode(&page)
 		return page, err
-	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnauthorized, http.StatusForbidden: // an older cell treats the path as a client request
+	case http.StatusNotFound:
 		return nil, errNoInventory
 	default:
 		return nil, problem.New(problem.Unavailable, "gateway %s returned %s", g.ID, res.Status)

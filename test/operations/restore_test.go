@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
 	"parley/controlplane"
 	"parley/internal/link"
 	"parley/internal/network"
@@ -199,9 +202,17 @@ func TestRestoreDuringCutover(t *testing.T) {
 		}
 	}
 
+	// Only etcd has learned that the first move was committed.
+	route := "/parley/v1/routes/" + c.placementOf("fenced").ID
 	c.replaceControlPlane()
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: c.etcdEndpoints(), TLS: identity.Client(pki.RoleEtcd), Logger: zap.NewNop()})
+	c.must(err)
+	defer func() { c.must(etcd.Close()) }()
+	_, err = etcd.Put(t.Context(), route, "2 eu-2")
+	c.must(err)
 	c.parley("raft", "snapshot", "restore", "control.snap", "--yes")
-	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"), `workspace fenced: .*rolled back`, `workspace committed: move 1000001 was committed`)
+	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"),
+		`workspace fenced: .*rolled back`, `workspace fenced: .*skips from 1 to 3`, `workspace committed: move 1000001 was committed`)
 	c.expectPlacement("fenced", "eu-1")
 	c.expectPlacement("committed", "eu-2")
 	users := []*workload.Users{workload.Start(t, seeds["fenced"], c.urls("edge")...), workload.Start(t, seeds["committed"], c.urls("edge")...)}
