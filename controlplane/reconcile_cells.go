@@ -16,7 +16,6 @@ import (
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
-	"parley/migration/convoy"
 	"parley/regions"
 )
 
@@ -163,14 +162,4 @@ func (a *api) cellContents(ctx context.Context, id string) (*controlv1.GetCellCo
 		Workspaces: int64(len(all)), Names: all[:min(len(all), cellContentsNamesMax)],
 		Unlisted: int64(len(unlisted)), UnlistedNames: unlisted[:min(len(unlisted), cellContentsNamesMax)],
 	}, nil
-}
-
-// checkCellEmpty returns an error unless the cell itself confirms that it does not have the newest
-// copy of any workspace.
-func (a *api) checkCellEmpty(ctx context.Context, cell string) error {
-	contents, err := a.cellContents(ctx, cell)
-	if err != nil {
-		return err
-	}
-	return convoy.CheckEmpty(cell, contents)
 }
