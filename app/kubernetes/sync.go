@@ -151,7 +151,7 @@ func (s Syncer) Sync(ctx context.Context, d Deployment) error {
 
 func (d Deployment) removals() (commands [][]string) {
 	for _, m := range d.Control.Remove {
-		commands = append(commands, []string{"raft", "remove-peer", m.Name, "--yes", "--if-exists"})
+		commands = append(commands, []string{"raft", "remove-peer", m.Name, "--if-exists"})
 	}
 	for _, m := range d.Etcd.Remove { // by URL, because a member has no name until it has started
 		commands = append(commands, []string{"region", "etcd", "remove-member", d.Region, "https://" + net.JoinHostPort(m.Host, etcdPeerPort)})
