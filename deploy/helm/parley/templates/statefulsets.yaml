@@ -1,0 +1,165 @@
+{{- range $w := (include "parley.workloads" . | fromJson).all }}
+{{- $etcd := eq .role "etcd" }}
+{{- $config := include "parley.configFile" . }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "parley.metadata" (list $ .name) }}
+data:
+  {{ .role }}.yaml: |
+    {{- $config | nindent 4 }}
+    {{- toYaml .seeds | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "parley.metadata" (list $ .name) }}
+spec:
+  replicas: {{ .replicas }}
+  serviceName: {{ .name }}
+  # No member is ready without a quorum, so pods must not wait for each other to start. Updates still
+  # replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate}
+  minReadySeconds: {{ int .pod.minReadySeconds }}
+  selector:
+    matchLabels:
+      {{- include "parley.selector" (list $ .) | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "parley.labels" (list $ .) | nindent 8 }}
+      annotations:
+        {{- merge (dict "parley/config" (sha256sum $config)) .pod.annotations | toYaml | nindent 8 }}
+    spec:
+      {{- include "parley.podSpec" (list $ .pod) | nindent 6 }}
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: {{ int .pod.terminationGracePeriodSeconds }}
+      {{- /* A cell on embedded stores has one pod, so it is spread against the release's other cells. */}}
+      topologySpreadConstraints:
+        {{- range $key, $policy := dict "topology.kubernetes.io/zone" .pod.zoneSpread "kubernetes.io/hostname" "ScheduleAnyway" }}
+        - topologyKey: {{ $key }}
+          maxSkew: 1
+          whenUnsatisfiable: {{ $policy }}
+          labelSelector:
+            matchLabels:
+              {{- include "parley.selector" (list $ (ternary (pick $w "role") $w (not (hasKey $w.config "process_id")))) | nindent 14 }}
+        {{- end }}
+      {{- if $etcd }}
+      initContainers:
+        - name: prepare
+          image: {{ quote $.Values.image }}
+          {{- include "parley.container" $ | nindent 10 }}
+          {{- include "parley.taskResources" $ | nindent 10 }}
+          command: [parley, kubernetes, prepare-etcd, --cert-dir, /etc/parley-certs, /etc/parley/etcd.yaml, /tmp/etcd.yaml]
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          volumeMounts:
+            - {name: config, mountPath: /etc/parley}
+            - {name: certs, mountPath: /etc/parley-certs}
+            - {name: data, mountPath: /var/lib/parley}
+            - {name: tmp, mountPath: /tmp}
+      {{- end }}
+      containers:
+        - name: {{ .role }}
+          {{- if $etcd }}
+          image: {{ quote .values.image }}
+          command: [etcd, --config-file, /tmp/etcd.yaml]
+          {{- else }}
+          image: {{ quote $.Values.image }}
+          command: [parley, {{ .role }}, --config, /etc/parley/{{ .role }}.yaml, --expand-env]
+          {{- end }}
+          {{- include "parley.container" $ | nindent 10 }}
+          resources: {{ toJson .pod.resources }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+            {{- range .pod.env }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - {name: metrics, containerPort: 9401, protocol: TCP}
+            {{- range .ports }}
+            - {name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol }}}
+            {{- end }}
+          {{- /* Liveness ignores the quorum and full disks, because a restart cures neither. */}}
+          {{- $alive := ternary "/health?serializable=true&exclude=NOSPACE" "/healthz" $etcd }}
+          startupProbe:
+            httpGet: {path: {{ quote $alive }}, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ div (add1 .pod.startupSeconds) 2 }}
+          livenessProbe:
+            httpGet: {path: {{ quote $alive }}, port: metrics}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: {{ ternary "/health?exclude=NOSPACE" "/readyz" $etcd | quote }}, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          {{- with .values.preStopSeconds }}
+          lifecycle: {preStop: {sleep: {seconds: {{ int . }}}}}
+          {{- end }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/parley}
+            - {name: certs, mountPath: /etc/parley-certs}
+            - {name: data, mountPath: /var/lib/parley}
+            - {name: tmp, mountPath: /tmp}
+            {{- if eq .role "control" }}
+            - {name: token, mountPath: /etc/parley-token}
+            {{- end }}
+            {{- if .values.tlsSecret }}
+            - {name: public, mountPath: /etc/parley-public}
+            {{- end }}
+            {{- if .values.secret }}
+            - {name: secrets, mountPath: /etc/parley-secrets}
+            {{- end }}
+      volumes:
+        - {name: config, configMap: {name: {{ .name }}}}
+        - {name: tmp, emptyDir: {}}
+        - name: certs
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              {{- range .certificates }}
+              - secret:
+                  name: {{ .name }}-tls
+                  items:
+                    - {key: ca.crt, path: {{ default "" .directory }}ca.pem}
+                    - {key: tls.crt, path: {{ default "" .directory }}cert.pem}
+                    - {key: tls.key, path: {{ default "" .directory }}key.pem}
+              {{- end }}
+        {{- if eq .role "control" }}
+        - {name: token, secret: {secretName: {{ quote $.Values.operatorTokenSecret }}, defaultMode: 288}}
+        {{- end }}
+        {{- with .values.tlsSecret }}
+        - name: public
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items: [{key: tls.crt, path: cert.pem}, {key: tls.key, path: key.pem}]
+        {{- end }}
+        {{- with .values.secret }}
+        - {name: secrets, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        annotations: {parley/storage: {{ quote .values.storage }}} # as written; Kubernetes normalizes the request
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .pod.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: {requests: {storage: {{ quote .values.storage }}}}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "parley.metadata" (list $ .name) }}
+spec:
+  maxUnavailable: {{ int .pod.maxUnavailable }}
+  selector:
+    matchLabels:
+      {{- include "parley.selector" (list $ .) | nindent 6 }}
+{{- end }}

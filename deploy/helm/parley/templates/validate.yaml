@@ -1,0 +1,29 @@
+{{- /* Checks that involve several values, or that need a better message than the schema gives. */ -}}
+{{- $v := .Values -}}
+{{- if not $v.image }}{{ fail "image is required; build it from Parley's Dockerfile" }}{{ end -}}
+{{- if and (not $v.control.enabled) (not (and $v.control.urls $v.region)) -}}
+  {{- fail "with control.enabled=false, set region, and list the existing control plane in control.urls" -}}
+{{- end -}}
+{{- if and (not $v.control.enabled) (not $v.certificates.caSecret) (not $v.certificates.certManager.issuerRef) -}}
+  {{- fail "with control.enabled=false, set certificates.caSecret or certificates.certManager.issuerRef to the control plane's CA" -}}
+{{- end -}}
+{{- if and $v.cells (not $v.region) }}{{ fail "cells require a region" }}{{ end -}}
+{{- if $v.region -}}
+  {{- if not $v.etcd.image }}{{ fail "etcd.image is required for a region" }}{{ end -}}
+  {{- if not $v.edge.url }}{{ fail "edge.url is required for a region" }}{{ end -}}
+  {{- if gt (int $v.edge.replicas) (int $v.edge.maxReplicas) }}{{ fail "edge.replicas exceeds edge.maxReplicas; raise it" }}{{ end -}}
+  {{- $local := and (ne $v.edge.service.type "ClusterIP") (eq $v.edge.service.externalTrafficPolicy "Local") -}}
+  {{- if not (or $local $v.edge.settings.proxy_protocol_from $v.edge.settings.trusted_proxies) -}}
+    {{- fail "the edges would see all clients at one address and rate-limit them together; use a LoadBalancer with externalTrafficPolicy=Local, or set edge.settings.proxy_protocol_from or edge.settings.trusted_proxies" -}}
+  {{- end -}}
+{{- end -}}
+{{- /* Kubernetes would reject a new claim template only after Helm has applied other objects. */ -}}
+{{- range (include "parley.workloads" . | fromJson).all -}}
+  {{- $w := . -}}
+  {{- range dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" $.Release.Namespace .name) -}}
+    {{- $was := dig "metadata" "annotations" "parley/storage" "" . -}}
+    {{- if ne $was $w.values.storage -}}
+      {{- fail (printf "the volumes of %s were created with %s; enlarge each claim, run `kubectl delete statefulset %s --cascade=orphan`, and upgrade again" $w.name $was $w.name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}

@@ -1,0 +1,122 @@
+# One release runs a control plane, a region, or both. See docs/operations/kubernetes.md.
+
+# Image built from Parley's Dockerfile (required).
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+clusterDomain: cluster.local
+
+# Existing Secret whose key "token" holds an operator token with scope all. A new control plane takes
+# it as its first token, and the chart's Jobs authenticate with it.
+operatorTokenSecret: parley-operator-token
+
+# Timeout of the Jobs that change members and register the region and the cells.
+syncTimeout: 10m
+
+certificates:
+  # Secret with ca.pem and ca-key.pem, from which a CronJob issues the certificates. If empty, the
+  # first installation creates a CA in the Secret RELEASE-ca.
+  caSecret: ""
+  schedule: "17 3 * * *"
+  # Certificates are valid for one year.
+  renewBefore: 2880h
+  certManager:
+    # Set this to a CA issuer, such as {kind: ClusterIssuer, name: parley}, to use cert-manager
+    # instead of the CronJob.
+    issuerRef: {}
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may read metrics. If empty, all sources may.
+  metricsFrom: []
+  # Peers that may reach the control API, etcd and the cells, in addition to this release's pods. If
+  # empty, all sources may. These ports require a certificate or an operator token.
+  clusterFrom: []
+
+monitoring:
+  # Create a PodMonitor for the Prometheus Operator.
+  podMonitor: false
+  labels: {}
+
+# Defaults for all StatefulSets. The "pod" section of a role or a cell overrides each key.
+pod:
+  resources:
+    requests: {cpu: "1", memory: 2Gi}
+  # If empty, the cluster's default class.
+  storageClass: ""
+  # DoNotSchedule keeps a pod pending instead of running a quorum in one zone. It requires the label
+  # topology.kubernetes.io/zone on the nodes.
+  zoneSpread: ScheduleAnyway
+  # Time that a process may take to start, including data migrations.
+  startupSeconds: 1800
+  # Time for which a restarted pod must be ready before the next one restarts.
+  minReadySeconds: 10
+  # Must exceed drain_max, which is 30s by default.
+  terminationGracePeriodSeconds: 90
+  # Number of pods that a node drain may evict at a time.
+  maxUnavailable: 1
+  annotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  env: []
+
+control:
+  enabled: true
+  replicas: 3
+  storage: 10Gi
+  # API URLs of an existing control plane, if enabled is false.
+  urls: []
+  # Further DNS names for the API's certificate.
+  hosts: [localhost]
+  # Further keys of the config file, and an existing Secret to mount at /etc/parley-secrets.
+  settings: {}
+  secret: ""
+  pod: {}
+
+# Name of the region. If empty, the release runs only a control plane.
+region: ""
+
+etcd:
+  # Image with etcd 3.5 or later on its PATH (required for a region).
+  image: ""
+  replicas: 3
+  storage: 10Gi
+  settings: {}
+  pod: {}
+
+edge:
+  # Public URL, such as https://eu.chat.example (required for a region).
+  url: ""
+  replicas: 2
+  # Number of edge certificates, and so the limit for replicas. Changing it restarts the edges.
+  maxReplicas: 8
+  storage: 1Gi
+  # Existing kubernetes.io/tls Secret with the public certificate. If empty, the edges serve plain
+  # HTTP to a proxy that terminates TLS, which you list in settings.trusted_proxies.
+  tlsSecret: ""
+  # Time between a pod's removal from the Service and the start of its shutdown.
+  preStopSeconds: 10
+  service:
+    type: LoadBalancer
+    port: 443
+    # Local preserves the clients' addresses, on which the sign-in rate limit depends. Cluster
+    # requires settings.proxy_protocol_from or settings.trusted_proxies.
+    externalTrafficPolicy: Local
+    annotations: {}
+  settings: {}
+  secret: ""
+  pod: {}
+
+# Cells by name. All keys of a cell are optional:
+#
+#   eu-1:
+#     replicas: 1        # more require all five engines in settings.stores
+#     storage: 200Gi
+#     capacity: {workspaces: 0, connections: 0, postsPerSecond: 0}
+#     labels: {}
+#     settings: {}
+#     secret: ""
+#     pod: {}
+cells: {}
