@@ -31,6 +31,8 @@ module "process" {
   storage   = var.storage
   requests  = var.requests
   secret    = var.secret
+
+  rollout_timeout = var.rollout_timeout
   config = yamlencode(merge(var.settings, {
     id       = var.name
     region   = var.region

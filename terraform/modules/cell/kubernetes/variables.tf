@@ -80,3 +80,9 @@ variable "secret" {
   type        = string
   default     = ""
 }
+
+variable "rollout_timeout" {
+  description = "Time to wait for each pod to become ready, including data migrations."
+  type        = string
+  default     = "30m"
+}

@@ -38,7 +38,7 @@ module "node" {
   context    = var.context
   storage    = var.storage
   requests   = var.requests
-  token_file = terraform_data.token.output
+  standalone = false
   config = yamlencode({
     id                   = each.key
     dir                  = "/var/lib/parley/control"
@@ -49,4 +49,18 @@ module "node" {
     peers                = local.peers
     bootstrap_token_file = "/etc/parley-certs/operator-token"
   })
+}
+
+module "nodes" {
+  source          = "../../group/kubernetes"
+  name            = "controlplane"
+  role            = "control"
+  members         = [for n in module.node : n.member]
+  environment     = { DOMAIN = local.domain, CONTROL_URLS = join(",", local.peers[*].api_url) }
+  token_file      = terraform_data.token.output
+  ca              = var.ca
+  parley          = var.parley
+  namespace       = var.namespace
+  context         = var.context
+  rollout_timeout = var.rollout_timeout
 }

@@ -1,7 +1,7 @@
 output "endpoints" {
   description = "Control API URLs. Join them with commas for PARLEY_CONTROL."
   value       = [for p in local.peers : p.api_url]
-  depends_on  = [module.node]
+  depends_on  = [module.nodes]
 }
 
 output "token_file" {
@@ -16,5 +16,5 @@ output "ca_file" {
 
 output "manifests" {
   description = "Kubernetes manifests applied with kubectl, excluding Secrets."
-  value       = join("---\n", [for n in module.node : n.manifests])
+  value       = module.nodes.manifests
 }

@@ -53,3 +53,9 @@ variable "storage" {
   type        = string
   default     = "10Gi"
 }
+
+variable "rollout_timeout" {
+  description = "Time to wait for each pod to become ready, including data migrations."
+  type        = string
+  default     = "30m"
+}

@@ -1,5 +1,5 @@
-# Deploys one process with its own certificate and persistent volume, using kubectl. The other
-# Kubernetes modules build on this one.
+# Describes one process with its own certificate and persistent volume, and deploys it unless the
+# caller does so as part of a group. The other Kubernetes modules build on this one.
 
 terraform {
   required_version = ">= 1.11"
@@ -11,8 +11,10 @@ locals {
   about    = { name = var.name, labels = local.labels }
   admin    = 9400 # must match the admin port in /etc/parley/ROLE.yaml
   command  = var.role == "etcd" ? ["etcd", "--config-file"] : ["parley", var.role, "--config"]
-  probe = var.role == "etcd" ? { tcpSocket = { port = var.ports[0].port }, httpGet = null } : {
-    tcpSocket = null, httpGet = { path = "/readyz", port = local.admin }
+  metrics  = { name = "metrics", port = 9401, protocol = "TCP" }
+  ports    = concat(var.ports, [local.metrics])
+  probe = var.role == "etcd" && !can(local.config["listen-metrics-urls"]) ? { tcpSocket = { port = var.ports[0].port }, httpGet = null } : {
+    tcpSocket = null, httpGet = var.role == "etcd" ? { path = "/health?exclude=NOSPACE", port = local.metrics.port } : { path = "/readyz", port = local.admin }
   }
 
   secret_mounts  = var.secret == "" ? [] : [{ name = "secrets", mountPath = "/etc/parley-secrets" }]
@@ -29,45 +31,72 @@ locals {
     }
   }
 
-  # The admin port can stop components of the process, so only kubelet probes may reach it.
+  # The admin port can stop components of the process, so only kubelet probes may reach it. The
+  # metrics port is read-only.
   network_policy = {
     apiVersion = "networking.k8s.io/v1", kind = "NetworkPolicy", metadata = local.about
     spec = {
       podSelector = { matchLabels = local.selector }, policyTypes = ["Ingress"]
-      ingress     = [{ ports = [for p in var.ports : { port = p.port, protocol = p.protocol }] }]
+      ingress     = [{ ports = [for p in local.ports : { port = p.port, protocol = p.protocol }] }]
     }
   }
 
-  stateful_set = {
+  # Member lists matter only to a process that is starting, so growing a quorum restarts no pod.
+  config = yamldecode(var.config)
+  seeds  = var.role == "control" ? ["peers"] : ["etcd", "initial-cluster"]
+  config_hash = sha256(jsonencode([
+    { for key, value in local.config : key => value if !contains(local.seeds, key) }, try(local.config.etcd[0], "")
+  ]))
+
+  container = {
+    image           = var.image
+    securityContext = { allowPrivilegeEscalation = false, readOnlyRootFilesystem = true, capabilities = { drop = ["ALL"] } }
+    volumeMounts = concat([
+      { name = "config", mountPath = "/etc/parley" },
+      { name = "certs", mountPath = "/etc/parley-certs" },
+      { name = "data", mountPath = "/var/lib/parley" },
+      { name = "tmp", mountPath = "/tmp" },
+    ], var.tls_secret == "" ? [] : [{ name = "public", mountPath = "/etc/parley-public" }], local.secret_mounts)
+  }
+
+  # Lets an empty etcd member create a cluster only if there is none, and otherwise join.
+  prepare_etcd = merge(local.container, {
+    name      = "prepare", image = var.prepare_image
+    command   = ["parley", "kubernetes", "prepare-etcd", "--cert-dir", "/etc/parley-certs", "/etc/parley/etcd.yaml", "/tmp/etcd.yaml"]
+    resources = { requests = { cpu = "50m", memory = "128Mi" } }
+  })
+
+  # An etcd member that was created without the init container keeps the legacy variant, because its
+  # Parley image may predate prepare-etcd.
+  stateful_sets = { for variant, prepare in { current = var.prepare_image != "", legacy = false } : variant => {
     apiVersion = "apps/v1", kind = "StatefulSet", metadata = local.about
     spec = {
       replicas = 1, serviceName = var.name, selector = { matchLabels = local.selector }
       template = {
-        metadata = { labels = local.labels, annotations = { "parley/config" = sha256(var.config) } }
+        metadata = { labels = local.labels, annotations = { "parley/config" = local.config_hash } }
         spec = {
           terminationGracePeriodSeconds = 90 # drain_max plus a margin
           automountServiceAccountToken  = false
+          enableServiceLinks            = false # their variables could collide with PARLEY_*
           securityContext               = { runAsNonRoot = true, runAsUser = 10001, runAsGroup = 10001, fsGroup = 10001, seccompProfile = { type = "RuntimeDefault" } }
-          topologySpreadConstraints = [{
-            maxSkew       = 1, topologyKey = "kubernetes.io/hostname", whenUnsatisfiable = "ScheduleAnyway"
+          topologySpreadConstraints = [for key in ["kubernetes.io/hostname", "topology.kubernetes.io/zone"] : {
+            maxSkew       = 1, topologyKey = key, whenUnsatisfiable = "ScheduleAnyway"
             labelSelector = { matchLabels = { "parley/group" = var.group } }
           }]
-          containers = [{
-            name            = var.role, image = var.image
-            command         = concat(local.command, ["/etc/parley/${var.role}.yaml"])
-            ports           = [for p in var.ports : { name = p.name, containerPort = p.port, protocol = p.protocol }]
-            readinessProbe  = merge({ periodSeconds = 2, failureThreshold = 3 }, { for k, v in local.probe : k => v if v != null })
-            resources       = { requests = var.requests }
-            securityContext = { allowPrivilegeEscalation = false, readOnlyRootFilesystem = true, capabilities = { drop = ["ALL"] } }
-            volumeMounts = concat([
-              { name = "config", mountPath = "/etc/parley" },
-              { name = "certs", mountPath = "/etc/parley-certs" },
-              { name = "data", mountPath = "/var/lib/parley" },
-            ], var.tls_secret == "" ? [] : [{ name = "public", mountPath = "/etc/parley-public" }], local.secret_mounts)
-          }]
+          initContainers = prepare ? [local.prepare_etcd] : []
+          containers = [merge(local.container, {
+            name    = var.role
+            command = concat(local.command, [prepare ? "/tmp/etcd.yaml" : "/etc/parley/${var.role}.yaml"])
+            # Older images ignore this variable, but would reject the config key.
+            env            = var.role == "etcd" ? [] : [{ name = "PARLEY_METRICS_LISTEN", value = ":${local.metrics.port}" }]
+            ports          = [for p in local.ports : { name = p.name, containerPort = p.port, protocol = p.protocol }]
+            readinessProbe = merge({ periodSeconds = 2, failureThreshold = 3 }, { for k, v in local.probe : k => v if v != null })
+            resources      = { requests = var.requests }
+          })]
           volumes = concat([
             { name = "config", configMap = { name = var.name } },
             { name = "certs", secret = { secretName = "${var.name}-certs", defaultMode = 288 } }, # 0440
+            { name = "tmp", emptyDir = {} },
             ], var.tls_secret == "" ? [] : [{
               name   = "public"
               secret = { secretName = var.tls_secret, items = [{ key = "tls.crt", path = "cert.pem" }, { key = "tls.key", path = "key.pem" }] }
@@ -79,38 +108,55 @@ locals {
         spec     = { accessModes = ["ReadWriteOnce"], resources = { requests = { storage = var.storage } } }
       }]
     }
-  }
+  } }
 
-  manifests = join("---\n", concat(
-    [yamlencode(local.config_map), yamlencode(local.service), yamlencode(local.network_policy), yamlencode(local.stateful_set)],
-    [for o in var.also : yamlencode(merge(o, { metadata = { name = o.metadata.name, labels = local.labels } }))],
-  ))
+  manifests = { for variant, stateful_set in local.stateful_sets : variant => join("---\n", concat(
+    [yamlencode(local.config_map), yamlencode(local.service), yamlencode(local.network_policy), yamlencode(stateful_set)],
+    [for o in var.also : yamlencode(merge(o, { metadata = merge(o.metadata, { labels = local.labels }) }))],
+  )) }
+
+  member = {
+    name      = var.name, host = var.host, issue = var.issue, dir = abspath(var.dir), storage = var.storage
+    manifests = local.manifests.current, legacy_manifests = local.manifests.legacy
+  }
 }
 
+# Remembers the namespace of the process's volume.
 resource "terraform_data" "this" {
   input = { NAME = var.name, NAMESPACE = var.namespace, CONTEXT = var.context }
 
-  provisioner "local-exec" {
-    when        = destroy
-    command     = "sh ${path.module}/delete.sh"
-    environment = self.output
-  }
-}
+  lifecycle {
+    ignore_changes = [input]
 
-# Reapply the manifests when they change. Kubernetes then replaces the pod.
-resource "terraform_data" "applied" {
-  triggers_replace = [local.manifests, terraform_data.this.id]
-
-  provisioner "local-exec" {
-    command = "sh ${path.module}/apply.sh"
-    environment = {
-      NAME   = var.name, NAMESPACE = var.namespace, CONTEXT = var.context, MANIFESTS = local.manifests
-      PARLEY = var.parley, ISSUE = var.issue, HOST = var.host, CA = abspath(var.ca), DIR = abspath(var.dir), TOKEN = var.token_file
+    postcondition {
+      condition     = self.input.NAMESPACE == var.namespace
+      error_message = "The volume of ${var.name} is in namespace ${self.input.NAMESPACE}, so the process would start without its data in ${var.namespace}. Restore the namespace. To start again elsewhere, destroy the module first."
     }
   }
 }
 
+module "deployment" {
+  source          = "../../group/kubernetes"
+  count           = var.standalone ? 1 : 0
+  name            = var.name
+  role            = var.role
+  members         = [local.member]
+  ca              = var.ca
+  parley          = var.parley
+  namespace       = var.namespace
+  context         = var.context
+  token_file      = var.token_file
+  rollout_timeout = var.rollout_timeout
+  depends_on      = [terraform_data.this]
+}
+
+output "member" {
+  description = "Description of the process for the group module."
+  value       = local.member
+  depends_on  = [terraform_data.this]
+}
+
 output "manifests" {
   description = "Kubernetes manifests applied with kubectl, excluding Secrets."
-  value       = local.manifests
+  value       = local.manifests.current
 }

@@ -19,7 +19,7 @@ variable "config" {
 }
 
 variable "ports" {
-  description = "Host name or IP address of the process, included in its certificate."
+  description = "Ports that the process serves."
   type        = list(object({ name = string, port = number, protocol = string }))
 }
 
@@ -95,4 +95,22 @@ variable "also" {
   description = "Additional Kubernetes objects that are created and deleted with the process."
   type        = any
   default     = []
+}
+
+variable "rollout_timeout" {
+  description = "Time to wait for each pod to become ready, including data migrations."
+  type        = string
+  default     = "30m"
+}
+
+variable "standalone" {
+  description = "Whether to deploy the process. If false, pass the member output to the group module."
+  type        = bool
+  default     = true
+}
+
+variable "prepare_image" {
+  description = "Container image with parley on its PATH, which decides how an etcd member starts. etcd only."
+  type        = string
+  default     = ""
 }

@@ -15,17 +15,21 @@ locals {
   members = toset([for i in range(var.members) : "etcd-${var.name}-${i + 1}"])
   edges   = toset([for i in range(var.edges) : "${var.name}-edge-${i + 1}"])
   etcd    = [for m in sort(local.members) : "${m}.${local.domain}:2379"]
+  edge_options = {
+    for key, value in { proxy_protocol_from = var.proxy_protocol_from, trusted_proxies = var.trusted_proxies } : key => value if length(value) > 0
+  }
   tls = {
     cert-file        = "/etc/parley-certs/cert.pem"
     key-file         = "/etc/parley-certs/key.pem"
     trusted-ca-file  = "/etc/parley-certs/ca.pem"
     client-cert-auth = true
   }
-  # Load balancer for client traffic, created and deleted with the first edge.
+  # Load balancer for client traffic, created and deleted with the first edge. The Local policy preserves
+  # the clients' addresses, on which the sign-in rate limit depends.
   load_balancer = {
-    apiVersion = "v1", kind = "Service", metadata = { name = "${var.name}-edges" }
+    apiVersion = "v1", kind = "Service", metadata = { name = "${var.name}-edges", annotations = var.service_annotations }
     spec = {
-      type  = "LoadBalancer", selector = { "parley/group" = "${var.name}-edges" }
+      type  = "LoadBalancer", externalTrafficPolicy = "Local", selector = { "parley/group" = "${var.name}-edges" }
       ports = [{ name = "clients", port = 443, targetPort = 8443, protocol = "TCP" }]
     }
   }
@@ -48,6 +52,9 @@ module "etcd" {
   context   = var.context
   storage   = var.storage
   requests  = var.requests
+
+  standalone    = false
+  prepare_image = var.image
   config = yamlencode({
     name                        = each.key
     data-dir                    = "/var/lib/parley/etcd"
@@ -56,6 +63,8 @@ module "etcd" {
     listen-peer-urls            = "https://0.0.0.0:2380"
     initial-advertise-peer-urls = "https://${each.key}.${local.domain}:2380"
     initial-cluster             = join(",", [for m in sort(local.members) : "${m}=https://${m}.${local.domain}:2380"])
+    initial-cluster-state       = "existing" # only the init container may create a cluster
+    listen-metrics-urls         = "http://0.0.0.0:9401"
     client-transport-security   = local.tls
     peer-transport-security     = local.tls
     auto-compaction-mode        = "periodic"
@@ -64,10 +73,23 @@ module "etcd" {
   })
 }
 
+module "etcd_members" {
+  source          = "../../group/kubernetes"
+  name            = "etcd-${var.name}"
+  role            = "etcd"
+  members         = [for m in module.etcd : m.member]
+  environment     = { DOMAIN = local.domain, REGION = var.name }
+  ca              = var.ca
+  parley          = var.parley
+  namespace       = var.namespace
+  context         = var.context
+  rollout_timeout = var.rollout_timeout
+}
+
 resource "parley_region" "this" {
   id             = var.name
   etcd_endpoints = local.etcd
-  depends_on     = [module.etcd]
+  depends_on     = [module.etcd_members]
 }
 
 module "edge" {
@@ -88,6 +110,7 @@ module "edge" {
   storage    = var.storage
   requests   = var.requests
   tls_secret = var.tls_secret
+  standalone = false
   also       = each.key == "${var.name}-edge-1" ? [local.load_balancer] : []
   config = yamlencode(merge({
     id       = each.key
@@ -98,5 +121,18 @@ module "edge" {
     admin    = "0.0.0.0:9400"
     listen   = "0.0.0.0:8443"
     url      = var.url
-  }, var.tls_secret == "" ? { plain_http = true } : { public_cert_dir = "/etc/parley-public" }))
+  }, local.edge_options, var.tls_secret == "" ? { plain_http = true } : {}, var.tls_secret == "" ? {} : { public_cert_dir = "/etc/parley-public" }))
+}
+
+module "edges" {
+  source          = "../../group/kubernetes"
+  name            = "${var.name}-edges"
+  role            = "edge"
+  members         = [for e in module.edge : e.member]
+  ca              = var.ca
+  parley          = var.parley
+  namespace       = var.namespace
+  context         = var.context
+  rollout_timeout = var.rollout_timeout
+  depends_on      = [parley_region.this]
 }

@@ -11,7 +11,7 @@ output "etcd" {
 output "endpoints" {
   description = "URLs that clients use to reach the region's edges."
   value       = [var.url]
-  depends_on  = [module.edge]
+  depends_on  = [module.edges]
 }
 
 output "ca_file" {
@@ -21,5 +21,5 @@ output "ca_file" {
 
 output "manifests" {
   description = "Kubernetes manifests applied with kubectl, excluding Secrets."
-  value       = join("---\n", concat([for m in module.etcd : m.manifests], [for e in module.edge : e.manifests]))
+  value       = join("---\n", [module.etcd_members.manifests, module.edges.manifests])
 }

@@ -80,3 +80,27 @@ variable "storage" {
   type        = string
   default     = "10Gi"
 }
+
+variable "rollout_timeout" {
+  description = "Time to wait for each pod to become ready, including data migrations."
+  type        = string
+  default     = "30m"
+}
+
+variable "proxy_protocol_from" {
+  description = "Addresses or CIDR ranges of load balancers that send a PROXY protocol header."
+  type        = list(string)
+  default     = []
+}
+
+variable "trusted_proxies" {
+  description = "Addresses or CIDR ranges of proxies whose X-Forwarded-For header is trusted."
+  type        = list(string)
+  default     = []
+}
+
+variable "service_annotations" {
+  description = "Annotations of the Service NAME-edges, which configure the cloud's load balancer."
+  type        = map(string)
+  default     = {}
+}

@@ -1,0 +1,96 @@
+#!/bin/sh
+# Renews the group's certificates, changes its membership, and then updates one member at a time. It
+# stops at the first member that does not become ready, and is safe to run again.
+. "$(dirname "$0")/lib.sh"
+umask 077
+
+# value KEY NAME prints a field of a member.
+value() { printenv "$1_$(printf %s "$2" | tr - _)"; }
+field() { k get statefulset "$1" --ignore-not-found --output "jsonpath={$2}"; }
+await() { k rollout status "statefulset/$1" --timeout "$TIMEOUT"; }
+
+# Secrets are created directly from files, so that they never enter the Terraform state.
+issue() {
+  certs=$(value dir "$1")/certs
+  mkdir -p "$certs" "$(dirname "$CA")"
+  # The lock keeps concurrent runs from each creating a CA.
+  # shellcheck disable=SC2046 # the field holds several arguments
+  flock "$CA.lock" "$PARLEY" pki issue --ca "$CA" $(value issue "$1") --host "$(value host "$1")" --out "$certs"
+  k create secret generic "$1-certs" --from-file="$certs" ${TOKEN:+--from-file=operator-token="$TOKEN"} --dry-run=client --output yaml | k apply -f -
+}
+
+# A claim template is immutable, so resize changes the claim itself and deletes the StatefulSet
+# without its pod. The new StatefulSet adopts the pod.
+resize() {
+  size=$(value storage "$1")
+  was=$(field "$1" '.spec.volumeClaimTemplates[0].spec.resources.requests.storage')
+  if [ -z "$was" ] || [ "$was" = "$size" ]; then return; fi
+  k patch persistentvolumeclaim "data-$1-0" --patch "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"$size\"}}}}" ||
+    die "cannot resize the volume of $1 from $was to $size; a volume can only grow, and only if its StorageClass has allowVolumeExpansion"
+  k delete statefulset "$1" --cascade=orphan --wait
+}
+
+deploy() {
+  manifests=manifests
+  if [ "$ROLE" = etcd ] && [ "$(field "$1" '.spec.template.spec.initContainers[*].name}{.kind')" = StatefulSet ]; then
+    manifests=legacy_manifests
+  fi
+  resize "$1"
+  value "$manifests" "$1" | k apply -f -
+}
+
+# deploy_unready also replaces an outdated pod, which a StatefulSet does only while it is ready.
+deploy_unready() {
+  before=$(field "$1" .metadata.generation)
+  deploy "$1"
+  if [ -n "$before" ] && [ "$before" != "$(field "$1" .metadata.generation)" ]; then
+    k delete pod "$1-0" --ignore-not-found --wait=false
+  fi
+}
+
+members_json() {
+  separator=
+  for name in $1; do
+    printf '%s{"name":"%s","host":"%s.%s"}' "$separator" "$name" "$name" "$DOMAIN"
+    separator=,
+  done
+}
+
+require_record
+members=$(recorded .data.members)
+created=$(recorded .data.created)
+surplus=$(without "$created" "$MEMBERS")
+
+change=
+if [ -n "${DOMAIN:-}" ] && [ -n "$members" ] && [ -n "$surplus$(without "$MEMBERS" "$members")" ]; then
+  [ "$(without "$members" "$MEMBERS")" != "$(without "$members" "")" ] ||
+    die "none of the current members ($members) would remain, so the new ones would start with empty state; replace them over several applies"
+  if [ "$ROLE" = control ]; then
+    export PARLEY_CONTROL="$CONTROL_URLS" PARLEY_CA="$CA/ca.pem" PARLEY_TOKEN="${PARLEY_TOKEN:-@$TOKEN}"
+  fi
+  "$PARLEY" region list >/dev/null ||
+    die "changing the members of $GROUP needs the control plane; check PARLEY_CONTROL, PARLEY_CA and PARLEY_TOKEN"
+  change="{\"region\":\"${REGION:-}\",\"$ROLE\":{\"keep\":[$(members_json "$MEMBERS")],\"remove\":[$(members_json "$surplus")]}}"
+fi
+
+record "$members" "$MEMBERS $surplus"
+for member in $MEMBERS; do issue "$member"; done
+
+# Start new members, and repair failed ones, together: they may need each other for a quorum.
+ready=
+for member in $MEMBERS; do
+  replicas=$(field "$member" .status.readyReplicas)
+  if [ "$replicas" = 1 ]; then ready="$ready $member"; else deploy_unready "$member"; fi
+done
+if [ -n "$change" ]; then "$PARLEY" kubernetes sync --timeout "$TIMEOUT" "$change"; fi
+for member in $(without "$MEMBERS" "$ready"); do await "$member"; done
+
+if [ -n "$BUDGET" ]; then printf '%s' "$BUDGET" | k apply -f -; else k delete poddisruptionbudget --selector "parley/process=$GROUP"; fi
+for member in $surplus; do delete_process "$member"; done
+record "$MEMBERS" "$MEMBERS"
+
+for member in $ready; do
+  for other in $(without "$MEMBERS" "$member"); do await "$other" >/dev/null; done
+  deploy "$member"
+  await "$member"
+done
