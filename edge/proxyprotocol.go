@@ -30,9 +30,9 @@ func (l proxyListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	peer, err := netip.ParseAddrPort(c.RemoteAddr().String())
-	if err != nil || !inRanges(l.edge.cfg.ProxyProtocolFrom, peer.Addr()) {
-		return c, nil //nolint:nilerr // a peer without an IP address is not a configured load balancer
+	peer, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // an invalid address is in no range
+	if !inRanges(l.edge.cfg.ProxyProtocolFrom, peer.Addr()) {
+		return c, nil
 	}
 	p := &proxiedConn{edge: l.edge, socket: observedConn{Conn: c}}
 	p.Conn = proxyproto.NewConn(&p.socket, proxyproto.WithPolicy(proxyproto.REQUIRE), proxyproto.SetReadHeaderTimeout(proxyHeaderTimeout))

@@ -103,6 +103,7 @@ func silentServer(t *testing.T) string {
 
 // Supervisors do not restart a role that exits with code 2, which is Go's default for a crash.
 func TestRole_CrashEndsWithSIGABRTAndNoCoreDump(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		fault  string
 		signal syscall.Signal
