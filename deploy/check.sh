@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Smoke-tests the Debian package in bin/package. Installs it into a clean debootstrap chroot, then
 # runs `parley dev` and the commands of the three systemd units with the example configurations.
-# Requires root. Uses separate network and PID namespaces, so no process outlives the script.
+# Finally it boots the chroot's own systemd, and checks which failures restart a role.
+# Requires root. Uses separate namespaces, so no process outlives the script.
 # The chroot in bin/debian is kept for the next run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -12,12 +13,12 @@ if [ "${1:-}" != inside ]; then
     echo "run this script as root; debootstrap and chroot require it" >&2
     exit 2
   fi
-  if [ ! -e "$root/installed" ]; then
+  if [ ! -e "$root/installed" ] || [ ! -e "$root/bin/systemctl" ]; then
     rm -rf "$root"
-    debootstrap --variant=minbase bookworm "$root"
+    debootstrap --variant=minbase --include=systemd,curl bookworm "$root"
     touch "$root/installed"
   fi
-  exec unshare --mount --net --pid --fork --kill-child "$0" inside
+  exec unshare --mount --mount-proc --net --pid --fork --kill-child "$0" inside
 fi
 mount -t proc proc "$root/proc"
 ip link set lo up
@@ -50,7 +51,8 @@ cp bin/package/parley_*.deb "$root/tmp/parley.deb"
 in_root dpkg --install /tmp/parley.deb
 in_root parley version
 for file in usr/share/man/man1/parley-cell-drain.1.gz usr/share/bash-completion/completions/parley usr/lib/sysctl.d/50-parley.conf \
-  usr/share/doc/parley/{operations/install.md,runbooks/no-leader.md} \
+  usr/share/doc/parley/{operations/{install,membership,etcd,lost-cell,kubernetes}.md,runbooks/no-leader.md} \
+  usr/share/parley/helm/parley/{Chart,values}.yaml \
   usr/share/parley/terraform/modules/cell/local/main.tf usr/share/terraform/plugins/parley.internal/parley/parley/*/linux_*/terraform-provider-parley_v*; do
   compgen -G "$root/$file" >/dev/null || fail "the package did not install /$file"
 done
@@ -65,7 +67,7 @@ cat "$root/tmp/dev.log"
 # Example addresses are mapped to loopback: 10.0.0.1 becomes 127.10.0.1.
 etcd=$(in_root parley region show eu -o json | grep -o '127.0.0.1:[0-9]*' | head -n 1)
 for role in control cell edge; do
-  sed -E "s/\b(eu|eu-edge)-1\b/\1-9/g; s/\beu-1-/eu-9-/g; s/^etcd: .*/etcd: [$etcd]/; s/\b10\.0\./127.10./g; s/0\.0\.0\.0:443/127.10.3.1:443/; /^(admin|public_cert_dir):/d; s,https://eu.chat.example,https://127.10.3.1," \
+  sed -E "s/\b(eu|eu-edge)-1\b/\1-9/g; s/\beu-1-/eu-9-/g; s/^etcd: .*/etcd: [$etcd]/; s/\b10\.0\./127.10./g; s/0\.0\.0\.0:443/127.10.3.1:443/; /^public_cert_dir:/d; s,https://eu.chat.example,https://127.10.3.1," \
     "$root/usr/share/doc/parley/examples/$role.yaml" >"$root/etc/parley/$role.yaml"
 done
 certificate() { in_root parley pki issue --ca /var/lib/parley/dev/ca --out "/etc/parley/certs/$1" --name "$1" "${@:2}"; }
@@ -91,7 +93,7 @@ step "parley-control (three nodes)"
 unit control control-1
 for n in 2 3; do
   unit control "control-$n" --id "control-$n" --dir "/var/lib/parley/control-$n" --cert-dir "/etc/parley/certs/control-$n" \
-    --raft-addr "127.10.0.$n:8402" --api-addr "127.10.0.$n:8403" --admin "127.10.0.$n:9400"
+    --raft-addr "127.10.0.$n:8402" --api-addr "127.10.0.$n:8403" --admin "127.10.0.$n:9400" --metrics-listen "127.10.0.$n:9401"
 done
 for n in 1 2 3; do wait_for_log "control-$n" '"msg":"ready"'; done
 in_root parley status --control https://127.10.0.2:8403 --ca /var/lib/parley/dev/ca/ca.pem --token @/etc/parley/operator-token
@@ -105,11 +107,23 @@ wait_for_log eu-edge-9 '"msg":"ready"'
 in_root parley workspace create --slug trial --region eu --pin eu-9
 in_root parley seed --workspace trial --users 3 --channels 2 --members-per-channel 2 --edge https://127.10.3.1 --ca /var/lib/parley/dev/ca/ca.pem
 
+for _ in $(seq 120); do # wait for the new cell's first report
+  if in_root parley status >/dev/null 2>&1; then break; fi
+  sleep 1
+done
+in_root parley status
+for address in 127.10.0.1:9401 127.10.2.1:9411 127.10.3.1:9421; do
+  in_root curl -fsS "$address/metrics" | grep '^process_open_fds' || fail "no metrics at $address"
+done
+
 step "stop"
 for pid in "${running[@]}" "$dev"; do
   kill -TERM "$pid"
   wait "$pid" || fail "graceful shutdown failed with exit status $?"
 done
+
+step "systemd"
+bash deploy/check-systemd.sh "$root"
 
 step "remove and purge"
 in_root dpkg --remove parley

@@ -34,6 +34,7 @@ provider=$files/usr/share/terraform/plugins/parley.internal/parley/parley/$relea
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 $go build -C terraform -ldflags "-s -w" -o "$provider/terraform-provider-parley_v$release" .
 install -d "$files/usr/share/parley/terraform"
 cp -r terraform/{modules,docs} "$files/usr/share/parley/terraform"
+cp -r deploy/helm "$files/usr/share/parley"
 
 share=$files/usr/share
 doc=$share/doc/parley
