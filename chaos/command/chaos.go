@@ -80,16 +80,8 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 		if !failpoint.Enabled && c.OldBinary == "" && !slices.Contains(args, drill.UpgradeDrill) {
 			return problem.New(problem.Unsupported, "this build does not support fault injection; build with -tags failpoints or run `make e2e`")
 		}
-		if c.Binary, err = os.Executable(); err != nil {
+		if err := locateBinaries(&c); err != nil {
 			return err
-		}
-		if c.Etcd, err = filepath.Abs(c.Etcd); err != nil {
-			return err
-		}
-		if c.OldBinary != "" {
-			if c.OldBinary, err = exec.LookPath(c.OldBinary); err != nil {
-				return problem.Field("old-binary", "%v", err)
-			}
 		}
 		if c.Dir == "" {
 			if c.Dir, err = os.MkdirTemp("", "parley-chaos-"); err != nil {
@@ -118,6 +110,20 @@ func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 		return nil
 	}
 	return cmd
+}
+
+// locateBinaries resolves the paths of the programs that the drills start.
+func locateBinaries(c *drill.Config) (err error) {
+	if c.Binary, err = os.Executable(); err != nil {
+		return err
+	}
+	if c.OldBinary != "" {
+		if c.OldBinary, err = exec.LookPath(c.OldBinary); err != nil {
+			return problem.Field("old-binary", "%v", err)
+		}
+	}
+	c.Etcd, err = filepath.Abs(c.Etcd)
+	return err
 }
 
 // tableMarkers returns the lines that delimit a command's results table in a Markdown file. A file
