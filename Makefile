@@ -52,7 +52,7 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 .PHONY: test-all
 test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
 test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-test-all: test-tools unit sim walk test-operations e2e-short e2e-upgrade terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+test-all: test-tools unit sim walk test-operations e2e-short e2e-upgrade terraform kubernetes test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, Kubernetes, browsers and real engines
 
 .PHONY: test-tools
 test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
@@ -80,7 +80,7 @@ sim: ## Simulate hours of cell, Raft and move faults, and check protocol mutants
 sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000), simulation (SEEDS=50), model checking; 20 minutes, 4 GB
 	MOVES=$(or $(MOVES),1000000) $(GO) test -count=1 -timeout 5h -run TestPlan ./migration
 	$(GO) test -tags failpoints -count=1 -timeout 5h -run TestMoves ./test/sim -seeds $(or $(SEEDS),50)
-	for m in members marks cells edge deltas rows blobs; do $(GO) run ./migration/model/$$m || exit 1; done
+	for m in members marks cells edge deltas rows blobs restore; do $(GO) run ./migration/model/$$m || exit 1; done
 
 .PHONY: walk
 walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
@@ -169,7 +169,7 @@ test-engines: conformance-engines ## Run conformance-engines, the three-node fai
 	bash tools/engines/test.sh secure
 	$(MAKE) e2e-engines-short
 
-##@ Terraform and monitoring
+##@ Terraform, Kubernetes and monitoring
 
 # The provider is a separate Go module. terraform.rc tells Terraform to load it from bin.
 .PHONY: terraform-provider
@@ -184,6 +184,10 @@ terraform: ## Test the provider and modules with the Terraform CLI on a local cl
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	cd terraform && $(TEST) ./...
 	$(TEST) -tags e2e -timeout 15m ./test/terraform
+
+.PHONY: kubernetes
+kubernetes: terraform-provider ## Test the Helm chart and the Kubernetes modules on a real API server (needs root and terraform; RUN=pattern)
+	$(TEST) -tags e2e -timeout 40m $(if $(RUN),-run '$(RUN)') ./test/kubernetes
 
 .PHONY: terraform-docs
 terraform-docs: terraform-provider ## Generate terraform/docs from the provider's schema and examples
