@@ -73,9 +73,18 @@ func TestRegionEtcdMembers(t *testing.T) {
 		t.Errorf("process IDs changed from %v to %v", before, after)
 	}
 
-	// Members can be added again, and destroy stops all of them.
-	m.edit(t, "places", one, three)
+	// Members can be added again, one that lost its data is replaced, and destroy stops all of them.
+	tokenFile, err := c.Secret("terraform-token", operatorToken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.edit(t, "places", one, fmt.Sprintf("%s\n  control = { endpoints = [%q], token_file = %q }", three, "https://"+c.api, tokenFile))
 	m.apply(t)
+	if err := os.RemoveAll(filepath.Join(c.Dir, "eu", "etcd-members", "etcd-eu-b", "data")); err != nil {
+		t.Fatal(err)
+	}
+	m.apply(t, "-replace=module.eu.terraform_data.etcd_members[0]")
+	checkMembers(3)
 	if out, err := m.run(t, "destroy", "-auto-approve", "-no-color"); err != nil {
 		t.Fatalf("terraform destroy: %v\n%s", err, out)
 	}
