@@ -79,7 +79,6 @@ func TestPostgres_RotatesPasswordAndCertificates(t *testing.T) {
 	cfg := s.cfg
 	cfg.URL, cfg.PasswordFile = "postgres://"+role+"@"+u.Host+"/"+role, files.Path("password")
 	cfg.CAFile, cfg.CertFile, cfg.KeyFile = files.Path("ca"), files.Path("cert"), files.Path("key")
-	s.cfg = cfg
 	await := func(what string, try func() error) {
 		t.Helper()
 		deadline := time.Now().Add(time.Minute)
@@ -89,7 +88,11 @@ func TestPostgres_RotatesPasswordAndCertificates(t *testing.T) {
 			}
 		}
 	}
-	d := s.open(t)
+	d, err := directory.OpenPostgres(t.Context(), cfg, time.Now, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = d.Close() }() // closing a terminated TLS connection fails
 
 	s.exec(t, "ALTER ROLE "+role+" PASSWORD 'second'")
 	withTLSOn(t, next, u.Hostname())

@@ -29,4 +29,16 @@ func TestEngineOutageAtStartup(t *testing.T) {
 	cell.launch()
 	c.until("the cell logs a retry", func() bool { return strings.Contains(cell.log(), "database is not ready; retrying") })
 	cell.stop()
+
+	// Chat does not need S3, so the cell starts without it.
+	delete(cell.config, "stores")
+	cell.config["files"] = map[string]any{"s3": map[string]any{
+		"endpoint": proxy.URL, "bucket": "parley", "access_key": "parley", "secret_key_file": c.path("operator-token"),
+	}}
+	start(c.node("etcd-eu-1"))
+	cell.launch()
+	c.until("the cell reports the S3 outage", func() bool {
+		c.must(cell.process.Alive())
+		return strings.Contains(cell.log(), "uploads and downloads will fail")
+	})
 }

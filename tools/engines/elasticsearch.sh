@@ -12,7 +12,7 @@ elasticsearch_ports() { say 9200 9300; }
 elasticsearch_endpoint() { printf '%s:9200' "$ip"; }
 elasticsearch_url() { printf 'http://%s' "$(elasticsearch_endpoint)"; }
 elasticsearch_log() { printf '%s' "$home/logs/$set.log"; }
-elasticsearch_ready() { curl -sf -m 3 "$(elasticsearch_url)/_cluster/health?wait_for_status=yellow&timeout=1s"; }
+elasticsearch_ready() { curl -sf -m 3 -u "$elasticsearch_admin" "$(elasticsearch_url)/_cluster/health?wait_for_status=yellow&timeout=1s"; }
 
 # Recreate the configuration on every start, because Elasticsearch adds to it at startup and rejects
 # those additions on a later start.
@@ -42,15 +42,23 @@ YAML
   elasticsearch_security >>"$home/conf/elasticsearch.yml"
 }
 
-# With security on, a request without credentials acts as the superuser, which lets tests create users.
+# In the set "secure", users and roles are in files that tests edit. This distribution cannot create the
+# security index, so it has no user API and no API keys. The hash is that of the password below.
+elasticsearch_admin=admin:admin-password
 elasticsearch_security() {
-  offers_authentication || { say 'xpack.security.enabled: false'; return; }
+  [[ $set == secure ]] || { say 'xpack.security.enabled: false'; return; }
+  # shellcheck disable=SC2016 # the hash contains dollar signs
+  say 'admin:{PBKDF2}1000$CQZblAzbbYpJGP7xcewBZz/3z2/eF+DZ9cYioUE0gNA=$HrNn89rHrHslC1Gm+RUgdwz+7ZW3wHUqs54OGuPpqVs=' >"$home/conf/users"
+  say superuser:admin >"$home/conf/users_roles"
+  : >"$home/conf/roles.yml"
   cat <<YAML
 xpack.security.enabled: true
 xpack.security.autoconfiguration.enabled: false
-xpack.security.authc.anonymous.roles: superuser
-xpack.security.authc.password_hashing.algorithm: bcrypt4
+resource.reload.interval.high: 200ms
 YAML
+}
+elasticsearch_variables() {
+  if [[ $set == secure ]]; then printf '%s\n' "ELASTICSEARCH_ADMIN=$elasticsearch_admin" "ELASTICSEARCH_CONF=$home/conf"; fi
 }
 
 # The launcher JVM starts the server and exits once it is up. The pid file refers to the launcher until

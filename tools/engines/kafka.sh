@@ -11,8 +11,9 @@ kafka_check_installed() { require_java_home; cached_path "kafka-$kafka_version" 
 kafka_ports() { say 9092 9093 9094; }
 kafka_endpoint() { printf '%s:9092' "$ip"; }
 kafka_pre_start() { kafka_cluster_id >/dev/null; secret kafka-password >/dev/null; } # before the nodes start concurrently
+kafka_has_sasl() { [[ $set == suite || $set == secure ]]; }
 kafka_variables() {
-  if offers_authentication; then printf '%s\n' "KAFKA_SASL=$ip:9094" "KAFKA_PASSWORD=$(secret kafka-password)"; fi
+  if kafka_has_sasl; then printf '%s\n' "KAFKA_SASL=$ip:9094" "KAFKA_PASSWORD=$(secret kafka-password)"; fi
 }
 kafka_ready() { listening "$ip" 9092 && [[ $(log_since_start) == *'Kafka Server started'* ]]; }
 
@@ -35,7 +36,7 @@ kafka_properties() {
   # has no failover, and a short timeout could expire on a busy machine.
   if (( nodes_of_set >= 3 )); then replicas=3 in_sync=2 session=${PARLEY_ENGINES_KAFKA_SESSION:-3000}; fi
   for k in "${!addresses[@]}"; do voters+=("$((k + 1))@${addresses[k]}:9093"); done
-  if offers_authentication; then sasl=,SASL://$ip:9094; kafka_sasl_properties; fi
+  if kafka_has_sasl; then sasl=,SASL://$ip:9094; kafka_sasl_properties; fi
   cat <<PROPERTIES
 process.roles=broker,controller
 node.id=$number

@@ -13,10 +13,6 @@ set_engines() {
   esac
 }
 
-# offers_authentication succeeds if the set's Kafka and Elasticsearch accept credentials. They also
-# serve clients that present none.
-offers_authentication() { [[ $set == suite || $set == secure ]]; }
-
 # default_addresses SET NODES prints one address per node. The third octet identifies the node and the
 # fourth the set.
 default_addresses() {

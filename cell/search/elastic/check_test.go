@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"parley/cell/search/elastic"
+	"parley/internal/credential/credentialtest"
 	"parley/internal/problem"
 )
 
@@ -65,6 +67,31 @@ func TestCheck_SaysAllOfIt(t *testing.T) {
 	err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{"http://127.0.0.1:1", answering(t, 200, "", "{}")}})
 	if err == nil || !strings.Contains(err.Error(), "can't be reached") || !strings.Contains(err.Error(), "not Elasticsearch") {
 		t.Errorf("Check = %v", err)
+	}
+}
+
+// The test distribution of Elasticsearch cannot issue API keys, so this test uses a fake server.
+func TestAPIKey_IsReloaded(t *testing.T) {
+	var sent atomic.Value
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sent.Store(r.Header.Get("Authorization"))
+		w.Header().Set("X-Elastic-Product", "Elasticsearch")
+		body := "{}"
+		if r.URL.Path == "/_nodes" {
+			body = `{"nodes":{"a":{"version":"8.19.0"}}}`
+		}
+		_, _ = w.Write([]byte(body))
+	}))
+	defer srv.Close()
+	files := credentialtest.NewVolume(t, "key", "first\n")
+	db, err := elastic.Open(t.Context(), elastic.Config{Addresses: []string{srv.URL}, APIKeyFile: files.Path("key")}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	files.Set("key", "second\n")
+	if err := db.Expunge(t.Context()); err != nil || sent.Load() != "ApiKey second" {
+		t.Errorf("sent %q, %v", sent.Load(), err)
 	}
 }
 

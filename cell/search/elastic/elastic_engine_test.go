@@ -52,6 +52,9 @@ func admin(tb testing.TB, method, path, body string) (status int, answer string)
 		tb.Fatal(err)
 	}
 	req.Header.Set("Content-Type", "application/json")
+	if user, password, ok := strings.Cut(os.Getenv(adminVariable), ":"); ok {
+		req.SetBasicAuth(user, password)
+	}
 	tr := &http.Transport{}
 	defer tr.CloseIdleConnections()
 	res, err := (&http.Client{Transport: tr}).Do(req)
@@ -72,6 +75,9 @@ func config(tb testing.TB) elastic.Config {
 	none := 0
 	c := elastic.Config{Addresses: []string{engine(tb)}, Prefix: fmt.Sprintf("t%d", rand.Uint32()), Replicas: &none}
 	tb.Cleanup(func() { clean(tb, c.Prefix) })
+	if os.Getenv(adminVariable) != "" {
+		restrict(tb, &c)
+	}
 	return c
 }
 
@@ -97,7 +103,7 @@ func open(tb testing.TB, c elastic.Config) *elastic.DB {
 func TestIndex(t *testing.T) {
 	searchtest.Run(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
-		c, _ := restricted(t)
+		c := config(t)
 		// Connect through a proxy that can simulate an outage.
 		to, err := url.Parse(engine(t))
 		if err != nil {

@@ -17,8 +17,7 @@ import (
 func TestForget(t *testing.T) {
 	purgetest.Index(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
-		c, _ := restricted(t)
-		return searchtest.Harness{Index: open(t, c)}
+		return searchtest.Harness{Index: open(t, config(t))}
 	})
 }
 
@@ -54,7 +53,7 @@ func TestExpunge(t *testing.T) {
 		t.Skip("waits for Elasticsearch to renew its retention leases, which it does every 30 s")
 	}
 	t.Parallel()
-	c, _ := restricted(t)
+	c := config(t)
 	db := open(t, c)
 	check := func(err error) {
 		t.Helper()

@@ -5,8 +5,6 @@ package elastic_test
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -14,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/cell/search"
 	"parley/cell/search/elastic"
 	"parley/internal/credential/credentialtest"
 	"parley/internal/problem"
@@ -21,46 +20,59 @@ import (
 )
 
 // documentedRole returns the role in the manual, for the prefix of c.
-func documentedRole(t *testing.T, c elastic.Config) string {
-	t.Helper()
+func documentedRole(tb testing.TB, c elastic.Config) string {
+	tb.Helper()
 	page, err := os.ReadFile("../../../docs/operations/engines.md")
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	role := regexp.MustCompile(`(?s)PUT /_security/role/parley\n(.*?)` + "```").FindSubmatch(page)
 	if role == nil {
-		t.Fatal("the manual defines no role")
+		tb.Fatal("the manual defines no role")
 	}
 	return strings.ReplaceAll(string(role[1]), "eu-1", c.Prefix)
 }
 
-func mustAdmin(t *testing.T, method, path, body string) string {
-	t.Helper()
-	status, answer := admin(t, method, path, body)
-	if status != http.StatusOK {
-		t.Fatalf("%s %s: %d %s", method, path, status, answer)
-	}
-	return answer
-}
+// adminVariable holds the superuser's name and password if the server has security on.
+const adminVariable = "PARLEY_TEST_ELASTICSEARCH_ADMIN"
 
 // setUser gives the user that is named after the prefix a role and a password.
-func setUser(t *testing.T, c elastic.Config, role, password string) {
-	t.Helper()
-	mustAdmin(t, "PUT", "/_security/role/"+c.Prefix, role)
-	mustAdmin(t, "PUT", "/_security/user/"+c.Prefix, fmt.Sprintf(`{"password": %q, "roles": [%q]}`, password, c.Prefix))
+func setUser(tb testing.TB, c elastic.Config, role, password string) {
+	tb.Helper()
+	credentialtest.SetElasticsearchUser(tb, c.Prefix, password, role)
 }
 
-// restricted returns a config with a user that has only the documented role.
+// restrict makes c use a new user that has only the documented role.
+func restrict(tb testing.TB, c *elastic.Config) {
+	tb.Helper()
+	setUser(tb, *c, documentedRole(tb, *c), "first-password")
+	c.Username, c.PasswordFile = c.Prefix, credentialtest.NewVolume(tb, "password", "first-password").Path("password")
+}
+
+// restricted returns the config of such a user, and the volume with its files.
 func restricted(t *testing.T) (elastic.Config, *credentialtest.Volume) {
 	t.Helper()
 	c := config(t)
-	setUser(t, c, documentedRole(t, c), "first-password")
-	files := credentialtest.NewVolume(t, append(credentialtest.New(t).ClientFiles("parley"), "password", "first-password", "api-key", "")...)
-	c.Username, c.PasswordFile = c.Prefix, files.Path("password")
+	if c.Username == "" {
+		t.Fatalf("%s is not set: run tools/engines/test.sh secure", adminVariable)
+	}
+	files := credentialtest.NewVolume(t, "password", "first-password", "ca", "", "cert", "", "key", "")
+	c.PasswordFile = files.Path("password")
 	return c, files
 }
 
-func TestSecurity_ErrorsNameTheCause(t *testing.T) {
+func TestSecureEngines_DocumentedRoleSuffices(t *testing.T) {
+	c, _ := restricted(t)
+	db := open(t, c)
+	message := doc(1)
+	if err := errors.Join(db.Put(t.Context(), []search.Doc{message}), db.Expunge(t.Context())); err != nil {
+		t.Error(err)
+	}
+	t.Run("index", TestIndex)
+	t.Run("deletion", TestForget)
+}
+
+func TestSecureEngines_ErrorsNameTheCause(t *testing.T) {
 	c, files := restricted(t)
 	if err := elastic.Check(t.Context(), c); err != nil {
 		t.Fatal(err)
@@ -102,7 +114,7 @@ func refresh(t *testing.T, db *elastic.DB) error {
 	return err
 }
 
-func TestSecurity_RotatesPasswordAndCertificates(t *testing.T) {
+func TestSecureEngines_RotatesPasswordAndCertificates(t *testing.T) {
 	c, files := restricted(t)
 	old, next := credentialtest.New(t), credentialtest.New(t)
 	files.Set(old.ClientFiles("parley")...)
@@ -117,30 +129,6 @@ func TestSecurity_RotatesPasswordAndCertificates(t *testing.T) {
 	proxy.Restart(next.Server("127.0.0.1"))
 	_ = refresh(t, db) // may use a connection that was just closed
 	if err := refresh(t, db); err != nil {
-		t.Errorf("after the rotation: %v", err)
-	}
-}
-
-func TestSecurity_RotatesAPIKey(t *testing.T) {
-	c, files := restricted(t)
-	type apiKey struct{ ID, Encoded string }
-	grant := func() (key apiKey) {
-		body := fmt.Sprintf(`{"grant_type": "password", "username": %q, "password": "first-password", "api_key": {"name": "parley"}}`, c.Prefix)
-		if err := json.Unmarshal([]byte(mustAdmin(t, "POST", "/_security/api_key/grant", body)), &key); err != nil {
-			t.Fatal(err)
-		}
-		return key
-	}
-	first := grant()
-	files.Set("api-key", first.Encoded)
-	c.Username, c.PasswordFile, c.APIKeyFile = "", "", files.Path("api-key")
-	db := open(t, c)
-	mustAdmin(t, "DELETE", "/_security/api_key", fmt.Sprintf(`{"ids": [%q]}`, first.ID))
-	if err := refresh(t, db); err == nil {
-		t.Error("the revoked key still works")
-	}
-	files.Set("api-key", grant().Encoded)
-	if err := errors.Join(refresh(t, db), elastic.Check(t.Context(), c)); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
 }
