@@ -170,18 +170,10 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 		}
 	}
 	for i, m := range members {
-		peer := &controlv1.Peer{
-			Id: m.ID, Address: m.RaftAddr, ApiUrl: m.APIURL, Leader: m.ID == string(leader), Voter: m.voter,
-			Health: statuses[i].Health, SinceUs: statuses[i].Since, AppliedIndex: statuses[i].Applied,
-		}
+		peer := peerProto(m, statuses[i], committed)
+		peer.Leader = m.ID == string(leader)
 		if statuses[i].Peers != nil {
 			peer.ConfigDifference = members.difference(statuses[i].Peers)
-		}
-		if peer.GetAppliedIndex() > 0 || peer.GetHealth() == healthJoining {
-			peer.Behind = committed - min(committed, peer.GetAppliedIndex())
-		}
-		if peer.GetHealth() == healthOK && peer.GetBehind() > maxHealthyLag {
-			peer.Health = healthBehind
 		}
 		if peer.GetHealth() == healthUnreachable {
 			peer.SinceUs = lastContact[m.ID]
@@ -189,6 +181,18 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 		out.Peers = append(out.Peers, peer)
 	}
 	return connect.NewResponse(out), nil
+}
+
+// peerProto describes a member with status s, given the highest commit index of any member.
+func peerProto(m member, s nodeStatus, committed uint64) *controlv1.Peer {
+	peer := &controlv1.Peer{Id: m.ID, Address: m.RaftAddr, ApiUrl: m.APIURL, Voter: m.voter, Health: s.Health, SinceUs: s.Since, AppliedIndex: s.Applied}
+	if s.Applied > 0 || s.Health == healthJoining {
+		peer.Behind = committed - min(committed, s.Applied)
+	}
+	if s.Health == healthOK && peer.GetBehind() > maxHealthyLag {
+		peer.Health = healthBehind
+	}
+	return peer
 }
 
 // contactTracker records the leader's last contact with each follower whose heartbeats are failing.

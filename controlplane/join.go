@@ -250,9 +250,8 @@ func (j *joiner) announce(ctx context.Context, leaderURL string, r localRecord, 
 	n := j.n
 	res, err := n.requestJoin(ctx, leaderURL, joinRequest{Node: n.status(), Manual: n.cfg.ManualJoin || p == phaseCatchingUp})
 	switch {
-	case ctx.Err() != nil, p == phaseMember && err != nil && problem.Is(err, problem.Precond): // normal during an upgrade
 	case err != nil:
-		j.report(p, "the leader did not accept this node: "+problem.Show(err))
+		j.reportRefusal(ctx, p, err)
 	case !res.Member && p == phaseMember, !res.Member && p == phaseRemoved:
 		j.report(phaseRemoved, "this node was removed from cluster "+res.Cluster.ID+"; stop it, or add it again with parley raft add-peer")
 	case !res.Member:
@@ -272,6 +271,14 @@ func (j *joiner) announce(ctx context.Context, leaderURL string, r localRecord, 
 		n.local.setPhase(phaseCatchingUp, "this node is catching up with the leader")
 	}
 	return nil
+}
+
+// reportRefusal reports a failed joinRequest, unless the node is stopping or is a member under a
+// leader that has not been upgraded yet.
+func (j *joiner) reportRefusal(ctx context.Context, p phase, err error) {
+	if ctx.Err() == nil && (p != phaseMember || !problem.Is(err, problem.Precond)) {
+		j.report(p, "the leader did not accept this node: "+problem.Show(err))
+	}
 }
 
 // report sets the phase and the reason that readiness checks show, and logs each new reason.

@@ -44,24 +44,28 @@ func raftRecover() *cobra.Command {
 		if err := settings.Load(name, &c, cmd.Flags(), os.Getenv); err != nil {
 			return err
 		}
-		plan, err := roles.RecoverControl(cmd.Context(), c, func(plan controlplane.Recovery) (bool, error) {
-			printRecovery(cmd.ErrOrStderr(), plan)
-			if *dryRun || confirmation.yes {
-				return !*dryRun, nil
-			}
-			return confirmRecovery(cmd, plan.Node)
-		})
-		if err != nil {
-			return err
-		}
-		text := "dry run: nothing was changed"
-		if plan.Applied {
-			text = plan.Node + " is now the only voter. Start it, then run: parley raft reconcile --status"
-		}
-		fmt.Fprintln(cmd.ErrOrStderr(), withProgramName(cmd, text))
-		return showJSON(cmd, plan)
+		return runRecovery(cmd, c, *dryRun, confirmation.yes)
 	}
 	return cmd
+}
+
+func runRecovery(cmd *cobra.Command, c roles.Control, dryRun, yes bool) error {
+	plan, err := roles.RecoverControl(cmd.Context(), c, func(plan controlplane.Recovery) (bool, error) {
+		printRecovery(cmd.ErrOrStderr(), plan)
+		if dryRun || yes {
+			return !dryRun, nil
+		}
+		return confirmRecovery(cmd, plan.Node)
+	})
+	if err != nil {
+		return err
+	}
+	text := "dry run: nothing was changed"
+	if plan.Applied {
+		text = plan.Node + " is now the only voter. Start it, then run: parley raft reconcile --status"
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), withProgramName(cmd, text))
+	return showJSON(cmd, plan)
 }
 
 func printRecovery(w io.Writer, p controlplane.Recovery) {
