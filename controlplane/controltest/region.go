@@ -162,6 +162,7 @@ func (e *Etcd) Cell(id string) *Cell {
 	cell := &Cell{orders: map[string][]cellapi.Order{}}
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /internal/v1/workspaces/{id}", cell.handleCommand)
+	mux.HandleFunc("GET "+cellapi.PathInventory, cell.handleInventory)
 	addr := FreeUDP(e.tb)
 	server := &h3.Server{Addr: addr, TLS: e.c.Cert(who).Server(pki.RoleControl), Handler: mux, Log: Log(e.tb)}
 	background(e.tb, server.Run)
@@ -200,6 +201,18 @@ func (c *Cell) handleCommand(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// handleInventory reports the last command for each workspace as its row, in a single page.
+func (c *Cell) handleInventory(w http.ResponseWriter, _ *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	rows := []cellapi.Holding{}
+	for id, orders := range c.orders {
+		o := orders[len(orders)-1]
+		rows = append(rows, cellapi.Holding{Workspace: topology.WorkspaceID(id), Slug: o.Slug, Name: o.Name, State: o.State, Epoch: o.Epoch, Generation: o.Generation})
+	}
+	_ = json.NewEncoder(w).Encode(rows) // fails only if the peer has disconnected
 }
 
 // Opened returns the last command received for a workspace.
