@@ -109,7 +109,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 	}
 	c.eventually("raft", "reconcile", "--status")
 	c.until("the workspace is listed in the cell that has it", func() bool {
-		return strings.Contains(c.run("workspace", "list", "--cell", "eu-2").stdout, "acme")
+		return strings.Contains(c.parley("workspace", "list").stdout, "eu-2")
 	})
 	c.eventually("cell", "drain", "eu-2")
 	users.Verify()
