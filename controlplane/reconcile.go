@@ -56,6 +56,7 @@ func (l *leader) runReconciliation(ctx context.Context) {
 		progress, err := l.reconcileOnce(ctx, s, time.Since(since) > commandExpiry)
 		if err != nil && ctx.Err() == nil {
 			l.n.log.Warn("reconciliation with the cells failed; retrying", "err", err)
+			changed = nil // the round's own entry would end the backoff at once
 		}
 		if progress {
 			backoff = commandBackoffMin
