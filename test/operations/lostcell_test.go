@@ -113,8 +113,10 @@ func TestLostCell_Remove(t *testing.T) {
 		return strings.Contains(c.run("migration", "list", "-o", "json").stdout, "cell eu-2 has lost its data")
 	})
 	c.fails("eu-2", "migration", "finalize", moves.Migrations[0].Number)
-	cell.stop()
+	cell.stop() // the copies must also survive while the cell reports no fault
 	awaitStatus(c, "cell eu-2 is unreachable")
+	cell.launch()
+	awaitStatus(c, "cell eu-2 is lost")
 	var list struct {
 		ID                        string `json:"list_id"`
 		Workspaces, Moves, Copies []struct{ Slug string }
