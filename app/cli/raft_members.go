@@ -163,6 +163,6 @@ func printVoters(cmd *cobra.Command, voters []string, m *controlv1.Mutation) {
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", label, strings.Join(voters, ", "))
 	if len(voters)%2 == 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %d voters tolerate no more failures than %d; add or remove another node\n", len(voters), len(voters)-1)
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %d voters tolerate no more failures than %d voter(s) would; add or remove another node\n", len(voters), len(voters)-1)
 	}
 }
