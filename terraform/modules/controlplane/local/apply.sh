@@ -69,8 +69,8 @@ remove() {
   mv "$ROOT/members.new" "$ROOT/members"
 }
 
-# started lists the nodes that have a pid file.
-started() { for pid in "$ROOT"/*/pid; do if [ -f "$pid" ]; then basename "$(dirname "$pid")"; fi; done; }
+# started lists the nodes that have a pid file. Other roles may have their directories in $ROOT too.
+started() { for node in "$ROOT"/*; do if [ -f "$node/pid" ] && [ -f "$node/control.yaml" ]; then basename "$node"; fi; done; }
 surplus() { { cat "$ROOT/members" && started; } | sort -u | while read -r name; do wanted "$name" || echo "$name"; done; }
 with_data() { for name; do if has_data "$name"; then echo "$name"; fi; done; }
 

@@ -50,7 +50,7 @@ resource "terraform_data" "processes" {
 
   provisioner "local-exec" {
     when        = destroy
-    command     = "for pid in \"$ROOT\"/*/pid; do DIR=$(dirname \"$pid\") sh ${path.module}/../../process/local/stop.sh || exit; done"
+    command     = "for config in \"$ROOT\"/*/control.yaml; do DIR=$(dirname \"$config\") sh ${path.module}/../../process/local/stop.sh || exit; done"
     environment = { ROOT = self.output }
   }
 }
