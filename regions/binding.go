@@ -53,14 +53,15 @@ func (r *Registry) loadBinding() {
 	}
 }
 
-// admit returns ErrOtherCluster if m was published by a cluster that this process must not follow.
-// Data without a cluster ID is admitted: it comes from an earlier release, or etcd is empty.
+// admit returns ErrOtherCluster if m was published for another region, or by a cluster that this
+// process must not follow. Data without a cluster ID or region is admitted: it comes from an earlier
+// release, or etcd is empty.
 func (r *Registry) admit(m meta) error {
-	if r.isOtherCluster(m) && m.Cluster != r.cfg.AcceptCluster {
+	if m.isOtherRegion(r.cfg.Region) || r.isOtherCluster(m) && m.Cluster != r.cfg.AcceptCluster {
 		r.client.holdLeases.Store(true)
 		if !r.mismatch.Swap(true) {
-			r.log.Error("the region's etcd belongs to another Parley cluster; ignoring it and using the last known registry; see docs/runbooks/cluster-mismatch.md",
-				"cluster", r.binding.Cluster, "published_cluster", m.Cluster)
+			r.log.Error("the region's etcd belongs to another Parley cluster or region; ignoring it and using the last known registry; see docs/runbooks/cluster-mismatch.md",
+				"cluster", r.binding.Cluster, "published_cluster", m.Cluster, "published_region", m.Region)
 		}
 		return ErrOtherCluster
 	}
@@ -74,14 +75,17 @@ func (r *Registry) isOtherCluster(m meta) bool {
 	return m.Cluster != "" && r.binding.Cluster != "" && m.Cluster != r.binding.Cluster
 }
 
-// bind stores the cluster ID and endpoints of an admitted meta value.
-func (r *Registry) bind(m meta) {
+// bind stores the cluster ID and endpoints of an admitted meta value. An outdated value only adds
+// endpoints, because its list may lack the current members.
+func (r *Registry) bind(m meta, outdated bool) {
 	b := r.binding
 	b.Region = r.cfg.Region
 	if m.Cluster != "" {
 		b.Cluster = m.Cluster
 	}
-	if len(m.Endpoints) > 0 {
+	if outdated {
+		b.Endpoints = mergeEndpoints(b.Endpoints, m.Endpoints)
+	} else if len(m.Endpoints) > 0 {
 		b.Endpoints = m.Endpoints
 	}
 	if b.Cluster != r.binding.Cluster || !slices.Equal(b.Endpoints, r.binding.Endpoints) {
@@ -110,7 +114,7 @@ func (r *Registry) RegisterMetrics(to prometheus.Registerer) {
 	}
 	to.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "parley_registry_cluster_mismatch", Help: "1 if the process ignores the region's etcd because it belongs to another Parley cluster.",
+			Name: "parley_registry_cluster_mismatch", Help: "1 if the process ignores the region's etcd because it belongs to another Parley cluster or region.",
 		}, gauge(r.mismatch.Load)),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "parley_registry_etcd_split", Help: "1 if the region's etcd endpoints reach more than one etcd cluster.",

@@ -28,7 +28,7 @@ func clusterPublisher(t *testing.T, cluster string, endpoints ...string) *region
 // poll waits for a condition that no channel signals.
 func poll(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	tick, timeout := time.NewTicker(20*time.Millisecond), time.After(3*patience)
+	tick, timeout := time.NewTicker(20*time.Millisecond), time.After(patience)
 	defer tick.Stop()
 	for !cond() {
 		select {

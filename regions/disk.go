@@ -3,6 +3,7 @@ package regions
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -48,6 +49,7 @@ type header struct {
 	Keys     []publicKey       `json:"keys"`
 	Cells    []Cell            `json:"cells"`
 	Loads    []Load            `json:"loads"`
+	Newest   watermark         `json:"watermark,omitzero"` // not written by earlier releases
 }
 
 func headerOf(region topology.RegionID, c Contents) header {
@@ -112,7 +114,9 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 		version := r.durableChanges()
 		if version != saved && r.complete.Load() {
 			began := time.Now()
-			if err := writeCache(r.cachePath(), headerOf(r.cfg.Region, r.Contents()), r.routes); err != nil {
+			h := headerOf(r.cfg.Region, r.Contents())
+			h.Newest = r.watermark()
+			if err := writeCache(r.cachePath(), h, r.routes); err != nil {
 				r.log.Error("failed to write registry disk cache; keeping the previous one", "path", r.cachePath(), "err", err)
 			} else {
 				saved = version
@@ -296,6 +300,7 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 		t.routes.putPublished(rt, 0, false)
 	}
 	t.Fill(c)
+	t.setWatermark(cmp.Or(h.Newest, watermark{Index: h.Index, Generation: h.SavedAt.UnixMicro()}))
 	return h.SavedAt, nil
 }
 

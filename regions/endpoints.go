@@ -103,7 +103,7 @@ func (c *client) adopt(states []endpointState) {
 		if s.cluster == 0 {
 			excluded[s.endpoint] = c.excluded[s.endpoint] && cluster == before
 		} else {
-			excluded[s.endpoint] = s.learner || cluster != 0 && s.cluster != cluster
+			excluded[s.endpoint] = s.learner || s.meta.isOtherRegion(c.affinity.region) || cluster != 0 && s.cluster != cluster
 		}
 	}
 	c.excluded = excluded

@@ -98,7 +98,7 @@ func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 	// Epochs and indexes of different clusters are not comparable.
 	switching := r.isOtherCluster(at.meta)
 	// An etcd that was restored from a backup lacks entries that are still valid.
-	outdated := !switching && at.meta.Index < r.Index()
+	outdated := !switching && r.watermark().isAheadOf(at.meta)
 	r.beginLoad()
 	from, keys := prefix, 0
 	for {
@@ -125,7 +125,7 @@ func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 		from = string(resp.Kvs[len(us)-1].Key) + "\x00"
 	}
 	swept := !outdated && r.sweepPublished(!r.cfg.WithoutRoutes)
-	r.bind(at.meta)
+	r.bind(at.meta, outdated)
 	r.complete.Store(true)
 	r.setConnected(true)
 	r.log.Info("loaded the region's registry", "rev", at.revision, "keys", keys, "swept", swept, "dur", time.Since(began))
@@ -196,7 +196,7 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 }
 
 // applyEvents applies watch events and records their revision. It stops with an error at the first
-// transaction of another Parley cluster, which always writes the meta key before any other.
+// transaction of another Parley cluster or region, whose publisher always writes the meta key first.
 func (r *Registry) applyEvents(resp clientv3.WatchResponse, watched *atomic.Int64) error {
 	if err := resp.Err(); err != nil || len(resp.Events) == 0 {
 		return err
@@ -207,10 +207,10 @@ func (r *Registry) applyEvents(resp clientv3.WatchResponse, watched *atomic.Int6
 	for _, t := range transactions(resp.Events) {
 		if i := slices.IndexFunc(t, func(u update) bool { return u.key == keyMeta }); i >= 0 {
 			m, _ := parseMeta(t[i].value) // zero if deleted or corrupt
-			if r.isOtherCluster(m) {
+			if r.isOtherCluster(m) || m.isOtherRegion(r.cfg.Region) {
 				return ErrOtherCluster // the next load decides whether to switch
 			}
-			r.bind(m)
+			r.bind(m, r.watermark().isAheadOf(m))
 		}
 		us = append(us, r.filterUnsigned(t)...)
 	}

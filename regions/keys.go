@@ -47,6 +47,14 @@ type meta struct {
 	// Generation is the time, in Unix µs, of the last full sync that had to change anything. Readers
 	// reload when it changes, because etcd may have lost data.
 	Generation int64 `json:"generation,omitempty"`
+	// SyncFrom is the index that the entries reflected when the current full sync began, or 0 if no
+	// sync is in progress. A sync advances Index before it writes the entries.
+	SyncFrom uint64 `json:"sync_from,omitempty"`
+}
+
+// isOtherRegion reports whether m was published for a region other than the given one.
+func (m meta) isOtherRegion(region topology.RegionID) bool {
+	return m.Region != "" && m.Region != region
 }
 
 // metaOf decodes the result of reading the meta key. A missing or corrupt value yields the zero

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 // patience is the timeout for every wait in these tests.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 func freeAddr(tb testing.TB) string {
 	tb.Helper()

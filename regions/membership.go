@@ -85,7 +85,7 @@ func (a Admin) Membership(ctx context.Context) Membership {
 	ms.HasQuorum = ms.Cluster != 0
 	var source memberState // the most current endpoint of the cluster
 	for _, s := range states {
-		eligible := s.cluster != 0 && (!ms.HasQuorum || s.cluster == ms.Cluster && s.err == nil)
+		eligible := s.cluster != 0 && !s.meta.isOtherRegion(a.Region) && (!ms.HasQuorum || s.cluster == ms.Cluster && s.err == nil)
 		if eligible && (source.members == nil || s.members != nil && s.applied() > source.applied()) {
 			source = s
 		}
@@ -113,7 +113,7 @@ func (a Admin) Membership(ctx context.Context) Membership {
 // they cannot be read.
 func (a Admin) PublishedEndpoints(ctx context.Context) []string {
 	for _, s := range (dialer{a.TLS, a.Net}).survey(ctx, a.Endpoints, firstSurveyGrace) {
-		if s.err == nil {
+		if s.err == nil && !s.meta.isOtherRegion(a.Region) {
 			return s.meta.Endpoints
 		}
 	}
@@ -209,6 +209,8 @@ func (ms Membership) faultOf(s memberState) string {
 		return "is unreachable"
 	case s.cluster == 0:
 		return "cannot be queried: " + status.Convert(s.err).Message()
+	case s.meta.isOtherRegion(ms.region):
+		return "belongs to the etcd of region " + string(s.meta.Region)
 	case s.cluster != ms.Cluster:
 		return "belongs to etcd cluster " + hexID(s.cluster)
 	case s.err == nil, s.learner && s.status != nil && s.status.Leader != 0:

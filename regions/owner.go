@@ -13,7 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// ErrOtherCluster is the cause of errors about an etcd that belongs to another Parley cluster.
+// ErrOtherCluster is the cause of errors about an etcd that belongs to another Parley cluster or
+// to another region.
 var ErrOtherCluster = errors.New("cluster ID mismatch")
 
 // Cluster returns the ID of the Parley cluster that this Publisher publishes for.
@@ -37,6 +38,11 @@ func (p *Publisher) CheckOwner(ctx context.Context, kids []string) error {
 }
 
 func (p *Publisher) checkOwner(ctx context.Context, m meta, kids []string) error {
+	if m.Cluster == p.cluster && m.isOtherRegion(p.region) {
+		return problem.Wrap(ErrOtherCluster, problem.Conflict,
+			"region %s's endpoints reach the etcd of region %s, so this control plane does not publish to it; correct the region's endpoints, "+
+				"or overwrite its data with `parley region etcd claim %s`", p.region, m.Region, p.region)
+	}
 	if m.Cluster == p.cluster {
 		return nil
 	}

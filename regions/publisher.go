@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"iter"
@@ -203,7 +204,7 @@ func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	if !m.Complete || w.report.Puts+w.report.Deletes > 0 {
 		m.Generation = max(m.Generation+1, time.Now().UnixMicro())
 	}
-	m.Complete, m.Routes, m.Cells = true, want.routes.len(), len(s.Cells)
+	m.Complete, m.SyncFrom, m.Routes, m.Cells = true, 0, want.routes.len(), len(s.Cells)
 	if err := p.write(ctx, &m, nil); err != nil {
 		return w.report, err
 	}
@@ -229,10 +230,13 @@ func (p *Publisher) advanceIndex(ctx context.Context, s Snapshot) error {
 	if old.Index > s.Index {
 		return p.conflictError(s.Index)
 	}
-	// Preserve Complete: the existing entries remain valid during the update, and readers must not
-	// mistake it for an unfinished initial sync.
 	m := p.label(old)
-	m.Index = s.Index
+	m.Index, m.SyncFrom = s.Index, cmp.Or(old.SyncFrom, old.Index)
+	// The existing entries remain complete during the update, unless etcd has lost writes. A new
+	// Publisher cannot detect that, so readers also compare SyncFrom with the index that they have seen.
+	if old.Index < p.last.Index || old.Generation < p.last.Generation {
+		m.Complete = false
+	}
 	unchanged := clientv3.Compare(clientv3.Value(prefix+keyMeta), "=", text)
 	if text == "" {
 		unchanged = clientv3.Compare(clientv3.CreateRevision(prefix+keyMeta), "=", 0)

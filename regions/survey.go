@@ -104,8 +104,6 @@ type affinity struct {
 // rank orders etcd clusters by how well their published data matches a.
 func (a affinity) rank(m meta) int {
 	switch {
-	case m.Region != "" && m.Region != a.region:
-		return 0
 	case m.Cluster != "" && m.Cluster == a.accept:
 		return 3
 	case m.Cluster == "" || a.cluster == "" || m.Cluster == a.cluster:
@@ -116,9 +114,9 @@ func (a affinity) rank(m meta) int {
 }
 
 // chooseCluster returns the ID of the etcd cluster to use, or 0 if none has a quorum. It prefers
-// the cluster that the control plane published to most recently.
+// the cluster that the control plane published to most recently, and never chooses another region's.
 func (a affinity) chooseCluster(states []endpointState) uint64 {
-	serving := slices.DeleteFunc(slices.Clone(states), func(s endpointState) bool { return s.err != nil })
+	serving := slices.DeleteFunc(slices.Clone(states), func(s endpointState) bool { return s.err != nil || s.meta.isOtherRegion(a.region) })
 	if len(serving) == 0 {
 		return 0
 	}

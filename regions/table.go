@@ -24,6 +24,7 @@ type Table struct {
 	round   uint16 // number of the current or last full load
 	changed chan struct{}
 	known   bool
+	newest  watermark
 	durable uint64 // number of changes that require saving the disk cache
 }
 
@@ -211,6 +212,9 @@ func (t *Table) apply(us []update) (bad []string) {
 				bad = append(bad, u.key)
 				t.markSeen(u.key)
 				continue
+			}
+			if m, ok := v.(meta); ok {
+				t.newest = t.newest.advance(m)
 			}
 			if v != nil {
 				t.records[u.key] = record{value: retainGateways(t.records[u.key].value, v), round: t.round}
