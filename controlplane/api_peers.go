@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -48,6 +49,7 @@ type nodeStatus struct {
 	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
 	Peers      []Peer        `json:"peers,omitempty"`       // from the config
 	LeaderURL  string        `json:"leader_url,omitempty"`
+	LastEntry  logPosition   `json:"last_entry,omitzero"`
 
 	// Only the leader has these.
 	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // last contact with each unreachable node
@@ -66,6 +68,7 @@ func (n *Node) status() nodeStatus {
 	r, p := n.local.get()
 	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.cfg.ID, n.cfg.Peers, p == phaseEmpty, r.DirID, r.Founders
 	c.Cluster, c.HasCluster = r.Cluster, n.cluster().LogID != ""
+	c.LastEntry = n.lastEntry()
 	if m, ok := n.members().find(string(leader)); ok {
 		c.LeaderURL = m.APIURL
 	}
@@ -83,6 +86,31 @@ func (n *Node) status() nodeStatus {
 		c.Leads, c.Unheard, c.Published = true, n.contacts.all(), n.lead.publishedIndexes()
 	}
 	return c
+}
+
+// logPosition identifies an entry of the Raft log.
+type logPosition struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// newerThan compares the ends of two logs as a Raft election does: by term, then by index.
+func (p logPosition) newerThan(other logPosition) bool {
+	return p.Term > other.Term || p.Term == other.Term && p.Index > other.Index
+}
+
+// lastEntry returns the end of the node's log, which may be in a snapshot.
+func (n *Node) lastEntry() logPosition {
+	stats := n.raft.Stats() // Raft has no accessor for the last term
+	number := func(key string) uint64 {
+		v, _ := strconv.ParseUint(stats[key], 10, 64) // Raft formats these from integers
+		return v
+	}
+	log := logPosition{Term: number("last_log_term"), Index: number("last_log_index")}
+	if snapshot := (logPosition{Term: number("last_snapshot_term"), Index: number("last_snapshot_index")}); snapshot.Index > log.Index {
+		return snapshot
+	}
+	return log
 }
 
 func (a *api) handlePeerStatus(w http.ResponseWriter, r *http.Request) {

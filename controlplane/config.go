@@ -12,6 +12,7 @@ package controlplane
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -56,7 +57,8 @@ type Config struct {
 	APIAddr  string // host:port to listen on
 	Dir      string
 	// Peers lists this node, with the addresses that it advertises, and the nodes through which it
-	// finds its cluster. If all of them are empty, they become the voters of a new cluster.
+	// finds its cluster. If all of them are empty, they become the voters of a new cluster, which
+	// requires 1, 3, 5 or 7 of them.
 	Peers []Peer
 	// ManualJoin makes an empty node wait for AddPeer instead of bootstrapping or joining by itself.
 	ManualJoin bool
@@ -124,7 +126,7 @@ func (c Config) validate(d Deps) error {
 	check(c.RaftAddr != "" && c.APIAddr != "", "raft_addr, api_addr", "must be host:port")
 	check(c.Dir != "", "dir", "must name a directory")
 	check(c.Election >= 100*time.Millisecond && c.Election <= 10*time.Second, "election", "must be 100 ms to 10 s")
-	check(len(c.Peers)%2 == 1 && len(c.Peers) <= 7 || c.ManualJoin && len(c.Peers) <= maxMembers, "peers", "must list 1, 3, 5 or 7 nodes, including this one")
+	check(len(c.Peers) >= 1 && len(c.Peers) <= maxMembers, "peers", fmt.Sprintf("must list 1 to %d nodes, including this one", maxMembers))
 	_, ok := c.peer(c.ID)
 	check(ok, "peers", "must include this node")
 	check(d.Identity != nil, "identity", "is missing")

@@ -34,3 +34,9 @@ func (n *Node) DialRaft(addr string) error {
 	}
 	return conn.Close()
 }
+
+// RecordCluster replaces the cluster record.
+func (n *Node) RecordCluster(c state.Cluster) error {
+	_, _, err := n.recordMembers(callerInfo{}, "raft.identify", c.ID, c)
+	return err
+}

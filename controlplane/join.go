@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,8 +28,8 @@ import (
 //   - Otherwise it asks the leader to admit it as a non-voter. The leader first removes an earlier
 //     node with the same ID, so the node never votes with a log that it has lost.
 //
-// A node with data contacts the leader only while it knows no leader or its addresses are not the
-// recorded ones.
+// A node with data contacts the leader only while it knows no leader or its addresses or directory
+// ID are not the recorded ones.
 
 // joiner is the task that makes this node a member and detects when it no longer is.
 type joiner struct {
@@ -66,7 +67,7 @@ func (n *Node) runJoiner(ctx context.Context) error {
 func (j *joiner) step(ctx context.Context) error {
 	n := j.n
 	r, p := n.local.get()
-	if c := withoutURLs(n.cluster()); c.LogID != "" && !sameIdentity(c, r.Cluster) {
+	if c := identityOf(n.cluster()); c.LogID != "" && !sameIdentity(c, r.Cluster) {
 		r.Cluster = c
 		if err := n.local.save(r); err != nil {
 			return err
@@ -82,14 +83,15 @@ func (j *joiner) step(ctx context.Context) error {
 		return n.becomeMember()
 	case p == phaseCatchingUp && j.target != 0 && time.Since(n.raft.LastContact()) < 2*n.cfg.Election:
 		return nil
-	case p == phaseMember && n.isRecorded():
+	case p == phaseMember && n.isRecorded(r.DirID):
 		return nil
 	}
 	return j.consultPeers(ctx, r, p)
 }
 
-func withoutURLs(c state.Cluster) state.Cluster {
-	c.APIURLs = nil
+// identityOf returns c without the members' details.
+func identityOf(c state.Cluster) state.Cluster {
+	c.APIURLs, c.DirIDs = nil, nil
 	return c
 }
 
@@ -97,12 +99,13 @@ func sameIdentity(a, b state.Cluster) bool {
 	return a.ID == b.ID && a.LogID == b.LogID && a.Replaces == b.Replaces
 }
 
-// isRecorded reports whether the node knows a leader and the cluster has its current addresses.
-func (n *Node) isRecorded() bool {
+// isRecorded reports whether the node knows a leader and the cluster has its current addresses
+// and directory ID.
+func (n *Node) isRecorded(dirID string) bool {
 	_, leader := n.raft.LeaderWithID()
 	m, ok := n.members().find(n.cfg.ID)
-	self := n.cfg.self()
-	return leader != "" && ok && m.RaftAddr == self.RaftAddr && n.cluster().APIURLs[self.ID] == self.APIURL
+	self, c := n.cfg.self(), n.cluster()
+	return leader != "" && ok && m.RaftAddr == self.RaftAddr && c.APIURLs[self.ID] == self.APIURL && c.DirIDs[self.ID] == dirID
 }
 
 // consultPeers asks every known node for its status and acts on the responses.
@@ -203,6 +206,9 @@ func (j *joiner) bootstrapIfAllEmpty(r localRecord, statuses map[string]nodeStat
 		return nil
 	case time.Since(j.began) < n.cfg.Election*4/5: // a leader that is missing from peers redials within 0.7 election timeouts
 		return nil
+	case !slices.Contains([]int{1, 3, 5, 7}, len(n.cfg.Peers)):
+		j.report(phaseEmpty, "a new cluster needs 1, 3, 5 or 7 nodes, but peers lists "+strconv.Itoa(len(n.cfg.Peers))+"; correct peers on every node and restart them")
+		return nil
 	}
 	var founders []founder
 	for _, p := range sortedPeers(n.cfg.Peers) {
@@ -253,7 +259,7 @@ func (j *joiner) announce(ctx context.Context, leaderURL string, r localRecord, 
 	case err != nil:
 		j.reportRefusal(ctx, p, err)
 	case !res.Member && p == phaseMember, !res.Member && p == phaseRemoved:
-		j.report(phaseRemoved, "this node was removed from cluster "+res.Cluster.ID+"; stop it, or add it again with parley raft add-peer")
+		j.report(phaseRemoved, "this node was removed from cluster "+res.Cluster.ID+" or replaced, and is not a member; stop it, or add it again with parley raft add-peer")
 	case !res.Member:
 		j.report(p, "this node is waiting to be added to cluster "+res.Cluster.ID+" with parley raft add-peer")
 	case p == phaseMember, p == phaseRemoved:

@@ -20,7 +20,7 @@ type localRecord struct {
 	Founders []founder `json:"founders,omitempty"`
 	// CatchingUp is set from the time that the leader admits an empty node until it has the log.
 	CatchingUp bool `json:"catching_up,omitempty"`
-	// Cluster is a copy of State.Cluster without the URLs.
+	// Cluster is a copy of State.Cluster without the members' details.
 	Cluster state.Cluster `json:"cluster"`
 }
 

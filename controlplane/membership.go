@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -94,12 +95,13 @@ func (n *Node) identifyCluster(ctx context.Context) error {
 		return nil
 	}
 	r, _ := n.local.get()
-	known := r.Cluster
-	if known.LogID == "" {
-		for _, s := range n.memberStatuses(ctx, n.members()) {
-			if s.Cluster.LogID != "" {
-				known = s.Cluster
-			}
+	known, members := r.Cluster, n.members()
+	for i, s := range n.memberStatuses(ctx, members) {
+		if r.Cluster.LogID == "" && s.Cluster.LogID != "" {
+			known = s.Cluster
+		}
+		if s.ID == members[i].ID {
+			c = withDirID(c, s)
 		}
 	}
 	c.ID, c.LogID, c.Replaces = cmp.Or(c.ID, known.ID, derived), cmp.Or(known.LogID, derived), known.Replaces
@@ -110,12 +112,38 @@ func (n *Node) identifyCluster(ctx context.Context) error {
 	return nil
 }
 
-// recordMembers writes c with the API URLs of the members and of the given nodes. The entry is
-// audited if who has an actor.
+// withDirID returns c with the directory ID of the node with status s.
+func withDirID(c state.Cluster, s nodeStatus) state.Cluster {
+	dirs := map[string]string{}
+	maps.Copy(dirs, c.DirIDs)
+	dirs[s.ID] = s.DirID
+	c.DirIDs = dirs
+	return c
+}
+
+// hasOtherDirectory reports whether the node with status s has a different data directory than the
+// one recorded for its ID. It returns false if none is recorded.
+func (n *Node) hasOtherDirectory(s nodeStatus) bool {
+	recorded := n.cluster().DirIDs[s.ID]
+	return recorded != "" && recorded != s.DirID
+}
+
+// mayLackEntries reports whether the node with status s may lack entries that the member with its
+// ID has acknowledged. Such a node must not inherit the member's vote.
+func (n *Node) mayLackEntries(s nodeStatus) bool {
+	return s.Health == healthJoining || n.hasOtherDirectory(s)
+}
+
+// recordMembers writes c with the API URLs and directory IDs of the members and of the given nodes.
+// The entry is audited if who has an actor.
 func (n *Node) recordMembers(who callerInfo, action, object string, c state.Cluster, more ...Peer) (audit string, index uint64, err error) {
-	c.APIURLs = map[string]string{}
+	dirs := c.DirIDs
+	c.APIURLs, c.DirIDs = map[string]string{}, map[string]string{}
 	for _, p := range append(n.members().peers(), more...) {
 		c.APIURLs[p.ID] = p.APIURL
+		if dir := dirs[p.ID]; dir != "" {
+			c.DirIDs[p.ID] = dir
+		}
 	}
 	return n.propose(state.Note, who, state.NoteBody{Action: action, Object: object, Cluster: &c})
 }
@@ -187,7 +215,7 @@ func (n *Node) planAddition(ctx context.Context, members memberList, p Peer, s n
 	if running := n.fetchPeerStatus(ctx, old.APIURL); running.Health != healthUnreachable && running.Since != s.Since && cmp.Or(running.ID, p.ID) == p.ID {
 		return "", problem.New(problem.Conflict, "another node with ID %s is running at %s; stop it, or give the new node another ID", p.ID, old.APIURL)
 	}
-	if old.voter && s.Health == healthJoining {
+	if old.voter && n.mayLackEntries(s) {
 		return outcomeReplaced, n.checkQuorumWithout(ctx, members, p.ID)
 	}
 	return outcomeReplaced, nil
@@ -216,14 +244,16 @@ func (n *Node) checkCandidate(members memberList, p Peer, s nodeStatus) error {
 
 // addMember carries out a plan of planAddition.
 func (n *Node) addMember(who callerInfo, members memberList, p Peer, s nodeStatus) (audit string, index uint64, err error) {
-	if audit, index, err = n.recordMembers(who, "raft.add_peer", p.ID+" "+p.RaftAddr, n.cluster(), p); err != nil {
-		return "", 0, err
-	}
 	id := raft.ServerID(p.ID)
-	if _, exists := members.find(p.ID); exists && s.Health == healthJoining { // revoke the vote of the node whose log is lost
+	// Revoke the vote before recording the directory. Otherwise, after a failure in between, the retry
+	// would look like an address change and keep the vote.
+	if _, exists := members.find(p.ID); exists && n.mayLackEntries(s) {
 		if err := n.await(n.raft.RemoveServer(id, 0, proposeTimeout)); err != nil {
 			return "", 0, raftError(err)
 		}
+	}
+	if audit, index, err = n.recordMembers(who, "raft.add_peer", p.ID+" "+p.RaftAddr, withDirID(n.cluster(), s), p); err != nil {
+		return "", 0, err
 	}
 	f := n.raft.AddNonvoter(id, raft.ServerAddress(p.RaftAddr), 0, proposeTimeout) // for a voter, changes only the address
 	if err := n.await(f); err != nil {
@@ -254,13 +284,13 @@ func (a *api) handleJoin(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		res.Error = problem.Show(err)
 	}
-	res.Index, res.Cluster = a.n.raft.CommitIndex(), withoutURLs(a.n.cluster())
+	res.Index, res.Cluster = a.n.raft.CommitIndex(), identityOf(a.n.cluster())
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(res) // the peer may have disconnected
 }
 
 // admitNode adds an empty node or records the addresses of a member. It reports whether the node is
-// a member. A node that was removed and still has its data stays out.
+// a member. A node that was removed or replaced and still has its data stays out.
 func (n *Node) admitNode(ctx context.Context, who callerInfo, req joinRequest) (bool, error) {
 	s := req.Node
 	p := Config{ID: s.ID, Peers: s.Peers}.self()
@@ -276,13 +306,17 @@ func (n *Node) admitNode(ctx context.Context, who callerInfo, req joinRequest) (
 	if joining := s.Health == healthJoining; !joining && !exists || joining && req.Manual && (!exists || old.voter) {
 		return false, nil
 	}
+	// Raft replicates to whichever directory is at the member's addresses, so that one is accepted.
+	if !s.Empty && n.hasOtherDirectory(s) && (old.Peer != p || n.fetchPeerStatus(ctx, old.APIURL).DirID != s.DirID) {
+		return false, nil
+	}
 	outcome, err := n.planAddition(ctx, members, p, s)
 	switch {
 	case err != nil:
 	case outcome != outcomeUnchanged:
 		_, _, err = n.addMember(who, members, p, s)
-	case !s.HasCluster && s.Applied >= n.raft.CommitIndex(), n.cluster().APIURLs[p.ID] == "":
-		_, _, err = n.recordMembers(callerInfo{}, "raft.identify", p.ID, n.cluster()) // an older build on that node dropped the record
+	case !s.HasCluster && s.Applied >= n.raft.CommitIndex(), n.cluster().APIURLs[p.ID] == "", n.cluster().DirIDs[p.ID] != s.DirID:
+		_, _, err = n.recordMembers(callerInfo{}, "raft.identify", p.ID, withDirID(n.cluster(), s)) // the record is incomplete, or an older build dropped it
 	}
 	return err == nil, err
 }

@@ -2,12 +2,16 @@ package controlplane_test
 
 import (
 	"bytes"
+	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"connectrpc.com/connect"
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
 
 	"parley/controlplane"
 	"parley/controlplane/controltest"
@@ -208,11 +212,63 @@ func TestReplacementAtNewAddress(t *testing.T) {
 	wantRegions(t, replacement, "eu")
 
 	// A node can also move with its data.
-	n2.Stop()
-	n2.Config.RaftAddr, n2.Config.APIAddr = controltest.FreeTCP(t), controltest.FreeTCP(t)
-	listEachOther(n1, n2, replacement)
+	changeAddresses(t, n2, n1, replacement)
+
+	// The old host must not take the vote back while its replacement is down.
+	replacement.Stop()
+	old.Start()
+	awaitNotReady(t, old, "was removed")
+
+	// An operator can add it again, and it votes only after it has caught up.
+	wantError(t, addPeer(t, n1, old, nil), "")
+	awaitVoters(t, n1, n2, old)
+	if got := auditedObjects(n1, "raft.promote_peer"); len(got) < 2 {
+		t.Errorf("promoted %v, want the replacement and then the old host", got)
+	}
+}
+
+// changeAddresses restarts n with its data at new addresses, and waits until it is a voter there.
+func changeAddresses(t *testing.T, n *controltest.Node, others ...*controltest.Node) {
+	t.Helper()
+	n.Stop()
+	n.Config.RaftAddr, n.Config.APIAddr = controltest.FreeTCP(t), controltest.FreeTCP(t)
+	all := append([]*controltest.Node{n}, others...)
+	listEachOther(all...)
+	n.Start()
+	awaitVoters(t, all...)
+}
+
+// Members from before the upgrade have no recorded directory ID.
+func TestAddressChangeWithoutRecordedDirectory(t *testing.T) {
+	t.Parallel()
+	c := controltest.Start(t)
+	awaitVoters(t, c.Nodes...)
+	leader, moved := c.Leader(), c.Follower()
+	moved.Stop()
+	other := c.Follower()
+	record := leader.State().Cluster
+	record.DirIDs = nil
+	wantError(t, leader.RecordCluster(record), "")
+	changeAddresses(t, moved, leader, other)
+	c.Await("every member's directory is recorded", func() bool { return len(leader.State().Cluster.DirIDs) == len(c.Nodes) })
+}
+
+func TestEvenPeersRestartButDoNotBootstrap(t *testing.T) {
+	t.Parallel()
+	c := controltest.PrepareNodes(t, 2)
+	n1, n2 := c.Nodes[0], c.Nodes[1]
+	n1.Start()
 	n2.Start()
-	awaitVoters(t, n1, n2, replacement)
+	awaitNotReady(t, n1, "a new cluster needs 1, 3, 5 or 7 nodes, but peers lists 2")
+	n1.Stop()
+	n2.Stop()
+	startAlone(t, n1)
+	n2.Start()
+	awaitVoters(t, n1, n2)
+	n1.Stop()
+	listEachOther(n1, n2)
+	n1.Start()
+	awaitVoters(t, n1, n2)
 }
 
 func TestRemovePeer(t *testing.T) {
@@ -329,6 +385,51 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 	n2.Start()
 	awaitVoters(t, n1, n2, n3)
 	wantRegions(t, n2, "eu")
+}
+
+// extendLog appends empty entries of the given term to a stopped node's log, up to index.
+func extendLog(t *testing.T, n *controltest.Node, term, index uint64) {
+	t.Helper()
+	log, err := wal.Open(filepath.Join(n.Config.Dir, "log"))
+	wantError(t, err, "")
+	last, err := log.LastIndex()
+	wantError(t, err, "")
+	var entries []*raft.Log
+	for i := last + 1; i <= index; i++ {
+		entries = append(entries, &raft.Log{Index: i, Term: term, Type: raft.LogNoop})
+	}
+	wantError(t, log.StoreLogs(entries), "")
+	wantError(t, log.Close(), "")
+}
+
+// A deposed leader can have the longest log and still lack committed entries of a later term.
+func TestRecoverComparesTermBeforeIndex(t *testing.T) {
+	t.Parallel()
+	c := controltest.PrepareNodes(t, 5)
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	awaitVoters(t, c.Nodes...)
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	longer, newer := c.Nodes[0], c.Nodes[1]
+	extendLog(t, longer, 50, 200)
+	extendLog(t, newer, 51, 100)
+	newer.Start()
+	c.Await("the recovery of the longer log is refused", func() bool {
+		_, err := longer.Recover(false)
+		return err != nil && strings.Contains(err.Error(), "n2 has a newer log (term 51, index 100; this node has term 50, index 200)")
+	})
+	newer.Stop()
+	longer.Start()
+	c.Await("the node with the longer log responds", func() bool {
+		conn, err := net.Dial("tcp", longer.Config.APIAddr)
+		return err == nil && conn.Close() == nil
+	})
+	if plan, err := newer.Recover(false); err != nil || plan.LastTerm != 51 || plan.LastIndex != 100 {
+		t.Errorf("plan %+v, error %v", plan, err)
+	}
 }
 
 // A node that is down while a fresh control plane takes a snapshot's cluster ID can still rejoin.

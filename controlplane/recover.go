@@ -23,7 +23,9 @@ import (
 type Recovery struct {
 	Node      string `json:"node"`
 	ClusterID string `json:"cluster_id"`
-	// LastIndex and LastChange identify the end of the node's log. Later changes are lost.
+	// LastTerm, LastIndex and LastChange identify the end of the node's log. Later changes are lost.
+	// The best survivor has the highest term and, within that term, the highest index.
+	LastTerm   uint64    `json:"last_term"`
 	LastIndex  uint64    `json:"last_index"`
 	LastChange time.Time `json:"last_change"`
 	// Incomplete is set if the node was still catching up after joining.
@@ -36,8 +38,8 @@ type Recovery struct {
 }
 
 // Recover makes a stopped node the only voter of its cluster, keeping every entry of its log. It
-// refuses if the reachable members show that this is unnecessary or that another node has more
-// data. It changes nothing unless confirm returns true. Call it instead of Run.
+// refuses if the reachable members show that this is unnecessary or that another node has a
+// newer log. It changes nothing unless confirm returns true. Call it instead of Run.
 //
 // It does what raft.RecoverCluster does, but writes the snapshot at a higher index, because the lost
 // nodes may have published later indexes.
@@ -71,11 +73,11 @@ func (n *Node) Recover(ctx context.Context, confirm func(Recovery) (bool, error)
 	old := record.Cluster
 	old.ID, old.LogID = cmp.Or(s.Cluster.ID, old.ID, s.DerivedClusterID()), cmp.Or(old.LogID, s.Cluster.LogID, s.DerivedClusterID())
 	members := membersOf(end.conf, s.Cluster, n.cfg)
-	if err := n.checkRecoveryNeeded(ctx, members, old, end.index); err != nil {
+	if err := n.checkRecoveryNeeded(ctx, members, old, logPosition{Term: end.term, Index: end.index}); err != nil {
 		return plan, err
 	}
 	plan = Recovery{
-		Node: n.cfg.ID, ClusterID: old.ID, LastIndex: end.index, LastChange: time.UnixMicro(end.at), Incomplete: record.CatchingUp,
+		Node: n.cfg.ID, ClusterID: old.ID, LastTerm: end.term, LastIndex: end.index, LastChange: time.UnixMicro(end.at), Incomplete: record.CatchingUp,
 		Removed: members.without(n.cfg.ID).ids(), Regions: len(s.Regions), Cells: len(s.Cells), Workspaces: len(s.Workspaces),
 	}
 	if ok, err := confirm(plan); !ok || err != nil {
@@ -139,7 +141,7 @@ func (n *Node) replay(log raft.LogStore, snaps raft.SnapshotStore) (end logEnd, 
 
 // checkRecoveryNeeded asks the other members whether a recovery on this node would split the cluster
 // or lose entries needlessly.
-func (n *Node) checkRecoveryNeeded(ctx context.Context, members memberList, c state.Cluster, lastIndex uint64) error {
+func (n *Node) checkRecoveryNeeded(ctx context.Context, members memberList, c state.Cluster, last logPosition) error {
 	others := members.without(n.cfg.ID)
 	available := []string{}
 	if self, _ := members.find(n.cfg.ID); self.voter {
@@ -154,8 +156,11 @@ func (n *Node) checkRecoveryNeeded(ctx context.Context, members memberList, c st
 			continue
 		case s.Leads:
 			return problem.New(problem.Conflict, "the cluster has not lost quorum: node %s is its leader; to drop a failed node, use parley raft remove-peer", id)
-		case s.Applied > lastIndex:
-			ahead = problem.New(problem.Conflict, "node %s has more of the log (index %d, this node has %d); recover on that node instead", id, s.Applied, lastIndex)
+		case s.LastEntry.newerThan(last):
+			ahead = problem.New(problem.Conflict, "node %s has a newer log (term %d, index %d; this node has term %d, index %d); recover on that node instead",
+				id, s.LastEntry.Term, s.LastEntry.Index, last.Term, last.Index)
+		case s.Applied > last.Index: // an older build reports no term, but applied entries are committed
+			ahead = problem.New(problem.Conflict, "node %s has more of the log (index %d, this node has %d); recover on that node instead", id, s.Applied, last.Index)
 		}
 		if others[i].voter {
 			available = append(available, others[i].ID)
@@ -173,7 +178,11 @@ func (n *Node) rewrite(log *wal.WAL, snaps raft.SnapshotStore, end logEnd, old s
 	s, self, now := n.fsm.state, n.cfg.self(), n.deps.Now()
 	logID := make([]byte, 8)
 	_, _ = rand.Read(logID) // crypto/rand's Read never fails
-	c := state.Cluster{ID: old.ID, LogID: hex.EncodeToString(logID), Replaces: old.LogID, APIURLs: map[string]string{self.ID: self.APIURL}}
+	dirID := rand.Text()
+	c := state.Cluster{
+		ID: old.ID, LogID: hex.EncodeToString(logID), Replaces: old.LogID,
+		APIURLs: map[string]string{self.ID: self.APIURL}, DirIDs: map[string]string{self.ID: dirID},
+	}
 	markRestored(s, end.index, now)
 	e, err := state.NewEntry(state.Note, now, state.NoteBody{Action: "raft.recover", Object: self.ID, Cluster: &c})
 	if err != nil {
@@ -199,5 +208,5 @@ func (n *Node) rewrite(log *wal.WAL, snaps raft.SnapshotStore, end logEnd, old s
 	if err := log.DeleteRange(first, end.index); err != nil {
 		return err
 	}
-	return localRecord{DirID: rand.Text(), Cluster: withoutURLs(c)}.write(log)
+	return localRecord{DirID: dirID, Cluster: identityOf(c)}.write(log)
 }

@@ -70,7 +70,8 @@ func runRecovery(cmd *cobra.Command, c roles.Control, dryRun, yes bool) error {
 
 func printRecovery(w io.Writer, p controlplane.Recovery) {
 	fmt.Fprintf(w, "Node %s of cluster %s has %d region(s), %d cell(s) and %d workspace(s).\n", p.Node, p.ClusterID, p.Regions, p.Cells, p.Workspaces)
-	fmt.Fprintf(w, "Its log ends at index %d; the last change is from %s.\n", p.LastIndex, formatTime(p.LastChange.UnixMicro()))
+	fmt.Fprintf(w, "Its log ends at term %d, index %d; the last change is from %s.\n", p.LastTerm, p.LastIndex, formatTime(p.LastChange.UnixMicro()))
+	fmt.Fprintln(w, "Recover on the survivor with the highest term. If the terms are equal, choose the highest index.")
 	if p.Incomplete {
 		fmt.Fprintln(w, "warning: this node had not finished joining, so it may lack most of the log.")
 	}

@@ -22,7 +22,7 @@ type Control struct {
 	ID                 string        `yaml:"id" doc:"name of the node (required)"`
 	RaftAddr           string        `yaml:"raft_addr" doc:"listen address (host:port) for Raft; other nodes connect to the address of this node's entry in peers (required)"`
 	APIAddr            string        `yaml:"api_addr" doc:"listen address (host:port) of the API (required)"`
-	Peers              []Peer        `yaml:"peers" doc:"all 1, 3, 5 or 7 control nodes including this one; a node without data joins their cluster, or forms a new one if none of them has data (required)"`
+	Peers              []Peer        `yaml:"peers" doc:"all control nodes including this one, at most 9; a node without data joins their cluster, or forms a new one if none of them has data, which needs 1, 3, 5 or 7 nodes (required)"`
 	ManualJoin         bool          `yaml:"manual_join" doc:"a node without data never forms or joins a cluster by itself, and waits for parley raft add-peer"`
 	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file containing the initial operator token, used only on the cluster's first start"`
 	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s; 0 selects the default"`

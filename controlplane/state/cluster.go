@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Cluster identifies a control plane and holds the API URLs of its nodes. It is replaced, never
+// Cluster identifies a control plane and holds details of its members. It is replaced, never
 // modified in place.
 //
 // It is written in a field of a Note entry that older builds ignore, and it does not raise the
@@ -22,6 +22,9 @@ type Cluster struct {
 	Replaces string `json:"replaces,omitempty"`
 	// APIURLs holds the API URL of each member, by node ID.
 	APIURLs map[string]string `json:"api_urls,omitempty"`
+	// DirIDs holds the ID of each member's data directory, by node ID. A member from an older build
+	// has none until it contacts the leader.
+	DirIDs map[string]string `json:"dir_ids,omitempty"`
 }
 
 // ClusterID returns the ID of the cluster, or "" if no leader has assigned it yet.
