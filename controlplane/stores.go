@@ -159,8 +159,12 @@ func checkStore(s *state.State, c state.Cell, store regions.StoreID, open []cell
 }
 
 // retainedCopies returns the moves for which a cell retains a copy. It returns an error while a move
-// may still add a workspace or a copy to the cell.
+// may still add a workspace or a copy to the cell. It returns none during a reconciliation, which
+// refuses changes to moves and waits for the cell to serve.
 func retainedCopies(s *state.State, cell string) (moves []migration.Move, err error) {
+	if s.Reconciling() {
+		return nil, nil
+	}
 	for _, m := range s.Moves {
 		switch {
 		case !m.Over() && (m.From == cell || m.To == cell):

@@ -120,3 +120,50 @@ func TestFinishSteps(t *testing.T) {
 		}
 	}
 }
+
+// A reconciliation refuses changes to moves, so they must not hold up the new store of a drained cell.
+func TestRetainedCopies_DuringAReconciliation(t *testing.T) {
+	t.Parallel()
+	s := state.New()
+	s.Moves[7] = migration.Move{Number: 7, From: "a", To: "b", Phase: migration.Moved}
+	if moves, err := retainedCopies(s, "a"); len(moves) != 1 || err != nil {
+		t.Errorf("before: %v, %v", moves, err)
+	}
+	s.BeginReconciliation(1, "a restore")
+	if moves, err := retainedCopies(s, "a"); len(moves) != 0 || err != nil {
+		t.Errorf("during: %v, %v", moves, err)
+	}
+}
+
+// The workspace has moved from x to a and on to c. Removing a drops the copy in x.
+func TestDependentWorkspaces(t *testing.T) {
+	t.Parallel()
+	s := state.New()
+	s.Workspaces["W1"] = state.Workspace{ID: "W1", Cell: "c", State: state.WorkspaceActive}
+	s.Moves[7] = migration.Move{Number: 7, Workspace: "W1", From: "x", To: "a", Phase: migration.Moved}
+	s.Moves[8] = migration.Move{Number: 8, Workspace: "W1", From: "a", To: "c", Phase: migration.Moved}
+	for cell, want := range map[string]int{"a": 1, "c": 0, "x": 0} {
+		if got := dependentWorkspaces(s, s.LossesOf(cell).Moves, cell); len(got) != want {
+			t.Errorf("removing %s: %v", cell, got)
+		}
+	}
+}
+
+// The snapshot has the workspace in a, but it has since moved to b, where another was created.
+func TestCompareRoutes(t *testing.T) {
+	t.Parallel()
+	s := state.New()
+	s.Cells["a"], s.Cells["b"] = state.Cell{ID: "a"}, state.Cell{ID: "b"}
+	s.Workspaces["W1"] = state.Workspace{ID: "W1", Slug: "acme", Cell: "a", Epoch: 1}
+	routes := map[topology.WorkspaceID]topology.Route{"W1": {Cell: "b", Epoch: 2}, "W2": {Cell: "b", Epoch: 1}}
+	if warning, err := compareRoutes(s, "b", routes); err != nil || !strings.Contains(warning, "W2, acme") {
+		t.Errorf("removing b: %q, %v", warning, err)
+	}
+	if _, err := compareRoutes(s, "a", routes); err == nil || !strings.Contains(err.Error(), "routed to cell b") {
+		t.Errorf("removing a: %v", err)
+	}
+	delete(s.Cells, "b")
+	if warning, err := compareRoutes(s, "a", routes); err != nil || warning == "" {
+		t.Errorf("removing a after b: %q, %v", warning, err)
+	}
+}

@@ -2,6 +2,9 @@ package controlplane
 
 import (
 	"context"
+	"errors"
+	"net/url"
+	"slices"
 	"time"
 
 	"parley/controlplane/state"
@@ -48,13 +51,43 @@ func (w *moveEnv) Order(ctx context.Context, m migration.Move, cell string, o ce
 	return w.MoveOrders.Order(ctx, m, cell, o)
 }
 
-// isSafe reports whether a workspace's cell is running with its data.
+// isSafe reports whether a workspace's cell confirms that it holds the workspace at its current
+// epoch. A matching store ID is not enough, because an old backup has the same ID.
 func (l *leader) isSafe(ctx context.Context, w state.Workspace) bool {
-	if _, reporting := l.loads()[topology.CellID(w.Cell)]; reporting {
-		return l.storeFault(w.Cell) == nil
+	web, err := l.cellClient()
+	if err != nil {
+		return false
 	}
-	held, err := l.heldWorkspaces(ctx, w.Cell, probeCellTimeout) // only its etcd may be down
-	return err == nil && held[w.ID]
+	_, gateways, _, _ := l.liveEndpoints()
+	page := "?after=" + url.QueryEscape(w.ID[:len(w.ID)-1]) // only the page that has the workspace
+	for _, g := range gateways[topology.CellID(w.Cell)] {
+		rows, err := getHoldings(ctx, web, g, cellapi.PathInventory+page)
+		openOnly := errors.Is(err, errNoInventory)
+		if openOnly {
+			rows, err = getHoldings(ctx, web, g, cellapi.PathWorkspaces+page)
+		}
+		if err == nil {
+			return slices.ContainsFunc(rows, func(h cellapi.Holding) bool {
+				return string(h.Workspace) == w.ID && (openOnly || h.Owns()) && uint64(h.Epoch) >= w.Epoch
+			})
+		}
+	}
+	return false
+}
+
+// dependentWorkspaces returns the workspaces of other cells that lose a copy in a surviving cell when
+// the given moves of cell lost are ended. Those copies are not in the list of losses.
+func dependentWorkspaces(s *state.State, moves []migration.Move, lost string) (out []state.Workspace) {
+	for _, m := range moves {
+		holder := m.To
+		if m.Phase == migration.Committed || m.Phase == migration.Moved {
+			holder = m.From
+		}
+		if w := s.Workspaces[m.Workspace]; holder != lost && w.State == state.WorkspaceActive && w.Cell != lost && w.Cell != holder {
+			out = append(out, w)
+		}
+	}
+	return out
 }
 
 // settleMove executes the steps that a move still needs in the cell that survives the removal of

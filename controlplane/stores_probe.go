@@ -89,7 +89,7 @@ func (l *leader) cellIDs() (ids []string) {
 func (l *leader) probeCells(ctx context.Context, cells []string, timeout time.Duration) map[string]cellProbe {
 	var before uint64
 	l.n.fsm.read(func(s *state.State) { before = s.Index })
-	held, errs := make([]map[string]bool, len(cells)), make([]error, len(cells))
+	held, errs := make([]map[string]uint64, len(cells)), make([]error, len(cells))
 	slots := make(chan struct{}, probesMax)
 	var all sync.WaitGroup
 	for i, cell := range cells {
@@ -106,7 +106,7 @@ func (l *leader) probeCells(ctx context.Context, cells []string, timeout time.Du
 		p := cellProbe{err: errs[i], active: active[cell]}
 		slices.SortFunc(p.active, func(a, b state.Workspace) int { return cmp.Compare(a.Slug, b.Slug) })
 		for _, w := range p.active {
-			if p.err == nil && !held[i][w.ID] && !unsettled[w.ID] {
+			if p.err == nil && held[i][w.ID] < w.Epoch && !unsettled[w.ID] {
 				p.missing = append(p.missing, w)
 			}
 		}
@@ -118,13 +118,16 @@ func (l *leader) probeCells(ctx context.Context, cells []string, timeout time.Du
 	return out
 }
 
-func (l *leader) heldWorkspaces(ctx context.Context, cell string, timeout time.Duration) (map[string]bool, error) {
+// heldWorkspaces returns the epoch of each workspace that a cell owns.
+func (l *leader) heldWorkspaces(ctx context.Context, cell string, timeout time.Duration) (map[string]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	rows, err := l.cellInventory(ctx, cell)
-	held := make(map[string]bool, len(rows))
+	held := make(map[string]uint64, len(rows))
 	for _, h := range rows {
-		held[string(h.Workspace)] = h.Owns()
+		if h.Owns() {
+			held[string(h.Workspace)] = uint64(h.Epoch)
+		}
 	}
 	return held, err
 }

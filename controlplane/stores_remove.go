@@ -1,7 +1,11 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -49,6 +53,9 @@ func (a *api) RemoveLostCell(ctx context.Context, r *connect.Request[controlv1.R
 	}
 	out := lossesProto(losses)
 	out.Reason, out.Done = reason, &controlv1.Done{}
+	if out.Warning, err = a.checkSideEffects(ctx, c, losses); err != nil {
+		return nil, err
+	}
 	if m.GetDryRun() {
 		return connect.NewResponse(out), nil
 	}
@@ -62,6 +69,54 @@ func (a *api) RemoveLostCell(ctx context.Context, r *connect.Request[controlv1.R
 	}
 	a.n.lead.stores.forget(c.ID)
 	return connect.NewResponse(out), nil
+}
+
+// checkSideEffects returns an error if the removal of c could destroy data that losses does not list,
+// and a warning if the list may be incomplete.
+func (a *api) checkSideEffects(ctx context.Context, c state.Cell, losses state.Losses) (warning string, err error) {
+	s := a.n.cloneState()
+	for _, w := range dependentWorkspaces(s, losses.Moves, c.ID) {
+		if !a.n.lead.isSafe(ctx, w) {
+			return "", problem.New(problem.Conflict, "the removal would delete an old copy of workspace %s, and its cell %s is down or has lost it; recover or remove cell %s first", w.Slug, w.Cell, w.Cell)
+		}
+	}
+	if !s.Reconciling() {
+		return "", nil
+	}
+	var routes map[topology.WorkspaceID]topology.Route
+	for _, region := range state.Sorted(s.Regions, "", len(s.Regions)) {
+		if contents, err := a.n.lead.readRegion(ctx, region); err == nil { // every region has all routes
+			routes = contents.routes
+			break
+		}
+	}
+	return compareRoutes(s, c.ID, routes)
+}
+
+// compareRoutes checks the records of a cell's workspaces against the published routes, which may be
+// newer during a reconciliation.
+func compareRoutes(s *state.State, cell string, routes map[topology.WorkspaceID]topology.Route) (warning string, err error) {
+	var unlisted []string
+	for id, r := range routes {
+		w := s.Workspaces[string(id)]
+		_, deleted := s.Deleted[string(id)]
+		_, routedToKnownCell := s.Cells[string(r.Cell)]
+		switch {
+		case deleted || uint64(r.Epoch) <= w.Epoch || string(r.Cell) == w.Cell:
+		case string(r.Cell) == cell:
+			unlisted = append(unlisted, cmp.Or(w.Slug, string(id)))
+		case w.Cell == cell && routedToKnownCell:
+			return "", problem.New(problem.Conflict, "workspace %s is recorded in cell %s but routed to cell %s, so the removal could delete a workspace that is in use; start or remove cell %s first",
+				w.Slug, cell, r.Cell, r.Cell)
+		}
+	}
+	warning = "a reconciliation is pending, so the records are out of date and the list may be wrong or incomplete"
+	if len(unlisted) > 0 {
+		const shown = 20
+		slices.Sort(unlisted)
+		warning += fmt.Sprintf("; %d more workspace(s) are routed to this cell and are lost with it, including %s", len(unlisted), strings.Join(unlisted[:min(len(unlisted), shown)], ", "))
+	}
+	return warning, nil
 }
 
 // whyLost returns the reason why a cell counts as lost, or an error if it shows any sign of serving.

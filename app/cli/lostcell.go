@@ -110,6 +110,9 @@ func removeLostCell(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 
 func printLossSummary(cmd *cobra.Command, cell string, r *controlv1.RemoveLostCellResponse) {
 	fmt.Fprintf(cmd.ErrOrStderr(), "cell %s counts as lost: %s\nworkspaces to delete: %d; moves to end: %d\n", cell, r.GetReason(), r.GetWorkspaceCount(), len(r.GetMoves()))
+	if r.GetWarning() != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", r.GetWarning())
+	}
 	if n := len(r.GetCopies()); n > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: copies of lost workspaces in other cells: %d; they may be the only data left, and the removal deletes them\n", n)
 	}

@@ -185,18 +185,15 @@ func checkPublished(id topology.CellID, store regions.StoreID, cells []regions.C
 	if i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == id }); i >= 0 {
 		recorded = cells[i].Store
 	}
-	if recorded == store {
-		return nil
-	}
 	for _, c := range cells {
 		switch {
 		case store.Overlaps(c.Retired...):
 			return &storeFault{retired: true, reason: fmt.Sprintf("store %s has data of cell %s, which was removed as lost", store, c.ID)}
-		case c.ID != id && store.Overlaps(c.Store):
+		case recorded != store && c.ID != id && store.Overlaps(c.Store):
 			return &storeFault{reason: fmt.Sprintf("store %s has data of cell %s", store, c.ID)}
 		}
 	}
-	if recorded == "" {
+	if recorded == "" || recorded == store {
 		return nil
 	}
 	what := "its directory and its message log are empty or were replaced"

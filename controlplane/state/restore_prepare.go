@@ -29,7 +29,7 @@ func (s *State) PrepareRestore(now *State, caller string, at int64) (known bool,
 		}
 		known = s.Index >= carried.CompleteFrom
 		carried.Revoked = union(carried.Revoked, now.revoked())
-		findings = slices.Concat(s.keepRevocations(now, carried.Revoked, caller), s.keepDeletions(now), s.keepWorkspaces(now))
+		findings = slices.Concat(s.keepRevocations(now, carried.Revoked, caller), s.keepDeletions(now), s.keepWorkspaces(now), s.keepRemovals(now, at))
 	}
 	if !known {
 		findings = append(findings, s.unknownRevocations()...)

@@ -195,3 +195,36 @@ func (s *State) retire(c Cell, store string) {
 	retired[c.ID] = RetiredCell{Region: c.Region, Stores: append(slices.Clip(retired[c.ID].Stores), store)}
 	s.Retired = retired
 }
+
+// keepRemovals applies to s, a snapshot, the removals of lost cells that now has recorded since.
+// Otherwise a cell that was only cut off would serve again, and would execute the pending deletions
+// of its workspaces. It must run after the deleted and the new workspaces were carried over.
+func (s *State) keepRemovals(now *State, at int64) (findings []Finding) {
+	if len(now.Retired) == 0 {
+		return nil
+	}
+	retired := maps.Clone(now.Retired)
+	for id, old := range s.Retired {
+		retired[id] = RetiredCell{Region: old.Region, Stores: union(old.Stores, retired[id].Stores)}
+	}
+	for _, c := range Sorted(s.Cells, "", len(s.Cells)) {
+		if _, exists := now.Cells[c.ID]; exists || len(retired[c.ID].Stores) == len(s.Retired[c.ID].Stores) {
+			continue
+		}
+		losses := s.LossesOf(c.ID)
+		for _, m := range losses.Moves {
+			s.endMove(m, at, "cell "+c.ID+" was removed as lost")
+		}
+		for _, w := range losses.Workspaces { // these had left the cell before its removal
+			if current, ok := now.Workspaces[w.ID]; ok {
+				s.Workspaces[w.ID] = current
+			} else {
+				s.removeRecord(w.ID)
+			}
+		}
+		delete(s.Cells, c.ID)
+		findings = append(findings, Finding{Object: "cell " + c.ID, Detail: "removed as lost after the snapshot; it stays removed"})
+	}
+	s.Retired = retired
+	return findings
+}

@@ -98,3 +98,27 @@ func TestRemoveLostCell_Refusals(t *testing.T) {
 		same(t, "after a refusal", unchanged, s)
 	}
 }
+
+// TestRestoreKeepsTheRemovalOfALostCell restores a snapshot in which the removed cell still has two
+// workspaces. One was moved away before the removal.
+func TestRestoreKeepsTheRemovalOfALostCell(t *testing.T) {
+	t.Parallel()
+	now, _ := movedTo(t)
+	move := now.Index
+	applyNext(t, now, state.CreateWorkspace, workspace(w2, "two", "a", ""))
+	applyNext(t, now, state.Note, state.NoteBody{Store: &state.StoreBody{Cell: "a", Store: "1-2"}})
+	s := reloaded(t, now)
+	for _, p := range []migration.Phase{migration.Switching, migration.Committed, migration.Moved} {
+		applyNext(t, now, state.AdvanceMove, migration.Advance{Workspace: w1, Number: move, To: p})
+	}
+	applyNext(t, now, state.RemoveLostCell, state.RemoveLostCellBody{ID: "a", Losses: now.LossesOf("a").ID(), Store: "1-2"})
+
+	s.PrepareRestore(now, "O1", 1)
+	s = reloaded(t, s)
+	if _, back := s.Cells["a"]; back || len(s.Retired["a"].Stores) != 1 || len(s.Owed("a")) > 0 {
+		t.Errorf("cells %v, retired %v, pending deletions %v", s.Cells, s.Retired, s.Owed("a"))
+	}
+	if len(s.Workspaces) != 1 || s.Workspaces[w1].Cell != "c" {
+		t.Errorf("workspaces %+v", s.Workspaces)
+	}
+}

@@ -189,6 +189,34 @@ func TestLostCell_EmptyOrDead(t *testing.T) {
 	}
 }
 
+// TestLostCell_OldBackup starts a cell from a backup that has the right store ID but predates a move
+// into the cell. The source of that move must keep the only current copy.
+func TestLostCell_OldBackup(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{cells: 2})
+	c.createWorkspace("acme", "eu-2")
+	c.createWorkspace("other", "eu-2")
+	cell := c.node("eu-2")
+	c.eventually("workspace", "move", "acme", "--to", "eu-1")
+	cell.stop()
+	c.must(os.CopyFS(cell.path("backup"), os.DirFS(cell.dataDir())))
+	start(cell)
+	c.eventually("workspace", "move", "acme", "--to", "eu-2")
+	cell.wipe()
+	c.must(os.Rename(cell.path("backup"), cell.dataDir()))
+	start(cell)
+	awaitStatus(c, "it does not hold 1 of its 2 workspaces")
+	var moves struct{ Migrations []struct{ Number string } }
+	c.decode(&moves, "migration", "list")
+	c.run("migration", "finalize", moves.Migrations[0].Number, "--wait", "1s")
+	c.until("the source has kept or dropped its copy", func() bool {
+		return strings.Contains(c.node("control-1").log(), "the copy is kept") || !strings.Contains(storedSlugs(c, "eu-1"), "acme")
+	})
+	if !strings.Contains(storedSlugs(c, "eu-1"), "acme") {
+		t.Error("eu-1 has dropped the only current copy")
+	}
+}
+
 // awaitStoreID waits until the control plane has recorded a store other than old, and returns it.
 func awaitStoreID(c *cluster, cell, old string) string {
 	c.t.Helper()

@@ -984,6 +984,7 @@ export interface RemoveLostCellResponse {
   workspaceCount?: number
   moves?: EndedMove[]
   copies?: SurvivingCopy[]
+  warning?: string
 }
 
 export interface LostWorkspace {

@@ -463,7 +463,9 @@ type RemoveLostCellResponse struct {
 	// The moves from or to the cell that the removal ends.
 	Moves []*EndedMove `protobuf:"bytes,6,rep,name=moves,proto3" json:"moves,omitempty"`
 	// The copies of lost workspaces that other cells still hold.
-	Copies        []*SurvivingCopy `protobuf:"bytes,7,rep,name=copies,proto3" json:"copies,omitempty"`
+	Copies []*SurvivingCopy `protobuf:"bytes,7,rep,name=copies,proto3" json:"copies,omitempty"`
+	// Set if the lists may be wrong or incomplete, because a reconciliation is pending.
+	Warning       string `protobuf:"bytes,8,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -545,6 +547,13 @@ func (x *RemoveLostCellResponse) GetCopies() []*SurvivingCopy {
 		return x.Copies
 	}
 	return nil
+}
+
+func (x *RemoveLostCellResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type LostWorkspace struct {
@@ -807,7 +816,7 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x17\n" +
 	"\alist_id\x18\x03 \x01(\tR\x06listId\x12#\n" +
-	"\rdelete_copies\x18\x04 \x01(\bR\fdeleteCopies\"\xcf\x02\n" +
+	"\rdelete_copies\x18\x04 \x01(\bR\fdeleteCopies\"\xe9\x02\n" +
 	"\x16RemoveLostCellResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x17\n" +
@@ -817,7 +826,8 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"workspaces\x12'\n" +
 	"\x0fworkspace_count\x18\x05 \x01(\x05R\x0eworkspaceCount\x122\n" +
 	"\x05moves\x18\x06 \x03(\v2\x1c.parley.control.v1.EndedMoveR\x05moves\x128\n" +
-	"\x06copies\x18\a \x03(\v2 .parley.control.v1.SurvivingCopyR\x06copies\"]\n" +
+	"\x06copies\x18\a \x03(\v2 .parley.control.v1.SurvivingCopyR\x06copies\x12\x18\n" +
+	"\awarning\x18\b \x01(\tR\awarning\"]\n" +
 	"\rLostWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
