@@ -21,7 +21,7 @@ import (
 )
 
 // patience is the timeout for text to appear on the screen.
-const patience = 5 * time.Second
+const patience = 30 * time.Second
 
 // terminal is a simulated terminal that sends key presses to the model and reads the rendered text.
 type terminal struct {

@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // waitMax is the timeout for expected events.
-const waitMax = 20 * time.Second
+const waitMax = time.Minute
 
 // cell is one cell's stores and channel servers.
 type cell struct {

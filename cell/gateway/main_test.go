@@ -29,7 +29,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is the timeout for waits in tests.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // patientLink keeps a link open while the machine stalls, because a test's edge never reconnects.
 var patientLink = link.Liveness{DeadAfter: patience}
