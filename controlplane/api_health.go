@@ -152,4 +152,4 @@ func judgeCell(c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load
 	}
 }
 
-func count32[T any](items []T) int32 { return int32(min(len(items), math.MaxInt32)) } //nolint:gosec // limited to the int32 range
+func count32[T any](items []T) int32 { return int32(min(len(items), math.MaxInt32)) }

@@ -153,7 +153,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	unreachable := nodeStatus{Health: healthUnreachable}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+pathPeer, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+pathPeer, nil) //nolint:gosec // the URL comes from an operator or a control node, and the server must present a control certificate
 	if err != nil {
 		return unreachable
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/controlplane/state"
@@ -245,14 +246,14 @@ func (p *correctionPlan) reportUnserved(object, id string) {
 	if known && w.State == state.WorkspaceCreating && route == "" || !known && (route == "" || route == regions.Nowhere) {
 		return
 	}
-	detail := "no cell serves it"
+	details := []string{"no cell serves it"}
 	for _, cell := range slices.Sorted(maps.Keys(p.survey.rows[id])) {
 		if h := p.survey.rows[id][cell]; h.Generation != 0 && h.State != cellapi.StateCopy {
-			detail += "; cell " + cell + " keeps an earlier copy"
+			details = append(details, "cell "+cell+" keeps an earlier copy")
 		}
 	}
 	p.final.Findings = append(p.final.Findings, state.Finding{
-		Object: object, Detail: detail, Action: "restore its cell from a backup and run parley raft reconcile, or delete the workspace",
+		Object: object, Detail: strings.Join(details, "; "), Action: "restore its cell from a backup and run parley raft reconcile, or delete the workspace",
 	})
 }
 

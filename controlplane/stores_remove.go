@@ -143,7 +143,7 @@ func (a *api) whyLost(ctx context.Context, c state.Cell) (string, error) {
 	case p.err == nil || reporting:
 		return "", problem.New(problem.Conflict, "cell %s is running and has not lost its data; to take it out of service, run: parley cell drain %s", c.ID, c.ID)
 	case etcdErr != nil:
-		return "neither it nor the etcd of its region responds, so it may only be cut off from the control plane", nil
+		return "neither it nor the etcd of its region responds, so it may only be cut off from the control plane", nil //nolint:nilerr // a cell that does not respond is what the caller expects
 	default:
 		return "it is not registered and does not respond", nil
 	}

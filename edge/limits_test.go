@@ -101,7 +101,7 @@ func TestAuthLimit_SparesOtherClients(t *testing.T) {
 			}
 		})
 	}
-	for _, id := range strings.Fields("a b c d e f g h i j") {
+	for id := range strings.FieldsSeq("a b c d e f g h i j") {
 		for name, got := range map[string]int{
 			"token":        office.status(http.MethodGet, "channels", w.token(t, "U1"), ""),
 			"session":      office.status(http.MethodGet, "channels", sessionKey(id, "good"), ""),

@@ -1,6 +1,7 @@
 package chatui
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -25,9 +26,7 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		}
 		return m.fetchUnread()
 	case chat.TypeError:
-		if reason := outageReason(e); reason != "" {
-			m.status = reason
-		}
+		m.status = cmp.Or(outageReason(e), m.status)
 	case chat.TypeMessage:
 		var v chat.MessageEvent
 		if json.Unmarshal(e.Raw, &v) == nil {

@@ -2,9 +2,9 @@ package kubernetes
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -71,7 +71,7 @@ func (p etcdPod) asMember(self etcdMember, all []etcdMember) etcdStart {
 	names := map[string]string{}
 	for _, m := range all {
 		for _, url := range m.PeerURLs {
-			names[url] = cmp.Or(m.Name, p.configured[url], fmt.Sprintf("%x", m.ID))
+			names[url] = cmp.Or(m.Name, p.configured[url], strconv.FormatUint(m.ID, 16))
 		}
 	}
 	names[p.peerURL] = p.name

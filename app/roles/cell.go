@@ -169,7 +169,7 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error 
 			return err
 		}
 		if ctx.Err() != nil {
-			return nil
+			return nil //nolint:nilerr // stopped, so there is nothing to reopen
 		}
 	}
 }
@@ -210,7 +210,7 @@ func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 		w.stores, err = c.openStores(ctx, w.log, w.metrics, w.pacer)
 	}
 	if err != nil && ctx.Err() != nil {
-		return nil //nolint:nilerr // stopped while waiting for the databases
+		return nil // stopped while waiting for the databases
 	}
 	if err != nil {
 		return err

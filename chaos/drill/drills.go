@@ -104,12 +104,12 @@ func coreDrills() []Drill { //nolint:funlen // table of drills
 		}, {
 			Name: "control-gone", Title: "all control nodes are killed; new users log in", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
-				return w.whileDown(ctx, w.controlNames(), func() error { return w.connectNewClients(ctx, targetEdge) })
+				return w.whileDown(ctx, w.controlNames(), func() error { return w.connectNewClients(ctx) })
 			},
 		}, {
 			Name: "etcd-gone", Title: "every etcd member of the region is killed; new users log in", P99: 2 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
-				return w.whileDown(ctx, w.etcdNames("eu"), func() error { return w.connectNewClients(ctx, targetEdge) })
+				return w.whileDown(ctx, w.etcdNames("eu"), func() error { return w.connectNewClients(ctx) })
 			},
 		}, {
 			Name: "all-gone", Title: "the control plane, etcd, a gateway and a channel server are down; an edge cold-starts and new users log in",
@@ -245,7 +245,7 @@ func combinedOutage(ctx context.Context, w *cluster) error {
 		}
 		err := w.start(ctx, targetEdge)
 		if err == nil {
-			err = w.connectNewClients(ctx, targetEdge)
+			err = w.connectNewClients(ctx)
 		}
 		return errors.Join(err, w.controlPart(ctx, gatewayOne, "start"), w.controlPart(ctx, serverOne, "start"))
 	})

@@ -86,7 +86,7 @@ func (w *cluster) tryEdge(ctx context.Context) error {
 		if err := w.restartWith(ctx, binary, targetEdge); err != nil {
 			return err
 		}
-		if err := w.connectNewClients(ctx, targetEdge); err != nil {
+		if err := w.connectNewClients(ctx); err != nil {
 			return err
 		}
 	}

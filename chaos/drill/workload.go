@@ -210,20 +210,20 @@ func (w *cluster) waitForChannel(ctx context.Context, user int, ch topology.Chan
 	}
 }
 
-// connectNewClients verifies that new clients can open a socket at the named edge, receive the
+// connectNewClients verifies that new clients can open a socket at the target edge, receive the
 // hello event and read a page of history.
-func (w *cluster) connectNewClients(ctx context.Context, name string) error {
+func (w *cluster) connectNewClients(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, p := range w.swarm.users[:4] { // tokens that this edge may not have seen yet
-		c, err := client.New(client.Config{URL: w.publicURL(name), Token: p.Token})
+		c, err := client.New(client.Config{URL: w.publicURL(targetEdge), Token: p.Token})
 		if err != nil {
 			return err
 		}
 		err = logIn(ctx, c, p.Channels[0])
 		c.Close()
 		if err != nil {
-			return fmt.Errorf("a new user could not log in at %s: %w", name, err)
+			return fmt.Errorf("a new user could not log in at %s: %w", targetEdge, err)
 		}
 	}
 	return nil

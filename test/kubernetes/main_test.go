@@ -98,18 +98,18 @@ func buildImages() error {
 	if err != nil {
 		return err
 	}
-	script := "set -e\nVERSION=1.2.3\n"
+	script := []string{"set -e", "VERSION=1.2.3"}
 	for line := range strings.Lines(string(dockerfile)) {
 		if variables, ok := strings.CutPrefix(line, "ENV "); ok && strings.Contains(line, "GOOS") {
-			script += "export " + variables
+			script = append(script, "export "+variables)
 		}
 		for _, program := range []string{"parley", "etcd"} {
 			if command, ok := strings.CutPrefix(line, "RUN "); ok && strings.Contains(command, "-o out/usr/bin/"+program) {
-				script += strings.Replace(command, "-o out/", "-o bin/image/"+program+"/", 1)
+				script = append(script, strings.Replace(command, "-o out/", "-o bin/image/"+program+"/", 1))
 			}
 		}
 	}
-	cmd := exec.Command("sh", "-c", script)
+	cmd := exec.Command("sh", "-c", strings.Join(script, "\n"))
 	cmd.Dir = repository
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("the Dockerfile's build commands: %w\n%s", err, out)
@@ -124,7 +124,7 @@ func runInside(m *testing.M, dir string) (int, error) {
 	if err := os.WriteFile(resolver, []byte("nameserver "+hostIP+"\n"), 0o644); err != nil {
 		return 1, err
 	}
-	err := shell(`mount -t proc proc /proc; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; mount --bind "$1" /etc/resolv.conf
+	err := shell(`mount -t proc none /proc; mkdir -p /run/netns; mount -t tmpfs none /run/netns; mount --bind "$1" /etc/resolv.conf
 		ip link set lo up; ip address add "$2/32" dev lo
 		ip link add name pods address 02:00:00:00:00:01 type bridge; ip address add "$3/16" dev pods; ip link set pods up`, resolver, hostIP, gatewayIP)
 	if err != nil {

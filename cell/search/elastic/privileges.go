@@ -47,7 +47,7 @@ func (c *client) checkPrivileges(ctx context.Context, prefix string) error {
 		Index   map[string]map[string]bool `json:"index"`
 	}
 	if c.do(ctx, esapi.SecurityHasPrivilegesRequest{Body: bytes.NewReader(body)}, &got) != nil {
-		return nil //nolint:nilerr // a cluster without security does not have this API
+		return nil // a cluster without security does not have this API
 	}
 	var missing []string
 	add := func(granted map[string]bool, where string) {

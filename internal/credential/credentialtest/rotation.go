@@ -34,7 +34,7 @@ func (v *Volume) Set(pairs ...string) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		v.files[pairs[i]] = pairs[i+1]
 	}
-	version, err := os.MkdirTemp(v.dir, "..version") //nolint:usetesting // must be inside the volume
+	version, err := os.MkdirTemp(v.dir, "..version") // must be inside the volume
 	v.check(err)
 	for name, content := range v.files {
 		v.check(os.WriteFile(filepath.Join(version, name), []byte(content), 0o600))
