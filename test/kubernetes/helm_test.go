@@ -59,7 +59,6 @@ var allRoles = []string{"control", "etcd", "cell", "edge"}
 
 // TestHelm installs the chart, grows both quorums, replaces every pod and shrinks the quorums again.
 func TestHelm(t *testing.T) {
-	t.Parallel()
 	n, users := installChart(t, "helm", "--set", "control.replicas=1,etcd.replicas=1")
 	n.withoutRestarts(allRoles, func() { n.upgrade("control.replicas=3,etcd.replicas=3") })
 	n.checkMembers(3, 3)
@@ -82,7 +81,6 @@ func TestHelm(t *testing.T) {
 
 // TestHelmProcedures follows the remaining procedures of docs/operations/kubernetes.md.
 func TestHelmProcedures(t *testing.T) {
-	t.Parallel()
 	n, users := installChart(t, "procedures")
 	n.checkMembers(3, 3)
 
@@ -148,10 +146,10 @@ func TestHelmProcedures(t *testing.T) {
 	}
 	n.run("parley", "workspace", "update", "acme", "--pin", "")
 	n.eventually("parley", "cell", "drain", "eu-1")
-	var moves struct{ Migrations []struct{ ID string } }
+	var moves struct{ Migrations []struct{ Number string } }
 	n.decode(n.run("parley", "migration", "list", "-o", "json"), &moves)
 	for _, move := range moves.Migrations {
-		n.eventually("parley", "migration", "finalize", move.ID)
+		n.eventually("parley", "migration", "finalize", move.Number)
 	}
 	n.eventually("parley", "cell", "delete", "eu-1")
 	n.run("helm", dropCell...)

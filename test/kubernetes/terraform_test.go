@@ -110,7 +110,6 @@ func (n *namespace) checkEmptyPlans() {
 
 // TestTerraformUpgrade deploys with the released modules, and then upgrades the modules and the image.
 func TestTerraformUpgrade(t *testing.T) {
-	t.Parallel()
 	n := newTerraform(t, "upgrade")
 	n.useModules(releasedModules)
 	// The released modules wrote an invalid config file for an edge without TLS.
@@ -142,7 +141,6 @@ func TestTerraformUpgrade(t *testing.T) {
 
 // TestTerraformProcedures deploys with the current modules, and then changes each input.
 func TestTerraformProcedures(t *testing.T) {
-	t.Parallel()
 	n := newTerraform(t, "terraform")
 	n.useModules("")
 	n.apply("members=1", "image=parley:1")

@@ -55,12 +55,7 @@ func (k *kubelet) mountVolumes(ctx context.Context, p *pod) error {
 	for _, v := range p.Spec.Volumes {
 		dir := p.volume(v.Name)
 		if v.PersistentVolumeClaim != nil {
-			path := metadata{Namespace: p.Metadata.Namespace, Name: v.PersistentVolumeClaim.ClaimName}.path("persistentvolumeclaims")
-			var claim struct{ Metadata metadata }
-			if err := k.api.call(ctx, http.MethodPatch, path+"/status", fields{"status": fields{"phase": "Bound"}}, &claim); err != nil {
-				return err
-			}
-			if err := bind(filepath.Join(k.dir, "claims", claim.Metadata.UID), dir); err != nil {
+			if err := k.mountClaim(ctx, metadata{Namespace: p.Metadata.Namespace, Name: v.PersistentVolumeClaim.ClaimName}, dir); err != nil {
 				return err
 			}
 		}
@@ -76,6 +71,20 @@ func (k *kubelet) mountVolumes(ctx context.Context, p *pod) error {
 		}
 	}
 	return nil
+}
+
+// mountClaim binds a claim to a directory of its own, and reports the requested size as its capacity.
+func (k *kubelet) mountClaim(ctx context.Context, name metadata, dir string) error {
+	var claim struct {
+		Metadata metadata
+		Spec     struct{ Resources struct{ Requests fields } }
+	}
+	path := name.path("persistentvolumeclaims")
+	if err := k.api.call(ctx, http.MethodGet, path, nil, &claim); err != nil {
+		return err
+	}
+	status := fields{"phase": "Bound", "capacity": claim.Spec.Resources.Requests}
+	return errors.Join(k.api.call(ctx, http.MethodPatch, path+"/status", fields{"status": status}, nil), bind(filepath.Join(k.dir, "claims", claim.Metadata.UID), dir))
 }
 
 // updateVolumes writes the current contents of Secrets and ConfigMaps into the pod's volumes.
