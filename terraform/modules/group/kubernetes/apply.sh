@@ -1,6 +1,6 @@
 #!/bin/sh
-# Renews the group's certificates, changes its membership, and then updates one member at a time. It
-# stops at the first member that does not become ready, and is safe to run again.
+# Renews the group's certificates, changes its membership and updates one member at a time. It stops
+# at the first member that does not become ready, and is safe to run again.
 . "$(dirname "$0")/lib.sh"
 umask 077
 
@@ -56,6 +56,46 @@ members_json() {
   done
 }
 
+# update LIST PEERS updates the members in LIST one at a time, each while the other PEERS are ready.
+update() {
+  for member in $1; do
+    for other in $(without "$2" "$member"); do await "$other" >/dev/null; done
+    deploy "$member"
+    await "$member"
+  done
+}
+
+all_ready() {
+  for name in $1; do
+    [ "$(field "$name" .status.readyReplicas)" = 1 ] || return 1
+  done
+}
+
+# supports_changes fails on a control plane from before membership changes. New control nodes of such a
+# release would start a second cluster.
+supports_changes() {
+  if [ "$ROLE" = control ]; then
+    "$PARLEY" raft remove-peer "$RECORD" --if-exists --dry-run
+  else
+    "$PARLEY" region etcd list "$REGION"
+  fi
+}
+
+# prepare_change runs before any member is added or removed, so a failure in it can be reverted.
+prepare_change() {
+  kept=$(without "$members" "$surplus")
+  [ -n "$kept" ] || die "none of the current members ($members) would remain, so the new ones would start with empty state; replace them over several applies"
+  if [ "$ROLE" = control ]; then
+    export PARLEY_CONTROL="$CONTROL_URLS" PARLEY_CA="$CA/ca.pem" PARLEY_TOKEN="${PARLEY_TOKEN:-@$TOKEN}"
+  fi
+  "$PARLEY" region list >/dev/null ||
+    die "changing the members of $GROUP needs the control plane; check PARLEY_CONTROL, PARLEY_CA and PARLEY_TOKEN"
+  # A new image goes first, unless a member is down and a restart could lose the quorum.
+  if all_ready "$members"; then update "$kept" "$members"; fi
+  supports_changes >/dev/null ||
+    die "cannot change the members of $GROUP; it needs a quorum, and all control nodes must run the release of these modules"
+}
+
 require_record
 members=$(recorded .data.members)
 created=$(recorded .data.created)
@@ -63,13 +103,7 @@ surplus=$(without "$created" "$MEMBERS")
 
 change=
 if [ -n "${DOMAIN:-}" ] && [ -n "$members" ] && [ -n "$surplus$(without "$MEMBERS" "$members")" ]; then
-  [ "$(without "$members" "$MEMBERS")" != "$(without "$members" "")" ] ||
-    die "none of the current members ($members) would remain, so the new ones would start with empty state; replace them over several applies"
-  if [ "$ROLE" = control ]; then
-    export PARLEY_CONTROL="$CONTROL_URLS" PARLEY_CA="$CA/ca.pem" PARLEY_TOKEN="${PARLEY_TOKEN:-@$TOKEN}"
-  fi
-  "$PARLEY" region list >/dev/null ||
-    die "changing the members of $GROUP needs the control plane; check PARLEY_CONTROL, PARLEY_CA and PARLEY_TOKEN"
+  prepare_change
   change="{\"region\":\"${REGION:-}\",\"$ROLE\":{\"keep\":[$(members_json "$MEMBERS")],\"remove\":[$(members_json "$surplus")]}}"
 fi
 
@@ -85,12 +119,8 @@ done
 if [ -n "$change" ]; then "$PARLEY" kubernetes sync --timeout "$TIMEOUT" "$change"; fi
 for member in $(without "$MEMBERS" "$ready"); do await "$member"; done
 
-if [ -n "$BUDGET" ]; then printf '%s' "$BUDGET" | k apply -f -; else k delete poddisruptionbudget --selector "parley/process=$GROUP"; fi
+if [ -n "$BUDGET" ]; then printf '%s' "$BUDGET" | k apply -f -; else k delete poddisruptionbudget --selector "parley/process=$RECORD"; fi
 for member in $surplus; do delete_process "$member"; done
 record "$MEMBERS" "$MEMBERS"
 
-for member in $ready; do
-  for other in $(without "$MEMBERS" "$member"); do await "$other" >/dev/null; done
-  deploy "$member"
-  await "$member"
-done
+update "$ready" "$MEMBERS"

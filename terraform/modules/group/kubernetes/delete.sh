@@ -4,7 +4,7 @@
 
 require_record
 created=$(recorded .data.created)
-for process in $created $GROUP; do
+for process in $created $RECORD; do
   delete_process "$process"
 done
 k delete configmap "$RECORD"

@@ -11,8 +11,11 @@ locals {
 
   # minAvailable also counts a member whose pod does not exist, which maxUnavailable would not.
   disruption_budget = length(var.members) < 2 ? "" : yamlencode({
-    apiVersion = "policy/v1", kind = "PodDisruptionBudget", metadata = { name = var.name, labels = { "parley/process" = var.name } }
-    spec       = { minAvailable = length(var.members) - 1, selector = { matchLabels = { "parley/group" = var.name } } }
+    apiVersion = "policy/v1", kind = "PodDisruptionBudget", metadata = { name = local.location.RECORD, labels = { "parley/process" = local.location.RECORD } }
+    spec = {
+      minAvailable = length(var.members) - 1
+      selector     = { matchExpressions = [{ key = "parley/process", operator = "In", values = [for m in var.members : m.name] }] }
+    }
   })
 
   environment = merge(var.environment, {
@@ -46,7 +49,7 @@ resource "terraform_data" "context" {
 
 resource "terraform_data" "deployed" {
   triggers_replace = terraform_data.record.id
-  input            = merge(local.location, { GROUP = var.name })
+  input            = local.location
   depends_on       = [terraform_data.context]
 
   provisioner "local-exec" {
@@ -72,6 +75,6 @@ resource "terraform_data" "applied" {
 }
 
 output "manifests" {
-  description = "Kubernetes manifests of the members and of the group's disruption budget."
-  value       = join("---\n", compact(concat([for m in var.members : m.manifests], [local.disruption_budget])))
+  description = "Kubernetes manifests of the members."
+  value       = join("---\n", [for m in var.members : m.manifests])
 }
