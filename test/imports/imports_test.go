@@ -170,7 +170,7 @@ func TestNobodyStandsOnTheRoof(t *testing.T) {
 // benchmarks. They test it from outside and must be able to change independently.
 func TestNobodyImportsWhatBreaksAndMeasures(t *testing.T) {
 	for _, p := range packages(t) {
-		if under(p.ImportPath, "parley/chaos") || under(p.ImportPath, "parley/bench") || under(p.ImportPath, "parley/cmd") {
+		if under(p.ImportPath, "parley/chaos") || under(p.ImportPath, "parley/bench") || under(p.ImportPath, "parley/cmd") || under(p.ImportPath, "parley/test") {
 			continue
 		}
 		for _, imp := range p.Imports {

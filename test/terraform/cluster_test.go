@@ -20,6 +20,7 @@ import (
 	"parley/internal/process"
 	"parley/internal/rig"
 	"parley/internal/topology"
+	"parley/test/workload"
 )
 
 // Timeouts are generous so that tests pass on a heavily loaded machine.
@@ -185,4 +186,15 @@ func (c *cluster) parley(t *testing.T, out any, args ...string) []byte {
 		}
 	}
 	return b
+}
+
+// whileUsersPost runs do while a workspace's users post through both edges. It checks that no socket
+// closed and that no message was lost or duplicated.
+func (c *cluster) whileUsersPost(t *testing.T, workspace string, do func()) {
+	t.Helper()
+	users := workload.Start(t, c.parley(t, nil, workload.SeedArgs(workspace)...), c.edges["eu"], c.edges["us"])
+	do()
+	if n := users.Verify(); n > 0 {
+		t.Errorf("%d sockets closed", n)
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"parley/test/workload"
 )
 
 // places declares region eu and its first cell.
@@ -171,7 +173,7 @@ func TestFaults(t *testing.T) {
 			out, err := m.run(t, "apply", "-auto-approve", "-no-color", "-parallelism=2")
 			done <- fmt.Sprint(err, out)
 		}()
-		until(t, "some new workspaces exist", func() bool { return c.teams(t) > 15 })
+		workload.Until(t, "some new workspaces exist", func() bool { return c.teams(t) > 15 })
 		p := c.procs["control-1"]
 		if err := p.Kill(); err != nil {
 			t.Fatal(err)

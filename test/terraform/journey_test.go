@@ -44,8 +44,7 @@ func TestJourney(t *testing.T) {
 		c.startEdge(t, region)
 	}
 
-	p := c.gather(t, "acme")
-	p.during(func() {
+	c.whileUsersPost(t, "acme", func() {
 		m.write(t, "third", c.thirdCell(t))
 		if out, err := m.run(t, "get"); err != nil {
 			t.Errorf("%v: %s", err, out)
@@ -63,7 +62,6 @@ func TestJourney(t *testing.T) {
 			t.Errorf("workspace did not move to its new home region:\n%s", out)
 		}
 	})
-	p.part(t)
 
 	m.refused(t, "Workspace acme is protected", "destroy", "-auto-approve")
 	m.edit(t, "resources-parley_workspace", `slug        = "acme"`, "slug = \"acme\"\n  protected = false")

@@ -86,9 +86,8 @@ func TestControlPlaneMembership(t *testing.T) {
 	m.write(t, "acme", "resource \"parley_workspace\" \"acme\" {\n  slug        = \"acme\"\n  home_region = module.eu.id\n  depends_on  = [module.eu_1]\n}\n")
 	m.get(t)
 	m.apply(t)
-	p := c.gather(t, "acme")
 	three := []string{"control-1", "control-4", "control-5"}
-	p.during(func() {
+	c.whileUsersPost(t, "acme", func() {
 		resize("control-1", "control-2", "control-3")
 		resize("control-1", "control-2", "control-3", "control-4", "control-5")
 		resize(three...)
@@ -103,7 +102,6 @@ func TestControlPlaneMembership(t *testing.T) {
 		base.apply(t)
 		check(three...)
 	})
-	p.part(t)
 
 	if out, err := base.run(t, "destroy", "-auto-approve", "-no-color"); err != nil {
 		t.Fatalf("terraform destroy: %v\n%s", err, out)

@@ -113,8 +113,7 @@ func TestModules(t *testing.T) {
 	m.write(t, "acme", "resource \"parley_workspace\" \"acme\" {\n  slug        = \"acme\"\n  home_region = module.eu.id\n  protected   = false\n  depends_on  = [module.eu_1]\n}\n")
 	m.get(t)
 	m.apply(t)
-	p := c.gather(t, "acme")
-	p.during(func() {
+	c.whileUsersPost(t, "acme", func() {
 		m.write(t, "third", third)
 		m.get(t)
 		m.apply(t)
@@ -128,7 +127,6 @@ func TestModules(t *testing.T) {
 			t.Errorf("the first cell's process is still running: %s", left)
 		}
 	})
-	p.part(t)
 
 	for _, of := range []*module{m, base} {
 		if out, err := of.run(t, "destroy", "-auto-approve", "-no-color"); err != nil {

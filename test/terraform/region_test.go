@@ -59,8 +59,7 @@ func TestRegionEtcdMembers(t *testing.T) {
 		}
 	}
 	before := pids()
-	p := c.gather(t, "acme")
-	p.during(func() {
+	c.whileUsersPost(t, "acme", func() {
 		m.edit(t, "places", one, three)
 		m.apply(t)
 		checkMembers(3)
@@ -68,7 +67,6 @@ func TestRegionEtcdMembers(t *testing.T) {
 		m.apply(t)
 		checkMembers(1)
 	})
-	p.part(t)
 	if after := pids(); !slices.Equal(before, after) {
 		t.Errorf("process IDs changed from %v to %v", before, after)
 	}
