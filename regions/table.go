@@ -213,11 +213,8 @@ func (t *Table) apply(us []update) (bad []string) {
 				t.markSeen(u.key)
 				continue
 			}
-			if m, ok := v.(meta); ok {
-				t.newest = t.newest.advance(m)
-			}
 			if v != nil {
-				t.records[u.key] = record{value: retainGateways(t.records[u.key].value, v), round: t.round}
+				t.putRecord(u.key, v)
 				recordsChanged = true
 				// Load reports are superseded every few seconds, so they do not trigger a save.
 				durable = durable || !strings.HasPrefix(u.key, loadsPrefix)
@@ -232,6 +229,14 @@ func (t *Table) apply(us []update) (bad []string) {
 		t.notify(durable || changed)
 	}
 	return bad
+}
+
+// putRecord stores a decoded value. The caller must hold t.mu.
+func (t *Table) putRecord(key string, v any) {
+	if m, ok := v.(meta); ok {
+		t.newest = t.newest.advance(m)
+	}
+	t.records[key] = record{value: retainGateways(t.records[key].value, v), round: t.round}
 }
 
 // markSeen marks a key with an undecodable value as seen, so that the sweep after a load keeps its
