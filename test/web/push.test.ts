@@ -1,4 +1,4 @@
-import type { Browser, BrowserContext } from 'playwright-core'
+import type { Browser, BrowserContext, Worker } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster, until } from './cluster'
 import { PushService } from './push-service'
@@ -26,6 +26,22 @@ async function received(text: string) {
   return find() as { text: string; vapidKey: string }
 }
 
+/**
+ * Counts the notifications that a page or a worker has finished showing. Chromium drops a notification if
+ * getNotifications runs while it is being shown, so a test must wait for the count before it lists them.
+ */
+async function countShown(target: Pick<Worker, 'evaluate'>) {
+  await target.evaluate(() => {
+    const counter = Object.assign(self, { shownCount: 0 })
+    const show = ServiceWorkerRegistration.prototype.showNotification
+    ServiceWorkerRegistration.prototype.showNotification = async function (...args) {
+      await show.apply(this, args)
+      counter.shownCount++
+    }
+  })
+  return () => target.evaluate(() => (self as unknown as { shownCount: number }).shownCount)
+}
+
 /** Returns functions that deliver a push message to the account's service worker, and list its notifications. */
 async function connect(context: BrowserContext, origin: string) {
   const devtools = await context.newCDPSession(await context.newPage())
@@ -35,19 +51,16 @@ async function connect(context: BrowserContext, origin: string) {
   })
   await devtools.send('ServiceWorker.enable')
   await until('Chromium reports the registration', timeout, () => registrationId !== '')
+  const worker = () => context.serviceWorkers().findLast((w) => w.url().includes('session=')) as Worker
   return {
+    worker,
     deliver: (data: string) => devtools.send('ServiceWorker.deliverPushMessage', { origin, registrationId, data }),
     shown: () =>
-      context
-        .serviceWorkers()
-        .findLast((worker) => worker.url().includes('session='))
-        ?.evaluate(async () => {
-          const { registration } = self as unknown as { registration: ServiceWorkerRegistration }
-          const all = await registration.getNotifications()
-          return all
-            .map(({ body, data }) => ({ body, url: data.url as string }))
-            .sort((a, b) => (a.url < b.url ? -1 : 1))
-        }),
+      worker().evaluate(async () => {
+        const { registration } = self as unknown as { registration: ServiceWorkerRegistration }
+        const all = await registration.getNotifications()
+        return all.map(({ body, data }) => ({ body, url: data.url as string })).sort((a, b) => (a.url < b.url ? -1 : 1))
+      }),
   }
 }
 
@@ -64,7 +77,7 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   await ann.page.getByRole('button', { name: 'Send test notification' }).click()
   await ann.page.getByText('Chrome, Linux: sent').waitFor()
   const key = Buffer.from(await ann.page.evaluate(() => localStorage.getItem('test.vapid') ?? ''), 'base64')
-  const { deliver, shown } = await connect(ann.context, origin)
+  const { worker, deliver, shown } = await connect(ann.context, origin)
   await ann.page.close()
   await until('the server sees Ann as offline', timeout, async () => {
     const { users } = await cluster.request<{ users: { user_id: string; status: string }[] }>('bob', 'presence')
@@ -79,12 +92,14 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   expect([first.vapidKey, second.vapidKey]).toEqual([key.toString('base64url'), key.toString('base64url')])
 
   // The repeat replaces the first notification.
+  const count = await countShown(worker())
   for (const { text } of [first, first, second]) await deliver(text)
-  const bodies = async () => (await shown())?.map((n) => n.body)
+  await expect.poll(count, { timeout }).toBe(3)
+  const bodies = async () => (await shown()).map((n) => n.body)
   await expect.poll(bodies, { timeout }).toEqual(['@ann the build is red', '@ann it is green again'])
 
   const page = await ann.context.newPage()
-  await page.goto((await shown())?.[0]?.url ?? '')
+  await page.goto((await shown())[0]?.url ?? '')
   const message = page.getByRole('article').filter({ hasText: 'the build is red' })
   await message.hover()
   await message.getByRole('button', { name: 'More actions' }).click()
@@ -131,9 +146,11 @@ test('notification settings reach the server and apply to an open page', { timeo
   await saved(`channels/${random}/notifications`).toEqual({ level: 'none', incident: true })
 
   await page.evaluate(() => navigator.serviceWorker.ready)
+  const count = await countShown(page)
   await ann.blur()
   await cluster.post('bob', 'random', ['@ann an outage'])
   const [id] = await cluster.post('bob', 'general', ['Who is on call?'])
+  await expect.poll(count, { timeout }).toBe(1)
   const shown = () =>
     page.evaluate(async () => {
       const all = await (await navigator.serviceWorker.ready).getNotifications()
