@@ -62,9 +62,11 @@ func indexBatch(ctx context.Context, tx *txn, p topology.Place) (int, error) {
 	for i, u := range users {
 		names[i] = u.name
 	}
-	args := []any{p.Workspace, p.Generation}
+	// Without table statistics, Postgres may scan the whole workspace unless the range of names is given.
+	args := []any{p.Workspace, p.Generation, slices.Min(names), slices.Max(names)}
 	from, and := tx.inList("name", placeholders(&args, names))
-	_, err = tx.ExecContext(ctx, `UPDATE users SET indexed_generation = generation`+from+` WHERE workspace = $1 AND generation = $2`+and, args...)
+	_, err = tx.ExecContext(ctx, `UPDATE users SET indexed_generation = generation`+from+`
+		WHERE workspace = $1 AND generation = $2 AND name BETWEEN $3 AND $4`+and, args...)
 	return len(users), err
 }
 
