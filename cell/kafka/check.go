@@ -178,7 +178,7 @@ func (c Config) diagnose(addr string, err error) error {
 	case errors.As(err, new(tls.AlertError)), strings.Contains(err.Error(), "remote error: tls:"):
 		return problem.Wrap(err, problem.Precond, "kafka at %s: the broker rejected the TLS handshake (%v): check cert_file and key_file", addr, err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: the listener does not offer SASL mechanism %s: check mechanism and the port", addr, c.Mechanism)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: the listener does not offer SASL mechanism %s: check mechanism and the port, or remove username if it has no authentication", addr, c.Mechanism)
 	case errors.Is(err, kerr.SaslAuthenticationFailed), strings.Contains(err.Error(), "OAUTHBEARER authentication failed"):
 		return c.authenticationError(addr, err)
 	case errors.As(err, &eof), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE): // also a load balancer without a backend
