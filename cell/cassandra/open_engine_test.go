@@ -159,7 +159,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 			do: "ALTER KEYSPACE KS WITH durable_writes = false", undo: "ALTER KEYSPACE KS WITH durable_writes = true",
 		},
 		{
-			name: "other replication", want: "the config specifies 2 in dc1 only", kind: problem.Invalid,
+			name: "other replication", want: "the config specifies 2 in dc1 only", kind: problem.Unavailable, // the missing second node is reported first
 			edit: func(cfg *cassandra.Config) { cfg.Replication = 2 },
 		},
 		{

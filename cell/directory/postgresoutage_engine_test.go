@@ -148,6 +148,7 @@ func (s scratch) toxic(t *testing.T, json string) {
 func TestPostgres_SlowAnswers(t *testing.T) {
 	s, _ := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 5*time.Second, 5*time.Second // a new connection takes four round trips
+	s.cfg.CallMax = patience                                             // a first change prepares its statements, which takes over twenty
 	d := s.open(t)
 	s.toxic(t, `{"name": "slow", "type": "latency", "stream": "downstream", "attributes": {"latency": 300}}`)
 	for range 3 {

@@ -136,7 +136,7 @@ func (e *engines) wrongSecrets(t *testing.T, faults map[string]fault) {
 		"postgres, TLS":              {section: "postgres", value: e.cell["postgres"] + ", ca_file: " + filepath.Join(e.cell["cert_dir"], "ca.pem"), want: []string{e.postgres.Host, "ca_file"}},
 		"elasticsearch, TLS":         {section: "elasticsearch", value: strings.Replace(e.cell["elasticsearch"], "http:", "https:", 1), want: []string{e.elastic, "http, not https"}},
 		"etcd, another authority":    {section: "cert_dir", value: strangeDir, want: []string{e.cell["etcd"], "same CA"}},
-		"cert_dir, nothing there":    {section: "cert_dir", value: "/nowhere", want: []string{"/nowhere/ca.pem"}},
+		"cert_dir, nothing there":    {section: "cert_dir", value: "/nowhere", want: []string{"cert_dir", "/nowhere"}},
 		"elasticsearch, no CA there": {section: "elasticsearch", value: e.cell["elasticsearch"] + ", ca_file: /nowhere", want: []string{"ca_file", "/nowhere"}},
 	})
 }

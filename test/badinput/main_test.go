@@ -74,6 +74,7 @@ func (c cell) write(t *testing.T) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "id: eu-1\nregion: eu\nservers: [cs-1]\nserver_addr: %s\nworkers: []\ndrain_max: 1s\ndir: %s\n", freeAddr(t), filepath.Join(t.TempDir(), "cell"))
 	fmt.Fprintf(&b, "cert_dir: %s\netcd: [%q]\nstores:\n", c["cert_dir"], c["etcd"])
+	b.WriteString("  start_timeout: 0s\n") // report the first failure instead of retrying
 	for _, name := range []string{"cassandra", "kafka", "redis", "postgres", "elasticsearch"} {
 		fmt.Fprintf(&b, "  %s: {%s}\n", name, c[name])
 	}
