@@ -75,6 +75,7 @@ type Edge struct {
 	peers             *pool       // links to gateways
 	sockets           *sockets
 	transfers         *transfers
+	local             *localListener
 	tickets           token.Tickets
 	signIns           signInCache
 	edgeOrigins       sync.Map                           // origins of all edges that are or have been registered
@@ -108,7 +109,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		cfg: cfg, routes: newRouteTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
 		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
 		lookupLimiter: newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS), warnLimiter: newRateLimiter[warning](warningsPerS, warningsBurst),
-		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}),
+		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}), local: newLocalListener(),
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
@@ -158,6 +159,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 		}
 		failed <- srv.ServeTLS(ln, "", "")
 	})
+	e.wg.Go(func() { _ = srv.Serve(e.local) }) // returns only at shutdown
 	e.serving.Store(true)
 	e.log.Info("edge started", "region", string(e.cfg.Region), "addr", e.addr, "server", e.cfg.PublicURL)
 	if ready != nil {

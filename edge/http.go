@@ -32,7 +32,7 @@ const apiPrefix = "/api/v1/"
 // newServer returns the client-facing HTTP server.
 func (e *Edge) newServer(ctx context.Context) *http.Server {
 	s := &http.Server{
-		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withLocalClaims,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 32 << 10, ErrorLog: slog.NewLogLogger(e.log.Handler(), slog.LevelDebug),
 		// An upload that waits for its cell must not use up the window that the client's posts need.
@@ -62,6 +62,10 @@ func (e *Edge) handler() http.Handler {
 	mux.HandleFunc("DELETE "+apiPrefix+"sessions/{id}", e.endSession)
 	e.routeUnsubscribe(mux)
 	e.routeFiles(mux)
+	e.routeAuth(mux)
+	e.routeSSO(mux)
+	e.routeSlack(mux)
+	e.routeExport(mux)
 	mux.HandleFunc(apiPrefix, e.proxy)
 	mux.Handle("/", web.Handler(web.Chat(), web.Reaching(e.origins)))
 	return e.withMetricsAndRecovery(e.cors(mux))
@@ -217,6 +221,9 @@ func bearer(r *http.Request) string {
 }
 
 func (e *Edge) authenticate(r *http.Request) (token.Claims, error) {
+	if c, ok := localClaims(r); ok {
+		return c, nil
+	}
 	cred, present, err := e.sessionCredential(r)
 	var c token.Claims
 	switch {
@@ -234,6 +241,9 @@ func (e *Edge) authenticate(r *http.Request) (token.Claims, error) {
 // authenticateSocket authenticates a /connect request by the ticket, session or token query
 // parameter, or by the Authorization header.
 func (e *Edge) authenticateSocket(r *http.Request) (token.Claims, error) {
+	if c, ok := localClaims(r); ok {
+		return c, nil
+	}
 	q := r.URL.Query()
 	if t := q.Get("ticket"); t != "" {
 		return e.redeemTicket(r.Context(), t)

@@ -87,6 +87,9 @@ func newRoot() *cobra.Command {
 	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand(), kubernetesCommand())
 	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
 	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), retentionCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
+	addToGroup("run", serveCommands()...)
+	addToGroup("talk", loginCommands()...)
+	addToGroup("operate", append(inviteCommands(), botCommands()...)...)
 	addExamples(root)
 	return root
 }

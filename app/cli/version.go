@@ -17,7 +17,7 @@ import (
 
 // Latest schema versions in cell/directory and cell/cassandra.
 const (
-	directoryFormat = 12
+	directoryFormat = 17
 	cassandraFormat = 2
 )
 

@@ -59,6 +59,7 @@ type Cell struct {
 
 	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
+	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers"`
 
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
@@ -366,12 +367,18 @@ func (w *cell) wireServices() error {
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
 	moves, source := w.wireMoves(marks, w.readers)
 	w.searches.Finder = w.newFinder()
-	w.handler = api.Handler(api.Deps{
+	deps := api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
-	})
+	}
+	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents} {
+		if err := add(&deps); err != nil {
+			return err
+		}
+	}
+	w.handler = api.Handler(deps)
 	w.wireUpgrade()
 	return w.wirePurger()
 }

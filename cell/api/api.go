@@ -13,6 +13,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"parley/cell/accounts"
+	"parley/cell/botevents"
+	"parley/cell/bots"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/dnd"
@@ -21,6 +24,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
+	"parley/cell/sso"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
@@ -73,6 +77,10 @@ type Deps struct {
 	Files     *files.Service // nil disables files
 	Notify    *notify.Service
 	Retention Retention
+	Accounts  *accounts.Service
+	SSO       *sso.Service
+	Bots      *bots.Service
+	BotEvents *botevents.Service
 	Marks     readstate.Store
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
@@ -96,6 +104,10 @@ type API struct {
 	files     *files.Service
 	notify    *notify.Service
 	retention Retention
+	accounts  *accounts.Service
+	sso       *sso.Service
+	bots      *bots.Service
+	botEvents *botevents.Service
 	marks     readstate.Store
 	search    Search
 	rebuild   Rebuild
@@ -117,7 +129,7 @@ func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
 		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
-		files: d.Files, notify: d.Notify, retention: d.Retention,
+		files: d.Files, notify: d.Notify, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, bots: d.Bots, botEvents: d.BotEvents,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {
@@ -145,6 +157,12 @@ func Handler(d Deps) http.Handler {
 	a.registerFiles(doc, root)
 	a.registerNotifications(doc, root)
 	a.registerSignIns(doc, root)
+	a.registerRoles(doc, root)
+	a.registerAccounts(doc, root)
+	a.registerSSO(doc, root)
+	a.registerBots(doc, root)
+	a.registerBotEvents(doc, root)
+	a.registerExport(doc, root)
 	documentEdge(doc)
 
 	root.Handle("/api/v1/", a.identify(withProblemErrors(public)))

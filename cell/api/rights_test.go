@@ -51,7 +51,10 @@ func TestRights_OfEachCall(t *testing.T) {
 		"POST /api/v1/sessions":                                     {nil, [5]int{edges, edges, edges, edges, edges}},
 		"POST /api/v1/tickets":                                      {nil, [5]int{edges, edges, edges, edges, edges}},
 	}
-	for _, area := range []rights{messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights()} {
+	for _, area := range []rights{
+		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
+		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(),
+	} {
 		maps.Copy(rows, area)
 	}
 	c := newCell(t)

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"parley/internal/problem"
@@ -40,8 +41,8 @@ type table struct {
 // workspaceTables returns the tables that hold a workspace generation's rows. A test checks the
 // list against the migrations.
 func workspaceTables() []table {
-	return []table{
-		{name: "row_changes", key: "name, row_key"},
+	changes := []table{{name: "row_changes", key: "name, row_key"}}
+	return slices.Concat(changes, botEventTables(), botTables(), ssoTables(), accountTables(), roleTables(), []table{
 		{name: "members", key: "channel, member", ofChannel: true},
 		{name: "looks", key: "channel, since, person", ofChannel: true},
 		{name: "settings", key: "name, channel", ofChannel: true},
@@ -58,7 +59,7 @@ func workspaceTables() []table {
 		{name: "signins", key: "id"},
 		{name: "user_prefixes", key: "prefix, name"},
 		{name: "users", key: "id", unique: []string{"name"}},
-	}
+	})
 }
 
 // ForgetRows performs the last step of a purge. It deletes up to limit of the purge's directory

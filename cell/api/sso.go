@@ -1,0 +1,9 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+func (a *API) registerSSO(huma.API, *http.ServeMux) {}

@@ -1,0 +1,3 @@
+package directory
+
+func accountTables() []table { return nil }

@@ -1,0 +1,5 @@
+package edge
+
+import "net/http"
+
+func (e *Edge) routeExport(*http.ServeMux) {}
