@@ -52,7 +52,19 @@ export function strings<T extends object>(english: T, german: () => Promise<T>):
   loaders.push(async () => {
     loaded ??= await german()
   })
+  return translated(english, () => loaded)
+}
+
+/**
+ * Returns a reactive string table for a lazily loaded screen. Such a screen loads after the language was activated, so
+ * it bundles both languages.
+ */
+export function bundledStrings<T extends object>(english: T, german: T): T {
+  return translated(english, () => german)
+}
+
+function translated<T extends object>(english: T, german: () => T | undefined): T {
   return new Proxy(english, {
-    get: (_, name) => Reflect.get((current === 'de' && loaded) || english, name),
+    get: (_, name) => Reflect.get((current === 'de' && german()) || english, name),
   })
 }
