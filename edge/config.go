@@ -3,6 +3,8 @@ package edge
 import (
 	"crypto/tls"
 	"errors"
+	"net"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -39,6 +41,12 @@ type Config struct {
 	// ProxyProtocolFrom lists the load balancers whose connections must start with a PROXY protocol
 	// header. Other peers cannot send one [none].
 	ProxyProtocolFrom []netip.Prefix
+
+	// Handlers serves additional routes, keyed by http.ServeMux pattern [none].
+	Handlers map[string]http.Handler
+	// Listeners are served in addition to Listen, as they are: the edge adds neither TLS nor the
+	// PROXY protocol. The edge closes them at shutdown [none].
+	Listeners []net.Listener
 
 	ColdCells []CellSeed
 	ColdKeys  []token.Key   // public signing keys trusted in addition to the registry's
