@@ -24,6 +24,7 @@ type Message struct {
 	LastReplyTS *Timestamp          `json:"last_reply_ts" format:"date-time"`
 	ClientMsgID string              `json:"client_msg_id"`
 	Files       []File              `json:"files,omitempty"`
+	Rich        *Rich               `json:"rich,omitempty" doc:"Slack blocks, attachments and author override; text then holds their plain form"`
 	Imported    bool                `json:"imported,omitempty" doc:"true if the message was imported rather than posted in Parley"`
 
 	Rev         topology.Rev    `json:"rev,omitempty" doc:"revision of the latest edit, deletion, reaction, pin change or reply deletion; ignore amendment events up to it"`
@@ -45,6 +46,7 @@ type PostRequest struct {
 	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key that makes the post safe to retry for 24 h; equivalent to the Idempotency-Key header"`
 	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply to the channel"`
 	FileIDs     []topology.FileID   `json:"file_ids,omitempty" maxItems:"10" doc:"completed uploads of the caller to attach; the text may then be empty"`
+	Rich        *Rich               `json:"rich,omitempty" doc:"Slack blocks, attachments and author override; only for bots"`
 }
 
 // Posted is the response to a post.
@@ -76,8 +78,9 @@ type Reaction struct {
 
 // EditRequest is the body of PATCH …/messages/{message_id}.
 type EditRequest struct {
-	Text    string       `json:"text" maxLength:"40000" doc:"UTF-8 text with at least one visible character, unless the message has files"`
+	Text    string       `json:"text" required:"false" maxLength:"40000" doc:"UTF-8 text with at least one visible character, unless the message has files"`
 	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
+	Rich    *Rich        `json:"rich,omitempty" doc:"the new rich content; only for bots; an edit without it removes the message's rich content"`
 }
 
 // Amended is the response to an edit, deletion, reaction or pin.
@@ -96,6 +99,7 @@ type AmendmentEvent struct {
 	By    topology.UserID `json:"by" doc:"the user who made the change"`
 	TS    Timestamp       `json:"ts" format:"date-time"`
 	Text  string          `json:"text,omitempty" doc:"the new text after an edit; omitted if it is empty or the message has since been deleted"`
+	Rich  *Rich           `json:"rich,omitempty" doc:"the rich content after an edit; omitted if the message has none"`
 	Name  string          `json:"name,omitempty" doc:"the reaction's emoji name"`
 	Count uint64          `json:"count,omitempty" doc:"number of users with this reaction after the change; omitted if zero"`
 

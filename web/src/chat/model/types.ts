@@ -8,6 +8,7 @@
  */
 import type { Attachments, Files, StoredFile } from './file-types'
 import type { Notifications, Retention } from './policy-types'
+import type { Rich } from './rich-types'
 
 /** The root of the model, with one workspace per session in this browser. */
 export interface App {
@@ -253,6 +254,10 @@ export interface User extends Profile {
   /** The file ID of the profile picture, or ''. */
   readonly avatar: string
   readonly admin: boolean
+  /** An owner is also an admin. */
+  readonly owner?: boolean
+  readonly guest?: boolean
+  readonly bot?: boolean
   readonly inactive: boolean
   /** False while the name is being loaded. */
   readonly known: boolean
@@ -318,6 +323,8 @@ export interface Message {
   readonly body: readonly Block[]
   /** A message with files can have empty text. */
   readonly files: readonly StoredFile[]
+  /** A bot's blocks, attachments and author override. `text` then holds their plain form. */
+  readonly rich?: Rich
   readonly state: MessageState
   /** The error message if sending failed. */
   readonly problem?: string

@@ -1,6 +1,7 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
 import type { StoredFile } from './file-types'
 import type { NotificationLevel, RetentionPeriod } from './policy-types'
+import type { Rich } from './rich-types'
 import type { ChannelSettings, Presence, Schedule } from './types'
 
 export interface WireMessage {
@@ -26,6 +27,7 @@ export interface WireMessage {
   broadcast?: boolean
   broadcast_of?: { message_id: string; thread_root: string }
   files?: readonly StoredFile[]
+  rich?: Rich
 }
 
 export interface WireFileInfo extends StoredFile {
@@ -82,6 +84,9 @@ export interface WireUser {
   display_name: string
   inactive?: boolean
   admin?: boolean
+  owner?: boolean
+  guest?: boolean
+  bot?: boolean
   title?: string
   time_zone?: string
   status_text?: string
@@ -207,6 +212,7 @@ export interface Amendment {
   by: string
   ts: string
   text?: string
+  rich?: Rich
   name?: string
   count?: number
   /** The root's counter after the deletion of a reply. */

@@ -1,0 +1,256 @@
+package mrkdwn
+
+import (
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"parley/internal/wire/markup"
+)
+
+// Slack escapes user input, so every < starts a reference (a mention or link). Parley escapes
+// nothing and recognizes references by the syntax in package markup. Conversion therefore has three
+// steps:
+//  1. Replace references with placeholders that users cannot type, and unescape the remaining text.
+//  2. Parse the result as Parley markup.
+//  3. Insert an invisible word joiner into literal text that would now parse as a reference.
+const (
+	placeholderStart = "\uFDD0" // a placeholder is placeholderStart, the reference's index, placeholderEnd
+	placeholderEnd   = "\uFDD1"
+	joiner           = "\u2060"
+)
+
+// reference is a mention or link, which Slack encloses in < and >.
+type reference struct {
+	id, label string // id is a URL or includes its prefix: @U1, #C1, !here
+}
+
+var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
+
+var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") //nolint:gochecknoglobals // constant
+
+// Convert converts mrkdwn to Parley's text. A typed @name stays a mention, as in a message that a user wrote.
+func Convert(text string, n Names) string {
+	if !strings.ContainsAny(text, "<&\x00"+placeholderStart+placeholderEnd) {
+		return text
+	}
+	marked, refs := extractReferences(text)
+	if len(refs) == 0 && !strings.Contains(marked, "<") {
+		return marked
+	}
+	var out strings.Builder
+	for s := range markup.Spans(marked) {
+		switch {
+		case s.Kind == markup.Code:
+			expandReferences(&out, s.Raw, refs, func(r reference, _ string) string { return r.displayText(n) })
+			continue
+		case s.Raw[0] == '<' && s.Kind != markup.Plain: // literal text that looks like a reference
+			out.WriteString("<" + joiner)
+			s.Raw = s.Raw[1:]
+			if s.Raw[0] == '@' {
+				out.WriteString("@" + joiner)
+				s.Raw = s.Raw[1:]
+			}
+		}
+		expandReferences(&out, s.Raw, refs, func(r reference, next string) string { return r.toMarkup(out.String(), next, n) })
+	}
+	return out.String()
+}
+
+// PlainText converts mrkdwn to plain text, replacing references with their display text.
+func PlainText(text string, n Names) string {
+	marked, refs := extractReferences(text)
+	var out strings.Builder
+	expandReferences(&out, marked, refs, func(r reference, _ string) string { return r.displayText(n) })
+	return out.String()
+}
+
+func extractReferences(text string) (string, []reference) {
+	var out strings.Builder
+	var refs []reference
+	for {
+		before, rest, found := strings.Cut(text, "<")
+		_, _ = unescaper.WriteString(&out, before) // writes to a strings.Builder cannot fail
+		if !found {
+			return out.String(), refs
+		}
+		end := strings.IndexAny(rest, "<>")
+		if end < 1 || rest[end] != '>' || rest[0] == '|' {
+			out.WriteByte('<')
+			text = rest
+			continue
+		}
+		id, label, _ := strings.Cut(rest[:end], "|")
+		out.WriteString(placeholderStart + strconv.Itoa(len(refs)) + placeholderEnd)
+		refs = append(refs, reference{unescaper.Replace(id), unescaper.Replace(label)})
+		text = rest[end+1:]
+	}
+}
+
+// expandReferences writes text to out, replacing each placeholder with the result of render, which
+// also receives the text that follows it.
+func expandReferences(out *strings.Builder, text string, refs []reference, render func(r reference, next string) string) {
+	for {
+		before, rest, found := strings.Cut(text, placeholderStart)
+		out.WriteString(before)
+		if !found {
+			return
+		}
+		number, rest, _ := strings.Cut(rest, placeholderEnd)
+		i, err := strconv.Atoi(number)
+		if err != nil || i >= len(refs) {
+			return // unreachable: only extractReferences creates placeholders
+		}
+		if strings.HasSuffix(out.String(), "<") {
+			out.WriteString(joiner)
+		}
+		out.WriteString(render(refs[i], rest))
+		text = rest
+	}
+}
+
+// toMarkup returns the reference in Parley markup. It does not look up the names of users and
+// channels, because an import knows them only at the end.
+func (r reference) toMarkup(before, next string, n Names) string {
+	sign, id := r.id[:1], SanitizeLabel(r.id[1:])
+	switch {
+	case (sign == "@" || sign == "#") && id != "":
+		if label := strings.TrimPrefix(SanitizeLabel(r.label), sign); label != "" {
+			return "<" + sign + id + "|" + label + ">"
+		}
+		return "<" + sign + id + ">"
+	case sign == "!" && (markup.IsEveryone(id) || id == "group"):
+		return "<!" + strings.Replace(strings.ToLower(id), "group", "channel", 1) + ">"
+	case sign == "!":
+		words := r.displayText(n)
+		if name, ok := strings.CutPrefix(words, "@"); ok && n.IsMention(name) {
+			return "@" + joiner + name
+		}
+		return words
+	}
+	address := WithoutToken(strings.ReplaceAll(r.id, "`", "%60"))
+	label := SanitizeLabel(r.label)
+	switch {
+	case !markup.IsAddress(address):
+		return r.displayText(n)
+	case label != "" && label != address:
+		if s := "<" + address + "|" + label + ">"; parsesAsLink(s) {
+			return s
+		}
+		return label + " " + address
+	case autolinks(before, address, next):
+		return address
+	case parsesAsLink("<" + address + ">"):
+		return "<" + address + ">"
+	}
+	return address
+}
+
+// displayText returns the reference as plain text.
+func (r reference) displayText(n Names) string {
+	sign, id, label := r.id[:1], r.id[1:], SanitizeLabel(r.label)
+	switch sign {
+	case "@", "#":
+		name := n.UserName
+		if sign == "#" {
+			name = n.ChannelName
+		}
+		for _, s := range []string{name(id), strings.TrimPrefix(label, sign), id} {
+			if s != "" {
+				return sign + SanitizeLabel(s)
+			}
+		}
+	case "!":
+		kind, more, _ := strings.Cut(id, "^")
+		switch {
+		case label != "" && !markup.IsEveryone(kind):
+			return label
+		case kind == "date":
+			return SanitizeLabel(formatDate(more))
+		case kind == "subteam":
+			return "@" + SanitizeLabel(more)
+		}
+		return "@" + SanitizeLabel(kind)
+	}
+	if label != "" {
+		return label
+	}
+	return SanitizeLabel(WithoutToken(r.id))
+}
+
+// SanitizeLabel replaces characters that would terminate a reference or a code span.
+func SanitizeLabel(s string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '<':
+			return '‹'
+		case r == '>':
+			return '›'
+		case r == '`':
+			return '\''
+		case r == '|':
+			return '¦'
+		case unicode.IsControl(r):
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+// parsesAsLink reports whether Parley parses s as exactly one link.
+func parsesAsLink(s string) bool {
+	spans := markup.Parse(s)
+	return len(spans) == 1 && spans[0].Kind == markup.Link
+}
+
+// autolinks reports whether Parley recognizes address in this context without angle brackets.
+func autolinks(before, address, next string) bool {
+	if before != "" && !strings.ContainsAny(before[len(before)-1:], " \n(") {
+		return false
+	}
+	if end := strings.IndexAny(next, " \n"); end >= 0 {
+		next = next[:end]
+	}
+	const nextMax = 16 // enough for trailing punctuation
+	if len(next) > nextMax {
+		return false
+	}
+	for s := range markup.Spans(address + next) {
+		return s.Raw == address
+	}
+	return false
+}
+
+// WithoutToken removes the access token that exports add to every file URL. The token grants read
+// access to all files in the Slack workspace.
+func WithoutToken(address string) string {
+	before, rest, found := strings.Cut(address, "t=xoxe")
+	if !found || !strings.HasSuffix(before, "?") && !strings.HasSuffix(before, "&") {
+		return address
+	}
+	_, rest, more := strings.Cut(rest, "&")
+	if more {
+		return before + rest
+	}
+	return before[:len(before)-1]
+}
+
+// formatDate renders a Slack date reference, such as 1700470000^{date_short} at {time}^link, in
+// UTC.
+func formatDate(s string) string {
+	seconds, format, _ := strings.Cut(s, "^")
+	format, _, _ = strings.Cut(format, "^")
+	n, err := strconv.ParseFloat(strings.TrimSpace(seconds), 64)
+	if err != nil || !(math.Abs(n) < 1e14) {
+		return format
+	}
+	t := time.Unix(int64(n), 0).UTC()
+	return strings.NewReplacer(
+		"{date_num}", t.Format(time.DateOnly), "{date}", t.Format("January 2, 2006"), "{date_pretty}", t.Format("January 2, 2006"),
+		"{date_short}", t.Format("Jan 2, 2006"), "{date_short_pretty}", t.Format("Jan 2, 2006"),
+		"{date_long}", t.Format("Monday, January 2, 2006"), "{date_long_pretty}", t.Format("Monday, January 2, 2006"),
+		"{time}", t.Format("15:04"), "{time_secs}", t.Format(time.TimeOnly), "{ago}", t.Format("Jan 2, 2006"),
+	).Replace(format)
+}
