@@ -1,5 +1,87 @@
 package edge
 
-import "net/http"
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
 
-func (e *Edge) routeSlack(*http.ServeMux) {}
+	"parley/client"
+	"parley/edge/slackapi"
+	"parley/internal/problem"
+	"parley/internal/token"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+const (
+	// Rate limit of each bot token and webhook at one edge. The burst admits an alert storm at once.
+	// A call makes several chat API requests, which also count against requestsPerS.
+	botRequestsPerS, botRequestsBurst = 20, 600
+	// botClaimsTTL is long because the cell ends a bot's claims when its tokens change.
+	botClaimsTTL = 365 * 24 * time.Hour
+)
+
+func (e *Edge) routeSlack(mux *http.ServeMux) {
+	s := &slackEdge{edge: e, limiter: newRateLimiter[string](botRequestsPerS, botRequestsBurst)}
+	slackapi.New(s, e.metrics.registerer, e.log).Route(mux)
+}
+
+// slackEdge implements slackapi.Edge.
+type slackEdge struct {
+	edge    *Edge
+	limiter *rateLimiter[string] // by hash of the secret, so that a wrong secret cannot use up a bot's limit
+}
+
+// Authenticate implements slackapi.Edge.
+func (s *slackEdge) Authenticate(r *http.Request, c cellapi.BotCredential) (cellapi.BotIdentity, error) {
+	e := s.edge
+	if err := s.limiter.consume(c.Hash(), time.Now()); err != nil {
+		return cellapi.BotIdentity{}, err
+	}
+	if err := e.admitLookup(r, c.Workspace); err != nil {
+		return cellapi.BotIdentity{}, err
+	}
+	id, err := callCell[cellapi.BotIdentity](r.Context(), e, c.Workspace, cellapi.PathBotIdentity, c)
+	if err == nil && id.Refused != "" {
+		if limited := e.limitAuthFailure(r, problem.New(problem.Unauthentic, "%s", id.Refused)); problem.Is(limited, problem.Exhausted) {
+			return id, limited
+		}
+	}
+	return id, e.limitAuthFailure(r, err)
+}
+
+// Client implements slackapi.Edge.
+func (s *slackEdge) Client(id cellapi.BotIdentity) (*client.Client, error) {
+	return s.edge.localClient(token.Claims{
+		User: id.User, Workspace: id.Workspace.ID, Role: token.RoleMember, Plain: true,
+		Issued: id.Issued.Time(), Expires: time.Now().Add(botClaimsTTL),
+	})
+}
+
+// CallCell implements slackapi.Edge.
+func (s *slackEdge) CallCell(ctx context.Context, ws topology.WorkspaceID, path string, in, out any) error {
+	raw, err := callCell[json.RawMessage](ctx, s.edge, ws, path, in)
+	if err != nil || out == nil {
+		return err
+	}
+	return json.Unmarshal(raw, out)
+}
+
+// BaseURL implements slackapi.Edge. It uses the request's host, because a bot inside the operator's
+// network may not reach the public URL.
+func (s *slackEdge) BaseURL(r *http.Request) string {
+	if r.TLS != nil {
+		return "https://" + r.Host
+	}
+	public := s.edge.cfg.PublicURL
+	proxied := r.Header.Get("X-Forwarded-For") != "" || r.Header.Get("X-Forwarded-Proto") != "" || r.Header.Get("Forwarded") != ""
+	if public != "" && (proxied || s.edge.isHTTPS(r)) { // a proxy may have replaced the host and the scheme
+		return strings.TrimSuffix(public, "/")
+	}
+	return "http://" + r.Host
+}
+
+// Draining implements slackapi.Edge.
+func (s *slackEdge) Draining() bool { return s.edge.draining.Load() }

@@ -1,0 +1,137 @@
+package slackapi
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"parley/internal/wire/cellapi"
+)
+
+// requestTimeout limits a request, including retries. It is below the 30 s timeout of Slack's SDKs,
+// so that they receive an error rather than send the request again.
+const requestTimeout = 25 * time.Second
+
+// object is a JSON object in a response or an event.
+type object = map[string]any
+
+// method is a Web API method.
+type method struct {
+	token cellapi.BotCredentialKind // empty if the method needs no token
+	scope string                    // empty if the method needs none, or if it depends on the channel
+	// handle returns the members of a successful response, other than ok.
+	handle func(ctx context.Context, r *request) (object, error)
+}
+
+// request is a call of a Web API method.
+type request struct {
+	*bot // nil if the method needs no token
+	args args
+}
+
+func (a *Adapter) methodTable() map[string]method {
+	table := map[string]method{
+		"api.test":  {handle: apiTest},
+		"auth.test": {cellapi.BotToken, "", authTest},
+	}
+	maps.Copy(table, a.sockets.methods())
+	return table
+}
+
+func (a *Adapter) serveMethod(w http.ResponseWriter, r *http.Request) {
+	start := time.Now()
+	name := strings.Trim(r.PathValue("method"), "/")
+	m, ok := a.methods[name]
+	if !ok {
+		a.writeResponse(w, "unknown", start, nil, &apiError{
+			name: "unknown_method", detail: "Parley does not implement this method", fields: object{"req_method": name},
+		})
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	out, err := a.call(w, r.WithContext(ctx), m)
+	a.writeResponse(w, name, start, out, err)
+}
+
+func (a *Adapter) call(w http.ResponseWriter, r *http.Request, m method) (object, error) {
+	arguments, err := readArgs(r)
+	if err != nil {
+		return nil, err
+	}
+	if m.token == "" {
+		return m.handle(r.Context(), &request{args: arguments})
+	}
+	b, err := a.authenticate(r, tokenOf(r, arguments), m.token)
+	if err != nil {
+		return nil, err
+	}
+	defer b.close()
+	w.Header().Set("X-OAuth-Scopes", strings.Join(b.Scopes, ","))
+	if m.scope != "" {
+		if err := b.require(m.scope); err != nil {
+			return nil, err
+		}
+	}
+	return m.handle(r.Context(), &request{bot: b, args: arguments})
+}
+
+// tokenOf returns the bearer token or, as slack-go sends it, the token argument.
+func tokenOf(r *http.Request, arguments args) string {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && token != "" {
+		return strings.TrimSpace(token)
+	}
+	return strings.TrimSpace(arguments["token"])
+}
+
+// writeResponse writes the result of a Web API method, and records it in the metrics.
+func (a *Adapter) writeResponse(w http.ResponseWriter, name string, start time.Time, out object, err error) {
+	status, response := http.StatusOK, object{"ok": err == nil}
+	maps.Copy(response, out)
+	if f := a.observe(w, name, start, err); err != nil {
+		maps.Copy(response, f.fields)
+		status, response["error"] = f.status, f.name
+		response["response_metadata"] = object{"messages": []string{"[ERROR] " + f.detail}}
+	}
+	w.Header().Set("Content-Type", "application/json; charset=utf-8")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(response) // fails only if the client has disconnected
+}
+
+// observe records a finished request. If it failed, observe sets Retry-After as necessary and returns
+// the failure.
+func (a *Adapter) observe(w http.ResponseWriter, name string, start time.Time, err error) failure {
+	a.metrics.duration.WithLabelValues(name).Observe(time.Since(start).Seconds())
+	if err == nil {
+		a.metrics.requests.WithLabelValues(name, "ok").Inc()
+		return failure{}
+	}
+	f := failureOf(err)
+	a.metrics.requests.WithLabelValues(name, f.name).Inc()
+	a.log.Debug("Slack API request failed", "method", name, "err", err)
+	if f.retryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(f.retryAfter))
+	}
+	return f
+}
+
+// apiTest returns its arguments, and fails with the error that they name.
+func apiTest(_ context.Context, r *request) (object, error) {
+	delete(r.args, "token")
+	if name := r.args["error"]; name != "" {
+		return object{"ok": false, "error": name, "args": r.args}, nil
+	}
+	return object{"args": r.args}, nil
+}
+
+func authTest(_ context.Context, r *request) (object, error) {
+	return object{
+		"url": r.baseURL + "/", "team": r.Workspace.Name, "team_id": teamID(r.Workspace.ID),
+		"user": r.Name, "user_id": r.User, "bot_id": botID(r.User), "is_enterprise_install": false,
+	}, nil
+}

@@ -1,0 +1,59 @@
+// Package slackapi lets software written for Slack use Parley: it serves incoming webhooks, the Web
+// API and Socket Mode at an edge.
+//
+// The adapter stores nothing. For each request it asks the workspace's cell which bot the credential
+// belongs to, checks the bot's scopes and rate limit, and then calls the ordinary chat API as the
+// bot's user. Permission checks, retries and moves therefore work as they do for any other client.
+package slackapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/client"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
+)
+
+// Edge is the edge that the adapter runs in.
+type Edge interface {
+	// Authenticate asks the workspace's cell about a credential, without caching. It applies the rate
+	// limit of the bot or webhook, and counts a refusal against the address of r.
+	Authenticate(r *http.Request, c cellapi.BotCredential) (cellapi.BotIdentity, error)
+	// Client returns a chat API client that acts as the bot's user. The caller must close it.
+	Client(id cellapi.BotIdentity) (*client.Client, error)
+	// CallCell posts in as JSON to an idempotent internal endpoint of the workspace's cell, and
+	// decodes the response into out. It retries during a failover or a move.
+	CallCell(ctx context.Context, ws topology.WorkspaceID, path string, in, out any) error
+	// BaseURL returns the scheme and host by which the sender of r reaches the edge.
+	BaseURL(r *http.Request) string
+	// Draining reports whether the edge is asking its clients to reconnect to other edges.
+	Draining() bool
+}
+
+// Adapter serves the Slack-compatible endpoints.
+type Adapter struct {
+	edge    Edge
+	methods map[string]method
+	metrics *metrics
+	log     *slog.Logger
+	sockets *socketMode
+}
+
+// New returns an adapter. A nil registerer disables metrics.
+func New(edge Edge, registerer prometheus.Registerer, log *slog.Logger) *Adapter {
+	a := &Adapter{edge: edge, metrics: newMetrics(registerer), log: log}
+	a.sockets = newSocketMode(a, registerer)
+	a.methods = a.methodTable()
+	return a
+}
+
+// Route registers the adapter's endpoints.
+func (a *Adapter) Route(mux *http.ServeMux) {
+	mux.HandleFunc(chat.SlackAPIPath+"{method...}", a.serveMethod)
+	a.sockets.route(mux)
+}

@@ -1,0 +1,15 @@
+package slackapi
+
+import (
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+type socketMode struct{}
+
+func newSocketMode(*Adapter, prometheus.Registerer) *socketMode { return &socketMode{} }
+
+func (*socketMode) route(*http.ServeMux) {}
+
+func (*socketMode) methods() map[string]method { return nil }

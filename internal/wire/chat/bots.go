@@ -1,0 +1,99 @@
+package chat
+
+import "parley/internal/topology"
+
+// Paths at an edge for software written for Slack.
+const (
+	SlackAPIPath = "/slack/api/" // followed by a method name
+	WebhookPath  = "/hooks/"     // followed by a webhook's token
+)
+
+// Limits on integrations, per workspace.
+const (
+	BotsMax     = 1000
+	WebhooksMax = 5000
+)
+
+// DefaultWebhookName is the user that a webhook posts as unless the request names another.
+const DefaultWebhookName = "incoming-webhook"
+
+// BotScopes returns the scopes that a bot can have, sorted. The names are Slack's.
+func BotScopes() []string {
+	return []string{
+		"app_mentions:read", "channels:history", "channels:join", "channels:manage", "channels:read",
+		"chat:write", "chat:write.customize", "chat:write.public", "commands", "files:read", "files:write",
+		"groups:history", "groups:read", "groups:write", "im:history", "im:read", "im:write",
+		"mpim:history", "mpim:read", "mpim:write", "reactions:read", "reactions:write", "users:read",
+	}
+}
+
+// Bot is a user that a program controls through the Slack-compatible API. All routes for bots and
+// webhooks require an admin.
+type Bot struct {
+	ID          topology.UserID `json:"id" doc:"the ID of the bot's user"`
+	Name        string          `json:"name"`
+	DisplayName string          `json:"display_name"`
+	Scopes      []string        `json:"scopes"`
+	Inactive    bool            `json:"inactive,omitempty" doc:"true if an admin has deactivated the bot's user, which suspends its tokens"`
+	CreatedBy   topology.UserID `json:"created_by,omitempty" doc:"omitted if a service token created the bot"`
+	CreatedTS   Timestamp       `json:"created_ts" format:"date-time"`
+}
+
+// BotList is the response to GET /api/v1/admin/bots. DELETE /api/v1/admin/bots/{bot_id} revokes a
+// bot and its webhooks, and responds with 204.
+type BotList struct {
+	Bots   []Bot    `json:"bots" doc:"sorted by name, without revoked bots"`
+	Scopes []string `json:"scopes" doc:"the scopes that a bot can have"`
+}
+
+// CreateBotRequest is the body of POST /api/v1/admin/bots, which responds with BotTokens.
+type CreateBotRequest struct {
+	Name        string               `json:"name" minLength:"1" maxLength:"80" doc:"the name by which users mention the bot"`
+	DisplayName string               `json:"display_name,omitempty" maxLength:"80"`
+	Scopes      []string             `json:"scopes,omitempty" maxItems:"100" doc:"defaults to all scopes"`
+	ChannelIDs  []topology.ChannelID `json:"channel_ids,omitempty" maxItems:"100" doc:"channels to add the bot to"`
+}
+
+// UpdateBotRequest is the body of PATCH /api/v1/admin/bots/{bot_id}, which responds with the Bot.
+type UpdateBotRequest struct {
+	Scopes []string `json:"scopes" minItems:"1" maxItems:"100" doc:"replaces the bot's scopes"`
+}
+
+// BotTokens is a bot with its new tokens, which cannot be read again. POST
+// /api/v1/admin/bots/{bot_id}/rotate replaces both tokens and also responds with it.
+type BotTokens struct {
+	Bot
+	Token    string `json:"token" doc:"bot token (xoxb-) for the Web API"`
+	AppToken string `json:"app_token" doc:"app token (xapp-) for Socket Mode"`
+}
+
+// Webhook is an incoming webhook.
+type Webhook struct {
+	ID          string             `json:"id"`
+	Name        string             `json:"name" doc:"the name of the bot user that the webhook posts as"`
+	UserID      topology.UserID    `json:"user_id"`
+	ChannelID   topology.ChannelID `json:"channel_id"`
+	ChannelName string             `json:"channel_name"`
+	Locked      bool               `json:"locked,omitempty" doc:"the webhook ignores the channel field of a payload"`
+	CreatedBy   topology.UserID    `json:"created_by,omitempty" doc:"omitted if a service token created the webhook"`
+	CreatedTS   Timestamp          `json:"created_ts" format:"date-time"`
+}
+
+// WebhookList is the response to GET /api/v1/admin/webhooks. DELETE
+// /api/v1/admin/webhooks/{webhook_id} revokes a webhook, and responds with 204.
+type WebhookList struct {
+	Webhooks []Webhook `json:"webhooks" doc:"oldest first"`
+}
+
+// CreateWebhookRequest is the body of POST /api/v1/admin/webhooks, which responds with NewWebhook.
+type CreateWebhookRequest struct {
+	ChannelID topology.ChannelID `json:"channel_id"`
+	Name      string             `json:"name,omitempty" maxLength:"80" doc:"the bot user to post as, which is created if necessary; defaults to incoming-webhook"`
+	Locked    bool               `json:"locked,omitempty" doc:"ignore the channel field of a payload, which can otherwise select a public channel or a user"`
+}
+
+// NewWebhook is a webhook with its secret path, which cannot be read again.
+type NewWebhook struct {
+	Webhook
+	Path string `json:"path" doc:"/hooks/TOKEN; the webhook's URL is an edge's URL followed by this path"`
+}
