@@ -40,6 +40,9 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 	if len(p.FileIDs) > 0 {
 		return chat.Posted{}, problem.Field("file_ids", "is not supported on a socket; use Client.Post")
 	}
+	if p.Rich != nil {
+		return chat.Posted{}, problem.Field("rich", "is not supported on a socket; use Client.Post")
+	}
 	unknown := false
 	for attempt := 0; ; attempt++ {
 		posted, err := s.postOnce(ctx, ch, p)

@@ -23,6 +23,7 @@ package edge
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -159,7 +160,9 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 		}
 		failed <- srv.ServeTLS(ln, "", "")
 	})
-	e.wg.Go(func() { _ = srv.Serve(e.local) }) // returns only at shutdown
+	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
+		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown
+	}
 	e.serving.Store(true)
 	e.log.Info("edge started", "region", string(e.cfg.Region), "addr", e.addr, "server", e.cfg.PublicURL)
 	if ready != nil {

@@ -40,6 +40,8 @@ func (e *Edge) newServer(ctx context.Context) *http.Server {
 	}
 	if e.cfg.TLS != nil {
 		s.TLSConfig = e.cfg.TLS.Clone()
+		// Serve and ServeTLS run concurrently, and Serve enables HTTP/2 only if it is listed here.
+		s.TLSConfig.NextProtos = append([]string{"h2", "http/1.1"}, s.TLSConfig.NextProtos...)
 	}
 	return s
 }
@@ -66,6 +68,9 @@ func (e *Edge) handler() http.Handler {
 	e.routeSSO(mux)
 	e.routeSlack(mux)
 	e.routeExport(mux)
+	for pattern, h := range e.cfg.Handlers {
+		mux.Handle(pattern, h)
+	}
 	mux.HandleFunc(apiPrefix, e.proxy)
 	mux.Handle("/", web.Handler(web.Chat(), web.Reaching(e.origins)))
 	return e.withMetricsAndRecovery(e.cors(mux))
