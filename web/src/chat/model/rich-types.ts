@@ -7,4 +7,8 @@ export interface Rich {
   readonly username?: string
   readonly icon_emoji?: string
   readonly icon_url?: string
+  /** True if `text` has no formatting. */
+  readonly literal?: boolean
+  /** True if a typed @name is a mention. */
+  readonly link_names?: boolean
 }

@@ -6,6 +6,7 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
+import type { Api } from './api'
 import type { Attachments, Files, StoredFile } from './file-types'
 import type { Notifications, Retention } from './policy-types'
 import type { Rich } from './rich-types'
@@ -62,6 +63,8 @@ export interface Workspace {
   readonly id: string
   /** The ID of this browser's session. */
   readonly session: string
+  /** The session's HTTP API, for lazily loaded screens that keep no state in the model. */
+  readonly api: Pick<Api, 'get' | 'post' | 'call'>
   readonly slug: string
   readonly name: string
   readonly me: User
@@ -255,9 +258,9 @@ export interface User extends Profile {
   readonly avatar: string
   readonly admin: boolean
   /** An owner is also an admin. */
-  readonly owner?: boolean
-  readonly guest?: boolean
-  readonly bot?: boolean
+  readonly owner: boolean
+  readonly guest: boolean
+  readonly bot: boolean
   readonly inactive: boolean
   /** False while the name is being loaded. */
   readonly known: boolean

@@ -5,6 +5,10 @@ import type * as en from './en'
 export const ui: typeof en.ui = {
   close: 'Schließen',
   cancel: 'Abbrechen',
+  copy: 'Kopieren',
+  copied: 'Kopiert',
+  copyNamed: (name: string) => `${name} kopieren`,
+  copyManually: 'Der Text ist markiert. Kopiere ihn mit der Tastatur oder dem Menü.',
 }
 
 const plural = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
@@ -480,6 +484,15 @@ export const chat: typeof en.chat = {
   removePicture: 'Bild entfernen',
 
   // Workspace settings and retention
+  invitePeople: 'Personen einladen',
+  inviteHint: 'Außer dir ist noch niemand hier. Lade dein Team ein.',
+  manageMembers: 'Mitglieder verwalten',
+  roles: { owner: 'Inhaber', admin: 'Admin', member: 'Mitglied', guest: 'Gast', bot: 'Bot' },
+  unknownUser: 'Unbekannte Person',
+  unknownUserHint: 'Dieses Profil ist für dich nicht verfügbar.',
+  guestNoChannels: 'Als Gast kannst du nur Kanäle nutzen, zu denen du hinzugefügt wurdest. Bitte einen Admin um Zugriff.',
+  pageNotLoaded: 'Diese Seite konnte nicht geladen werden. Prüfe deine Verbindung und lade sie neu.',
+  reload: 'Neu laden',
   workspaceSettings: 'Workspace-Einstellungen',
   hideText: 'Nachrichtentext verbergen',
   hideTextHint: 'Benachrichtigungen und E-Mails aller Mitglieder enthalten dann keinen Nachrichtentext.',

@@ -6,6 +6,10 @@
 export const ui = {
   close: 'Close',
   cancel: 'Cancel',
+  copy: 'Copy',
+  copied: 'Copied',
+  copyNamed: (name: string) => `Copy ${name}`,
+  copyManually: 'The text is selected. Copy it with your keyboard or menu.',
 }
 
 const plural = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
@@ -450,6 +454,15 @@ export const chat = {
   removePicture: 'Remove picture',
 
   // Workspace settings and retention
+  invitePeople: 'Invite people',
+  inviteHint: 'You’re the only one here. Invite your team to get started.',
+  manageMembers: 'Manage members',
+  roles: { owner: 'Owner', admin: 'Admin', member: 'Member', guest: 'Guest', bot: 'Bot' },
+  unknownUser: 'Unknown user',
+  unknownUserHint: 'This profile isn’t available to you.',
+  guestNoChannels: 'As a guest, you can use only the channels that you are added to. Ask an admin for access.',
+  pageNotLoaded: 'Couldn’t load this page. Check your connection and reload.',
+  reload: 'Reload',
   workspaceSettings: 'Workspace settings',
   hideText: 'Hide message text',
   hideTextHint: 'Keeps the text of messages out of everyone’s notifications and email.',
