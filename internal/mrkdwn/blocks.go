@@ -1,26 +1,60 @@
-package slack
+package mrkdwn
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 )
 
-// renderBlocks converts blocks to paragraphs of Slack markup.
-func renderBlocks(list []blockJSON) (parts []string) {
+// Paragraphs converts the text of blocks to paragraphs of mrkdwn. It omits buttons.
+func Paragraphs(list []Block) (parts []string) {
 	for _, b := range list {
 		parts = append(parts, b.paragraphs()...)
 	}
 	return parts
 }
 
+// links returns the link buttons and the images of a block as links.
+func (b Block) links() (out []string) {
+	switch {
+	case b.Type == "button" && b.URL != "":
+		return []string{Link(b.URL, b.Text.markup())}
+	case b.Type == "image" && b.ImageURL != "":
+		return []string{Link(b.ImageURL, Escape(b.AltText))}
+	case b.Accessory != nil:
+		return b.Accessory.links()
+	case b.Type == "actions":
+		for _, e := range b.Elements {
+			out = append(out, e.links()...)
+		}
+	}
+	return out
+}
+
+var (
+	markdownLink     = regexp.MustCompile(`!?\[([^\[\]\n]*)\]\(([^()<>|\s]+)\)`)
+	markdownEmphasis = regexp.MustCompile(`\*(\*[^*\n]+\*)\*|~(~[^~\n]+~)~`)
+)
+
+// fromMarkdown converts the links, bold text and struck text of Markdown outside code to mrkdwn.
+func fromMarkdown(s string) string {
+	parts := strings.Split(s, "`")
+	for i := 0; i < len(parts); i += 2 {
+		parts[i] = markdownEmphasis.ReplaceAllString(markdownLink.ReplaceAllString(parts[i], "<$2|$1>"), "$1$2")
+	}
+	return strings.Join(parts, "`")
+}
+
 // paragraphs returns the text of a block, from top to bottom.
-func (b blockJSON) paragraphs() (out []string) {
+func (b Block) paragraphs() (out []string) {
 	switch b.Type {
 	case "actions", "divider": // buttons and dividers are not message content
 		return nil
 	case "rich_text":
 		return []string{b.richText()}
+	case "markdown":
+		return []string{fromMarkdown(b.Text.Text)}
 	case "context":
 		var line []string
 		for _, e := range b.Elements {
@@ -41,20 +75,20 @@ func (b blockJSON) paragraphs() (out []string) {
 	}
 	title := b.Title.markup()
 	if b.TitleURL != "" && title != "" {
-		title = link(b.TitleURL, title)
+		title = Link(b.TitleURL, title)
 	}
-	out = []string{title, b.Text.markup(), b.Description.markup()}
+	out = []string{title, b.Label.markup(), b.Text.markup(), b.Description.markup()}
 	for _, f := range b.Fields {
 		out = append(out, f.markup())
 	}
 	if b.Type == "image" && title == "" {
 		out = append(out, escaper.Replace(b.AltText))
 	}
-	return append(out, renderBlocks(b.Elements)...)
+	return append(out, Paragraphs(b.Elements)...)
 }
 
-// richText converts a rich text block to Slack markup.
-func (b blockJSON) richText() string {
+// richText converts a rich text block to mrkdwn.
+func (b Block) richText() string {
 	var out strings.Builder
 	for i, e := range b.Elements {
 		switch e.Type {
@@ -74,7 +108,7 @@ func (b blockJSON) richText() string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-func (b blockJSON) listItems() string {
+func (b Block) listItems() string {
 	var out strings.Builder
 	for i, item := range b.Elements {
 		sign := "•"
@@ -88,7 +122,7 @@ func (b blockJSON) listItems() string {
 }
 
 // inline renders the inline elements of a rich text section with their styles.
-func (b blockJSON) inline() string {
+func (b Block) inline() string {
 	var out strings.Builder
 	for _, e := range b.Elements {
 		out.WriteString(e.Style.apply(e.inlineElement()))
@@ -97,10 +131,10 @@ func (b blockJSON) inline() string {
 }
 
 // inlineElement renders one inline element, such as text, a link, an emoji or a mention.
-func (b blockJSON) inlineElement() string {
+func (b Block) inlineElement() string {
 	switch b.Type {
 	case "link":
-		return link(b.URL, escaper.Replace(b.Text.Text))
+		return Link(b.URL, escaper.Replace(b.Text.Text))
 	case "emoji":
 		if b.SkinTone > 0 {
 			return fmt.Sprintf(":%s::skin-tone-%d:", b.Name, b.SkinTone)
@@ -117,15 +151,15 @@ func (b blockJSON) inlineElement() string {
 	case "color":
 		return b.Value
 	case "date":
-		return "<!date^" + b.Timestamp.String() + "^" + escaper.Replace(b.Format) + "|" + escaper.Replace(b.Fallback) + ">"
+		return "<!date^" + b.Timestamp.Text + "^" + escaper.Replace(b.Format) + "|" + escaper.Replace(b.Fallback) + ">"
 	}
 	return escaper.Replace(b.Text.Text)
 }
 
 // apply wraps text in the style's markup delimiters, leaving surrounding whitespace outside them.
-func (s styleJSON) apply(text string) string {
+func (s textStyle) apply(text string) string {
 	core := strings.TrimSpace(text)
-	if core == "" || s == (styleJSON{}) {
+	if core == "" || s == (textStyle{}) {
 		return text
 	}
 	before, after, _ := strings.Cut(text, core)
@@ -140,8 +174,8 @@ func (s styleJSON) apply(text string) string {
 	return before + core + after
 }
 
-// link formats a link in Slack markup. It omits a label that is empty or equal to the address.
-func link(address, label string) string {
+// Link formats a link in mrkdwn. It omits a label that is empty or equal to the address.
+func Link(address, label string) string {
 	address = escaper.Replace(address)
 	switch {
 	case address == "":

@@ -4,6 +4,7 @@ package mrkdwn
 
 import (
 	"strings"
+	"unicode"
 
 	"parley/internal/wire/markup"
 )
@@ -29,15 +30,42 @@ type Options struct {
 }
 
 // ToText converts the mrkdwn that a bot sent to Parley's text.
-func ToText(s string, o Options) string { return Convert(o.Apply(s), noNames{}) }
-
-// Apply returns mrkdwn that has the meaning of s under o when it is parsed by Convert. Use it for
-// the Text of a chat.Rich.
-func (o Options) Apply(s string) string {
-	if o.LinkNames && !o.Literal {
-		return s
+func ToText(s string, o Options) string {
+	if o.Literal {
+		s = withoutFormatting(s)
 	}
-	return s
+	text := Convert(s, noNames{})
+	if o.LinkNames || !strings.Contains(text, "@") {
+		return text
+	}
+	return markup.Rewrite(text, func(s markup.Span) string {
+		if s.Kind == markup.Name {
+			return "@" + joiner + s.Raw[1:]
+		}
+		return s.Raw
+	})
+}
+
+// withoutFormatting disables the formatting characters of mrkdwn. Parley's text has no escapes, so
+// it puts an invisible character before a marker that could start emphasis, and replaces backticks
+// with a similar character.
+func withoutFormatting(s string) string {
+	return markup.Rewrite(strings.ReplaceAll(s, "`", "\u2035"), func(s markup.Span) string {
+		if s.Kind != markup.Plain {
+			return s.Raw
+		}
+		var out strings.Builder
+		last := ' '
+		for _, r := range s.Raw {
+			inWord := last <= unicode.MaxLatin1 && (unicode.IsLetter(last) || unicode.IsDigit(last))
+			if strings.ContainsRune("*_~", r) && !inWord {
+				out.WriteString(joiner)
+			}
+			out.WriteRune(r)
+			last = r
+		}
+		return out.String()
+	})
 }
 
 // Escape escapes the three characters that have a meaning in mrkdwn references.
@@ -45,33 +73,3 @@ func Escape(s string) string { return escaper.Replace(s) }
 
 // Unescape reverses Escape.
 func Unescape(s string) string { return unescaper.Replace(s) }
-
-// FromText converts Parley's text to mrkdwn. userID returns the ID of the user with a typed @name,
-// or "". If userID is nil, typed names stay as they are, and Convert restores text exactly.
-func FromText(text string, userID func(name string) string) string {
-	return markup.Rewrite(text, func(s markup.Span) string {
-		switch {
-		case s.Kind == markup.Name && userID != nil:
-			return linkName(s, userID)
-		case s.Kind == markup.Plain || s.Kind == markup.Code || s.Kind == markup.Name:
-			return Escape(s.Raw)
-		case s.Raw[0] == '<':
-			return "<" + Escape(s.Raw[1:len(s.Raw)-1]) + ">"
-		}
-		return "<" + Escape(s.Raw) + ">"
-	})
-}
-
-// linkName converts a typed name to a reference if it names a user or the whole channel.
-func linkName(s markup.Span, userID func(name string) string) string {
-	for _, name := range s.Names {
-		rest := s.Raw[1+len(name):]
-		if markup.IsEveryone(name) {
-			return "<!" + strings.ToLower(name) + ">" + rest
-		}
-		if id := userID(name); id != "" {
-			return "<@" + id + ">" + rest
-		}
-	}
-	return s.Raw
-}

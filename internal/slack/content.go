@@ -4,87 +4,10 @@ import (
 	"bytes"
 	"slices"
 	"strings"
-	"unicode"
 
+	"parley/internal/mrkdwn"
 	"parley/internal/wire/markup"
 )
-
-// contentBuilder collects the content of a message as Slack markup and removes duplicates. Slack
-// often repeats the same content as text, as blocks and as a fallback.
-type contentBuilder struct {
-	parts      []string
-	normalized []string // parts without markup, for comparison
-}
-
-// maxCompared limits the number of parts checked for duplicates.
-const maxCompared = 100
-
-// add appends part unless it is a duplicate. If part extends an existing one, it replaces it,
-// because apps also send a shortened version for notifications.
-func (w *contentBuilder) add(part string) {
-	part = strings.Trim(part, "\n")
-	if markup.IsBlank(part) || slices.Contains(w.parts[:min(len(w.parts), maxCompared)], part) {
-		return
-	}
-	bare := normalize(part)
-	if bare != "" && len(w.parts) > 0 && len(w.parts) < maxCompared {
-		if strings.Contains(" "+strings.Join(w.normalized, " ")+" ", " "+bare+" ") {
-			return
-		}
-		for i, existing := range w.normalized {
-			if existing != "" && strings.HasPrefix(bare, existing+" ") && !strings.Contains(w.parts[i], "<") {
-				w.parts[i], w.normalized[i] = part, bare
-				return
-			}
-		}
-	}
-	w.parts, w.normalized = append(w.parts, part), append(w.normalized, bare)
-}
-
-func (w *contentBuilder) addAll(parts []string) {
-	for _, p := range parts {
-		w.add(p)
-	}
-}
-
-func (w *contentBuilder) String() string { return strings.Join(w.parts, "\n") }
-
-// normalize lowercases s and strips markup, extra whitespace and punctuation around words.
-func normalize(s string) string {
-	if strings.Contains(s, "<") {
-		s = flattenReferences(s)
-	}
-	fields := strings.FieldsFunc(unescaper.Replace(s), func(r rune) bool {
-		return unicode.IsSpace(r) || strings.ContainsRune("*_~`<>|•◦▪", r)
-	})
-	out := fields[:0]
-	for _, f := range fields {
-		if f = strings.Trim(f, `.,:;!?()"'`); f != "" {
-			out = append(out, strings.ToLower(f))
-		}
-	}
-	return strings.Join(out, " ")
-}
-
-// flattenReferences reduces each mention to its ID and each link to its label, because only some
-// copies of a text include labels.
-func flattenReferences(s string) string {
-	var out strings.Builder
-	for {
-		before, rest, found := strings.Cut(s, "<")
-		out.WriteString(before)
-		if !found {
-			return out.String()
-		}
-		ref, after, _ := strings.Cut(rest, ">")
-		id, label, _ := strings.Cut(ref, "|")
-		if label == "" || strings.ContainsAny(id[:min(len(id), 1)], "@#!") {
-			label = id
-		}
-		out.WriteString(label)
-		s = after
-	}
-}
 
 // content returns the full text of a message, including its attachments and files.
 func (m *messageJSON) content() string { return m.contentWithout(nil) }
@@ -95,25 +18,25 @@ func (m *messageJSON) contentWithout(files []int) string {
 	if redundant && len(m.Attachments)+len(m.Files) == 0 && m.File == nil && m.Comment.Comment == "" {
 		return m.Text
 	}
-	w := contentBuilder{}
+	w := mrkdwn.Builder{}
 	if m.Comment.Comment != "" {
-		w.add(m.Comment.Comment)
+		w.Add(m.Comment.Comment)
 	} else {
-		w.add(m.Text)
+		w.Add(m.Text)
 	}
 	if !redundant {
-		var list []blockJSON
+		var list []mrkdwn.Block
 		if _, err := decode(m.Blocks, &list); err == nil { // already validated as part of the message
-			w.addAll(renderBlocks(list))
+			w.AddAll(mrkdwn.Paragraphs(list))
 		}
 	}
 	for _, a := range m.Attachments {
-		w.add(a.content(m.Text))
+		w.Add(a.content(m.Text))
 	}
 	for i, f := range m.allFiles() {
-		w.add(f.InitialComment.Comment)
+		w.Add(f.InitialComment.Comment)
 		if s := f.content(); !slices.Contains(files, i) && (!f.linkedIn(m.Text) || m.Comment.Comment != "") {
-			w.add(s)
+			w.Add(s)
 		}
 	}
 	return w.String()
@@ -136,42 +59,42 @@ func (m *messageJSON) allFiles() []fileJSON {
 
 // content returns the text of an attachment. A forwarded message is rendered as "author: text".
 func (a attachmentJSON) content(text string) string {
-	w := contentBuilder{}
+	w := mrkdwn.Builder{}
 	forwarded := a.IsShare || a.IsUnfurl
 	title := a.Title
-	if a.TitleLink != "" && title != "" && !strings.Contains(text, escaper.Replace(a.TitleLink)) && !strings.Contains(title, "<") {
-		title = link(unescaper.Replace(a.TitleLink), title)
+	if a.TitleLink != "" && title != "" && !strings.Contains(text, mrkdwn.Escape(a.TitleLink)) && !strings.Contains(title, "<") {
+		title = mrkdwn.Link(mrkdwn.Unescape(a.TitleLink), title)
 	}
-	w.add(a.Pretext)
+	w.Add(a.Pretext)
 	if !forwarded {
-		w.add(a.AuthorName)
+		w.Add(a.AuthorName)
 	}
-	w.add(title)
-	w.add(a.Text)
+	w.Add(title)
+	w.Add(a.Text)
 	for _, f := range a.Fields {
 		switch {
 		case f.Title == "" || f.Value == "":
-			w.add(f.Title + f.Value)
+			w.Add(f.Title + f.Value)
 		default:
-			w.add(strings.TrimSuffix(f.Title, ":") + ": " + f.Value)
+			w.Add(strings.TrimSuffix(f.Title, ":") + ": " + f.Value)
 		}
 	}
-	w.addAll(renderBlocks(a.Blocks))
+	w.AddAll(mrkdwn.Paragraphs(a.Blocks))
 	for _, m := range a.MessageBlocks {
-		w.addAll(renderBlocks(m.Message.Blocks))
+		w.AddAll(mrkdwn.Paragraphs(m.Message.Blocks))
 	}
 	for _, f := range a.Files {
-		w.add(f.content())
+		w.Add(f.content())
 	}
 	if !forwarded { // a forwarded message's footer names its channel, which may be private
-		w.add(a.Footer)
+		w.Add(a.Footer)
 	}
-	for _, s := range []string{a.Fallback, link(unescaper.Replace(a.ImageURL), "")} {
-		if len(w.parts) == 0 && s != "<>" {
-			w.add(s)
+	for _, s := range []string{a.Fallback, mrkdwn.Link(mrkdwn.Unescape(a.ImageURL), "")} {
+		if w.IsEmpty() && s != "<>" {
+			w.Add(s)
 		}
 	}
-	if forwarded && a.AuthorName != "" && len(w.parts) > 0 {
+	if forwarded && a.AuthorName != "" && !w.IsEmpty() {
 		return a.AuthorName + ": " + w.String()
 	}
 	return w.String()
@@ -182,8 +105,8 @@ func (f fileJSON) unavailable() bool { return f.Mode == "tombstone" || f.Mode ==
 
 // content returns the file's name as a link, or a placeholder if the file is unavailable.
 func (f fileJSON) content() string {
-	name := escaper.Replace(f.Name)
-	if title := escaper.Replace(f.Title); name == "" {
+	name := mrkdwn.Escape(f.Name)
+	if title := mrkdwn.Escape(f.Title); name == "" {
 		name = title
 	} else if title != "" && !strings.HasPrefix(name, title) {
 		name = title + " (" + name + ")"
@@ -194,7 +117,7 @@ func (f fileJSON) content() string {
 	case f.Mode == "hidden_by_limit":
 		return "This file is hidden in Slack."
 	case address != "":
-		return link(address, name)
+		return mrkdwn.Link(address, name)
 	case name == "":
 		return f.ID
 	}
@@ -211,7 +134,7 @@ func (f fileJSON) address() string {
 // linkedIn reports whether text, such as an upload notice, already links to the file.
 func (f fileJSON) linkedIn(text string) bool {
 	for _, s := range []string{f.Permalink, withoutToken(f.URLPrivate)} {
-		if s != "" && strings.Contains(text, escaper.Replace(s)) {
+		if s != "" && strings.Contains(text, mrkdwn.Escape(s)) {
 			return true
 		}
 	}

@@ -1,9 +1,9 @@
 package slack
 
 import (
-	"bytes"
 	"encoding/json"
-	"strings"
+
+	"parley/internal/mrkdwn"
 )
 
 type profileJSON struct {
@@ -108,20 +108,20 @@ type fileJSON struct {
 }
 
 type attachmentJSON struct {
-	Pretext       string       `json:"pretext"`
-	AuthorName    string       `json:"author_name"`
-	Title         string       `json:"title"`
-	TitleLink     string       `json:"title_link"`
-	Text          string       `json:"text"`
-	Fallback      string       `json:"fallback"`
-	Footer        string       `json:"footer"`
-	ImageURL      string       `json:"image_url"`
-	IsShare       bool         `json:"is_share"`
-	IsUnfurl      bool         `json:"is_msg_unfurl"`
-	Fields        []fieldJSON  `json:"fields"`
-	Blocks        []blockJSON  `json:"blocks"`
-	MessageBlocks []sharedJSON `json:"message_blocks"`
-	Files         []fileJSON   `json:"files"`
+	Pretext       string         `json:"pretext"`
+	AuthorName    string         `json:"author_name"`
+	Title         string         `json:"title"`
+	TitleLink     string         `json:"title_link"`
+	Text          string         `json:"text"`
+	Fallback      string         `json:"fallback"`
+	Footer        string         `json:"footer"`
+	ImageURL      string         `json:"image_url"`
+	IsShare       bool           `json:"is_share"`
+	IsUnfurl      bool           `json:"is_msg_unfurl"`
+	Fields        []fieldJSON    `json:"fields"`
+	Blocks        []mrkdwn.Block `json:"blocks"`
+	MessageBlocks []sharedJSON   `json:"message_blocks"`
+	Files         []fileJSON     `json:"files"`
 }
 
 type fieldJSON struct {
@@ -131,80 +131,6 @@ type fieldJSON struct {
 
 type sharedJSON struct {
 	Message struct {
-		Blocks []blockJSON `json:"blocks"`
+		Blocks []mrkdwn.Block `json:"blocks"`
 	} `json:"message"`
-}
-
-// blockJSON is a Block Kit block or one of its nested elements.
-type blockJSON struct {
-	Type        string        `json:"type"`
-	Text        textJSON      `json:"text"`
-	Title       textJSON      `json:"title"`
-	Description textJSON      `json:"description"`
-	AltText     string        `json:"alt_text"`
-	TitleURL    string        `json:"title_url"`
-	Fields      []textJSON    `json:"fields"`
-	Elements    []blockJSON   `json:"elements"`
-	Rows        [][]blockJSON `json:"rows"` // table blocks only
-
-	// Rich text fields.
-	Style     styleJSON   `json:"style"`
-	Indent    int         `json:"indent"`
-	Offset    int         `json:"offset"`
-	URL       string      `json:"url"`
-	Name      string      `json:"name"`
-	SkinTone  int         `json:"skin_tone"`
-	UserID    string      `json:"user_id"`
-	ChannelID string      `json:"channel_id"`
-	Usergroup string      `json:"usergroup_id"`
-	Range     string      `json:"range"`
-	Value     string      `json:"value"`
-	Fallback  string      `json:"fallback"`
-	Timestamp json.Number `json:"timestamp"`
-	Format    string      `json:"format"`
-}
-
-// textJSON is either a bare string or a text object whose type indicates whether it contains
-// markup.
-type textJSON struct{ Type, Text string }
-
-// UnmarshalJSON accepts a string or an object and ignores other values.
-func (t *textJSON) UnmarshalJSON(b []byte) error {
-	if b[0] == '"' {
-		return json.Unmarshal(b, &t.Text)
-	}
-	var o struct {
-		Type, Text string
-	}
-	if b[0] == '{' && json.Unmarshal(b, &o) == nil {
-		*t = o
-	}
-	return nil
-}
-
-// markup returns the text as Slack markup. Only some exports escape plain text, so it is escaped
-// here if needed.
-func (t textJSON) markup() string {
-	if t.Type == "plain_text" && strings.ContainsAny(t.Text, "<>") {
-		return escaper.Replace(t.Text)
-	}
-	return t.Text
-}
-
-// styleJSON is either a list style or a set of text formatting flags.
-type styleJSON struct {
-	list                       string
-	bold, italic, strike, code bool
-}
-
-// UnmarshalJSON accepts a string or an object and ignores other values.
-func (s *styleJSON) UnmarshalJSON(b []byte) error {
-	var o struct{ Bold, Italic, Strike, Code bool }
-	switch {
-	case b[0] == '"':
-		return json.Unmarshal(b, &s.list)
-	case bytes.HasPrefix(b, []byte{'{'}) && json.Unmarshal(b, &o) == nil:
-		s.bold, s.italic, s.strike, s.code = o.Bold, o.Italic, o.Strike, o.Code
-	}
-	return nil
 }

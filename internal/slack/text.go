@@ -6,10 +6,7 @@ import (
 	"parley/internal/mrkdwn"
 )
 
-var (
-	escaper   = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") //nolint:gochecknoglobals // constant
-	unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&") //nolint:gochecknoglobals // constant
-)
+var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") //nolint:gochecknoglobals // constant
 
 // exportNames resolves references against the users and channels of an export.
 type exportNames struct{ r *reader }

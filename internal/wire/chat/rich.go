@@ -20,4 +20,6 @@ type Rich struct {
 	Username    string          `json:"username,omitempty" doc:"shown instead of the bot's name"`
 	IconEmoji   string          `json:"icon_emoji,omitempty" doc:"emoji name shown instead of the bot's picture"`
 	IconURL     string          `json:"icon_url,omitempty" doc:"address of a picture for the bot; the web client does not load it"`
+	Literal     bool            `json:"literal,omitempty" doc:"text has no formatting, as with Slack's mrkdwn: false"`
+	LinkNames   bool            `json:"link_names,omitempty" doc:"a typed @name or @here is a mention, as with Slack's link_names"`
 }

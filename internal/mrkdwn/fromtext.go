@@ -1,0 +1,55 @@
+package mrkdwn
+
+import (
+	"strings"
+
+	"parley/internal/wire/markup"
+)
+
+// FromText converts Parley's text to mrkdwn. userID returns the ID of the user with a typed @name,
+// or "". If userID is nil, typed names stay as they are, and Convert restores any text that it
+// produced itself.
+func FromText(text string, userID func(name string) string) string {
+	linked := fromText(text, userID, true)
+	if userID != nil || Convert(linked, noNames{}) == text {
+		return linked
+	}
+	// Brackets around a bare URL change how Convert reads some unusual surroundings.
+	return fromText(text, nil, false)
+}
+
+// fromText is FromText. If bracketURLs is true, it encloses bare URLs in brackets, as Slack does.
+func fromText(text string, userID func(name string) string, bracketURLs bool) string {
+	return markup.Rewrite(text, func(s markup.Span) string {
+		switch {
+		case s.Kind == markup.Name && userID != nil:
+			return linkName(s, userID)
+		case s.Kind != markup.Plain && s.Raw[0] == '<':
+			return "<" + Escape(s.Raw[1:len(s.Raw)-1]) + ">"
+		case s.Kind == markup.Link && bracketURLs && !strings.Contains(s.Raw, "|"):
+			return "<" + Escape(s.Raw) + ">"
+		}
+		return Escape(s.Raw)
+	})
+}
+
+// linkName converts a typed name to a reference if it names a user or the whole channel.
+func linkName(s markup.Span, userID func(name string) string) string {
+	for _, name := range s.Names {
+		rest := s.Raw[1+len(name):]
+		if markup.IsEveryone(name) {
+			return "<!" + strings.ToLower(name) + ">" + rest
+		}
+		if id := userID(name); id != "" {
+			return "<@" + id + ">" + rest
+		}
+	}
+	return s.Raw
+}
+
+// linkKeywords converts a typed @here, @channel or @everyone in mrkdwn to a reference.
+func linkKeywords(s string) string {
+	return markup.Rewrite(s, func(s markup.Span) string {
+		return linkName(s, func(string) string { return "" })
+	})
+}
