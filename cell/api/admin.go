@@ -53,6 +53,15 @@ func requireAdmin(ctx context.Context) (caller, error) {
 	return c, nil
 }
 
+// requireOwner admits owners and service tokens.
+func requireOwner(ctx context.Context) (caller, error) {
+	c := callerOf(ctx)
+	if !c.Owner {
+		return c, problem.New(problem.Denied, "this operation requires a workspace owner")
+	}
+	return c, nil
+}
+
 func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsersResponse], error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {
@@ -66,8 +75,11 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 		if err := errors.Join(u.Check(), u.CheckOrigin()); err != nil {
 			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
+		if u.Owner && !c.Owner {
+			return nil, problem.New(problem.Denied, "only an owner can create an owner")
+		}
 		users[i] = directory.Person{
-			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin},
+			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID,
 		}
 	}

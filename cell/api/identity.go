@@ -22,10 +22,14 @@ type caller struct {
 	Place topology.Place
 	User  topology.UserID // empty for a service token
 	Admin bool
+	Owner bool // has an owner's administrative rights, as a service token does
+	Guest bool
+	Bot   bool
 	Reads bool   // a legacy admin token that predates audited access and can read every channel
 	Trace string // trace context from the edge
 	// Session is the ID of the caller's sign-in session, or empty if the caller used a token.
 	Session string
+	Address string // the client's IP address; empty if the edge did not report it
 }
 
 type callerKey struct{}
@@ -45,7 +49,8 @@ func (a *API) identify(next http.Handler) http.Handler {
 			return
 		}
 		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r)}
-		next.ServeHTTP(g, r.WithContext(context.WithValue(r.Context(), callerKey{}, c)))
+		ctx := directory.WithActor(r.Context(), c.User, c.Address)
+		next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
 }
 
@@ -104,7 +109,7 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 		User:  topology.UserID(r.Header.Get(cellapi.HeaderUser)),
 		Admin: r.Header.Get(cellapi.HeaderRole) == token.RoleAdmin, Session: r.Header.Get(cellapi.HeaderSession),
 	}
-	c.Trace = r.Header.Get(tracing.Header)
+	c.Trace, c.Address = r.Header.Get(tracing.Header), r.Header.Get(cellapi.HeaderAddress)
 	c.Reads = c.Admin && r.Header.Get(cellapi.HeaderPlain) == ""
 	us, _ := strconv.ParseInt(r.Header.Get(cellapi.HeaderIssued), 10, 64) // 0 on error, which rejects any caller that has ever been signed out
 	issued := time.UnixMicro(us)
@@ -112,6 +117,7 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 		if !c.Admin {
 			return caller{}, problem.New(problem.Unauthentic, "the token does not identify a user")
 		}
+		c.Owner = true
 		return c, row.AdmitsTool(issued)
 	}
 	user, err := a.directory.User(r.Context(), c.Place, c.User)
@@ -121,7 +127,23 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 	if err != nil {
 		return caller{}, err
 	}
-	return c, user.AdmitsSignIn(c.Session, issued)
+	if user.Bot && c.Session != "" {
+		return caller{}, problem.New(problem.Unauthentic, "a bot cannot sign in; use its bot token")
+	}
+	return c.withRoleOf(user, issued), user.AdmitsSignIn(c.Session, issued)
+}
+
+// withRoleOf applies the user's current role to c. The role that the edge reports counts only for a
+// token that an operator issued after the user's latest role change. The edge caches the role of a
+// session, so that one may be out of date.
+func (c caller) withRoleOf(u directory.User, issued time.Time) caller {
+	if c.Session != "" || u.RoleChanged > 0 && issued.UnixMicro() <= u.RoleChanged {
+		c.Admin = u.Admin
+	}
+	c.Guest, c.Bot = u.Guest, u.Bot
+	c.Admin = c.Admin && !u.Guest && !u.Bot
+	c.Owner, c.Reads = c.Admin && u.Owner, c.Admin && c.Reads
+	return c
 }
 
 // requireRole returns an error unless the peer's certificate has one of the given roles.

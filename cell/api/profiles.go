@@ -55,7 +55,7 @@ func (a *API) me(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
 
 func (a *API) respondOwnUser(c caller, u directory.User) *body[chat.User] {
 	out := u.Wire(c.Place.Workspace, a.now())
-	out.Admin = c.Admin // permissions come from the token, not the user record
+	out.Admin, out.Owner = c.Admin, c.Owner // permissions come from the token, not the user record
 	return respond(out)
 }
 

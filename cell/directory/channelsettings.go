@@ -113,18 +113,21 @@ func (d *Directory) DefaultChannels(ctx context.Context, p topology.Place) ([]to
 	return queryAll(ctx, d, scanChannelID, defaultChannelsQuery, p.Workspace, p.Generation)
 }
 
-// joinDefaultChannels adds users to the default channels in the transaction that creates them.
+// joinDefaultChannels adds users to the default channels in the transaction that creates them. It
+// skips guests and bots.
 func joinDefaultChannels(ctx context.Context, tx *txn, p topology.Place, users []User, now time.Time) error {
-	if len(users) == 0 {
+	ids := make([]topology.UserID, 0, len(users))
+	for _, u := range users {
+		if !u.Guest && !u.Bot {
+			ids = append(ids, u.ID)
+		}
+	}
+	if len(ids) == 0 {
 		return nil
 	}
 	chs, err := queryRows(ctx, tx, scanChannelID, defaultChannelsQuery, p.Workspace, p.Generation)
 	if err != nil {
 		return err
-	}
-	ids := make([]topology.UserID, len(users))
-	for i, u := range users {
-		ids[i] = u.ID
 	}
 	for _, ch := range chs {
 		e := Entry{Place: p, Channel: ch, Kind: change.Joined, Subjects: ids, At: now}

@@ -88,7 +88,11 @@ func (w Workspace) Place() topology.Place {
 type User struct {
 	ID                topology.UserID
 	Name, DisplayName string
-	Admin             bool
+	Admin             bool // also set for an owner
+	Owner             bool
+	Guest             bool  // sees only the user's own channels and their members
+	Bot               bool  // cannot sign in or have another role than member
+	RoleChanged       int64 // time of the latest role change (µs); 0 if there was none
 	Inactive          bool
 	SignedOut         int64  // tokens issued up to this time (µs) are revoked
 	Ended             string // space-separated IDs of recently revoked sign-ins

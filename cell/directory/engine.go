@@ -42,6 +42,7 @@ type txn struct {
 
 	forUpdate string
 	inList    func(column, values string) (from, and string)
+	now       func() time.Time
 }
 
 const (
@@ -101,7 +102,7 @@ func (d *Directory) txOnce(ctx context.Context, do func(*txn) error) error {
 	if err != nil {
 		return err
 	}
-	err = do(&txn{tx, d.engine.forUpdate(), d.engine.inList})
+	err = do(&txn{tx, d.engine.forUpdate(), d.engine.inList, d.now})
 	if err == nil {
 		err = ctx.Err() // after this point, cancellation would leave the outcome unknown
 	}

@@ -23,31 +23,36 @@ func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topolog
 		return Entry{}, err
 	}
 	var e Entry
-	err := d.tx(ctx, func(tx *txn) error {
-		e = Entry{Place: p, Channel: ch, Kind: change.Joined, Author: by, At: now}
-		row, err := lockChannel(ctx, tx, p, ch, "members")
-		if err != nil {
-			return err
-		}
-		us := unique(us)
-		if err := checkUsersExist(ctx, tx, p, us); err != nil {
-			return err
-		}
-		if e.Subjects, err = nonMembers(ctx, tx, p, ch, us); err != nil || len(e.Subjects) == 0 {
-			return err
-		}
-		if row.Archived {
-			return problem.New(problem.Conflict, "cannot add members to an archived channel; unarchive it first")
-		}
-		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
-			return err
-		}
-		return insertMembers(ctx, tx, e)
+	err := d.tx(ctx, func(tx *txn) (err error) {
+		e, err = addMembers(ctx, tx, topology.ChannelRef{Place: p, Channel: ch}, us, by, now)
+		return err
 	})
 	if err != nil || e.ID == 0 {
 		return Entry{}, err
 	}
 	return e, nil
+}
+
+func addMembers(ctx context.Context, tx *txn, ref topology.ChannelRef, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
+	e := Entry{Place: ref.Place, Channel: ref.Channel, Kind: change.Joined, Author: by, At: now}
+	row, err := lockChannel(ctx, tx, ref.Place, ref.Channel, "members")
+	if err != nil {
+		return e, err
+	}
+	us = unique(us)
+	if err := checkUsersExist(ctx, tx, ref.Place, us); err != nil {
+		return e, err
+	}
+	if e.Subjects, err = nonMembers(ctx, tx, ref.Place, ref.Channel, us); err != nil || len(e.Subjects) == 0 {
+		return e, err
+	}
+	if row.Archived {
+		return e, problem.New(problem.Conflict, "cannot add members to an archived channel; unarchive it first")
+	}
+	if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
+		return e, err
+	}
+	return e, insertMembers(ctx, tx, e)
 }
 
 // RemoveMember removes a user from a channel. It returns the zero Entry if the user was not a
@@ -57,28 +62,34 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 		return Entry{}, err
 	}
 	var e Entry
-	err := d.tx(ctx, func(tx *txn) error {
-		e = Entry{Place: p, Channel: ch, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
-		if _, err := lockChannel(ctx, tx, p, ch, "members"); err != nil || !storable(string(u)) {
-			return err
-		}
-		done, err := tx.ExecContext(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
-			p.Workspace, p.Generation, ch, u)
-		if err != nil {
-			return err
-		}
-		if n, err := done.RowsAffected(); err != nil || n == 0 {
-			return err
-		}
-		if err := adjustMemberCount(ctx, tx, p, ch, -1); err != nil {
-			return err
-		}
-		return appendOutbox(ctx, tx, &e, Lost)
+	err := d.tx(ctx, func(tx *txn) (err error) {
+		e, err = removeMember(ctx, tx, topology.ChannelRef{Place: p, Channel: ch}, u, by, now)
+		return err
 	})
 	if err != nil || e.ID == 0 {
 		return Entry{}, err
 	}
 	return e, nil
+}
+
+func removeMember(ctx context.Context, tx *txn, ref topology.ChannelRef, u, by topology.UserID, now time.Time) (Entry, error) {
+	e := Entry{Place: ref.Place, Channel: ref.Channel, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
+	if _, err := lockChannel(ctx, tx, ref.Place, ref.Channel, "members"); err != nil || !storable(string(u)) {
+		return e, err
+	}
+	done, err := tx.ExecContext(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
+		ref.Workspace, ref.Generation, ref.Channel, u)
+	if err != nil {
+		return e, err
+	}
+	if n, err := done.RowsAffected(); err != nil || n == 0 {
+		return e, err
+	}
+	if err := adjustMemberCount(ctx, tx, ref.Place, ref.Channel, -1); err != nil {
+		return e, err
+	}
+	err = appendOutbox(ctx, tx, &e, Lost)
+	return e, err
 }
 
 // lockChannel is like lockForWrite, and returns the row of a channel whose members or settings can

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"parley/cell/dnd"
-	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -40,7 +39,7 @@ func (s CustomStatus) At(now time.Time) CustomStatus {
 func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	status := u.Profile.Status.At(now)
 	out := chat.User{
-		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Inactive: u.Inactive,
+		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive,
 		Title: u.Profile.Title, TimeZone: u.Profile.TimeZone, StatusText: status.Text, StatusEmoji: status.Emoji, ProfileVersion: u.Profile.Version,
 		AvatarFileID: u.Profile.Avatar,
 	}
@@ -67,14 +66,11 @@ func updateProfile(ctx context.Context, tx *txn, p topology.Place, id topology.U
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return User{}, err
 	}
-	rows, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id)
+	old, err := loadUser(ctx, tx, p, id)
 	if err != nil {
 		return User{}, err
 	}
-	if len(rows) == 0 {
-		return User{}, problem.New(problem.NotFound, "no such user")
-	}
-	old, user := rows[0], rows[0]
+	user := old
 	if edit(&user); user == old {
 		return user, nil
 	}

@@ -63,7 +63,7 @@ func (d *Directory) PutUsers(ctx context.Context, p topology.Place, us []User) (
 // returns the same result, except that the users it would create have no ID.
 func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Person, dryRun bool) ([]Placed, error) {
 	for i := range users {
-		if err := users[i].check(i); err != nil {
+		if err := users[i].check(func(name string) string { return fmt.Sprintf("users[%d].%s", i, name) }); err != nil {
 			return nil, err
 		}
 	}
@@ -83,10 +83,7 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 			c.clearNewIDs(out)
 			return err
 		}
-		if err := c.store(ctx); err != nil {
-			return err
-		}
-		return joinDefaultChannels(ctx, tx, p, c.added, d.now())
+		return c.store(ctx)
 	})
 	if err != nil {
 		return nil, err
@@ -94,10 +91,9 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 	return out, nil
 }
 
-func (u *Person) check(i int) error {
-	field := func(name string) string { return fmt.Sprintf("users[%d].%s", i, name) }
+func (u *Person) check(field func(name string) string) error {
 	err := errors.Join(validateKey("id", string(u.ID)), validateKey("name", u.Name), validateText("display_name", u.DisplayName),
-		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email))
+		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email), u.checkRole(field))
 	switch {
 	case err != nil:
 		return err
@@ -289,11 +285,12 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 }
 
 func (c *userMatcher) add(u *Person) Placed {
-	c.users[u.ID], c.names[u.Name], c.taken[markup.Fold(u.Name)] = u.User, u.ID, true
+	user := u.WithRole(u.Role()) // an owner is also an admin
+	c.users[u.ID], c.names[u.Name], c.taken[markup.Fold(u.Name)] = user, u.ID, true
 	c.isNew[u.ID] = true
-	c.added = append(c.added, u.User)
+	c.added = append(c.added, user)
 	c.linkIdentities(u, u.ID)
-	return Placed{u.User, Added}
+	return Placed{user, Added}
 }
 
 func (c *userMatcher) join(u *Person, id topology.UserID) Placed {
@@ -355,25 +352,37 @@ func numbered(name string, n int) string {
 	return name + end
 }
 
-// store inserts the new users, origins and email addresses.
+// store inserts the new users, origins and email addresses, audits the new users and adds them to
+// the default channels.
 func (c *userMatcher) store(ctx context.Context) error {
 	users := make([][]any, len(c.added))
 	names := make([]userNames, len(c.added))
+	audit := make([]AuditEntry, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), markup.Fold(u.Name), c.p.Generation}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), markup.Fold(u.Name), c.p.Generation}
 		names[i] = userNames{u.Name, u.DisplayName}
+		audit[i] = AuditEntry{Action: "user.create", Target: string(u.ID), Detail: "as " + string(u.Role())}
+		if u.Bot {
+			audit[i].Detail = "as bot"
+		}
 	}
 	if err := insertPrefixes(ctx, c.tx, c.p, names); err != nil {
 		return err
 	}
-	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, folded, indexed_generation)`, users, ``); err != nil {
+	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, folded, indexed_generation)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`
 	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, identityRows(c.newOrigins), moves); err != nil {
 		return err
 	}
-	return c.insert(ctx, `addresses (workspace, generation, address, person)`, identityRows(c.newAddress), ``)
+	if err := c.insert(ctx, `addresses (workspace, generation, address, person)`, identityRows(c.newAddress), ``); err != nil {
+		return err
+	}
+	if err := insertAudit(ctx, c.tx, c.p, audit...); err != nil {
+		return err
+	}
+	return joinDefaultChannels(ctx, c.tx, c.p, c.added, c.tx.now())
 }
 
 func identityRows(bs []identity) [][]any {

@@ -11,12 +11,12 @@ import (
 	"parley/internal/topology"
 )
 
-const userColumns = `id, name, display_name, admin, inactive, signed_out, COALESCE((SELECT string_agg(s.id, ' ') FROM signins s
+const userColumns = `id, name, display_name, admin, owner, guest, bot, role_changed, inactive, signed_out, COALESCE((SELECT string_agg(s.id, ' ') FROM signins s
 	WHERE s.workspace = users.workspace AND s.generation = users.generation AND s.person = users.id AND s.ended > 0), ''), ` + profileColumns
 
 func scanUser(s scanner) (u User, err error) {
 	p := &u.Profile
-	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Inactive, &u.SignedOut, &u.Ended,
+	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Owner, &u.Guest, &u.Bot, &u.RoleChanged, &u.Inactive, &u.SignedOut, &u.Ended,
 		&p.Version, &p.Title, &p.TimeZone, &p.Status.Text, &p.Status.Emoji, &p.Status.Expires,
 		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End, &p.Avatar)
 	return u, err

@@ -22,6 +22,9 @@ type NewUser struct {
 	Name        string `json:"name" minLength:"1" maxLength:"80" doc:"unique in the workspace; no leading or trailing spaces"`
 	DisplayName string `json:"display_name,omitempty" maxLength:"80"`
 	Admin       bool   `json:"admin,omitempty"`
+	Owner       bool   `json:"owner,omitempty" doc:"implies admin; only an owner or a service token can set it"`
+	Guest       bool   `json:"guest,omitempty" doc:"a guest does not join the default channels"`
+	Bot         bool   `json:"bot,omitempty" doc:"a bot cannot sign in or have another role than member"`
 
 	// Origin is the user's ID in an external system. If it is set, users are not matched by name:
 	// an existing user with the same name is treated as a different person, and the new user gets

@@ -70,6 +70,9 @@ type SessionUser struct {
 	Name        string          `json:"name"`
 	DisplayName string          `json:"display_name"`
 	Admin       bool            `json:"admin"`
+	Owner       bool            `json:"owner,omitempty"`
+	Guest       bool            `json:"guest,omitempty"`
+	Bot         bool            `json:"bot,omitempty"`
 }
 
 // SessionRequest is the body of POST /api/v1/sessions.

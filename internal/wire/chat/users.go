@@ -8,7 +8,10 @@ type User struct {
 	WorkspaceID topology.WorkspaceID `json:"workspace_id"`
 	Name        string               `json:"name"`
 	DisplayName string               `json:"display_name"`
-	Admin       bool                 `json:"admin" doc:"whether the user is an admin; for users/me, whether the token has the admin role"`
+	Admin       bool                 `json:"admin" doc:"whether the user is an admin or an owner; for users/me, whether the token has admin rights"`
+	Owner       bool                 `json:"owner,omitempty"`
+	Guest       bool                 `json:"guest,omitempty" doc:"true if the user sees only their own channels and those channels' members"`
+	Bot         bool                 `json:"bot,omitempty"`
 	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
 
 	Title           string          `json:"title,omitempty"`

@@ -1,0 +1,140 @@
+package directory
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"parley/internal/topology"
+)
+
+// The retention of a workspace's audit log.
+const (
+	AuditRetention  = 400 * 24 * time.Hour
+	AuditEntriesMax = 1_000_000
+)
+
+const (
+	// auditTextBytesMax limits each text of an entry.
+	auditTextBytesMax = 1000
+	// auditTrimBatch is how many more entries a write may delete than it adds.
+	auditTrimBatch = 100
+)
+
+// AuditEntry is an entry of a workspace's audit log. Text that is too long or cannot be stored is
+// shortened or replaced, so that user input cannot make the write fail.
+type AuditEntry struct {
+	ID int64 // assigned when the entry is stored
+	TS int64 // µs; assigned when the entry is stored
+
+	Actor   topology.UserID // defaults to the context's; empty if no user acted
+	Action  string          // noun.verb, such as user.set_role
+	Target  string          // usually the ID of the affected object
+	Detail  string          // a short phrase for admins to read; never a secret
+	Address string          // the client's IP address; defaults to the context's
+}
+
+type auditActorKey struct{}
+
+type auditActor struct {
+	user    topology.UserID
+	address string
+}
+
+// WithActor returns a context whose audit entries are attributed to a user and a client address.
+// Either may be empty. It has no effect on permissions.
+func WithActor(ctx context.Context, user topology.UserID, address string) context.Context {
+	return context.WithValue(ctx, auditActorKey{}, auditActor{user, address})
+}
+
+// Audit adds an entry to the workspace's audit log. A change that is stored in the directory should
+// call insertAudit in its own transaction instead.
+func (d *Directory) Audit(ctx context.Context, p topology.Place, e AuditEntry) error {
+	return d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		return insertAudit(ctx, tx, p, e)
+	})
+}
+
+// insertAudit adds entries to the audit log and deletes a batch of those beyond its retention. The
+// caller must have called lockForWrite, which also makes the IDs consecutive.
+func insertAudit(ctx context.Context, tx *txn, p topology.Place, entries ...AuditEntry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	const edge = `COALESCE((SELECT id FROM audit_log WHERE workspace = $1 AND generation = $2 ORDER BY id `
+	var first, last int64
+	if err := tx.QueryRowContext(ctx, `SELECT `+edge+`LIMIT 1), 0), `+edge+`DESC LIMIT 1), 0)`, p.Workspace, p.Generation).Scan(&first, &last); err != nil {
+		return err
+	}
+	by, _ := ctx.Value(auditActorKey{}).(auditActor) // the zero value means that the actor is unknown
+	now := tx.now()
+	for part := range slices.Chunk(entries, copyInsertRows) {
+		args := []any{p.Workspace, p.Generation, now.UnixMicro()}
+		rows := make([]string, len(part))
+		for i, e := range part {
+			last++
+			rows[i] = `($1, $2, $3, ` + placeholders(&args, []any{
+				last, auditText(string(cmp.Or(e.Actor, by.user))), auditText(e.Action), auditText(e.Target), auditText(e.Detail), auditText(cmp.Or(e.Address, by.address)),
+			}) + `)`
+		}
+		_, err := tx.ExecContext(ctx, `INSERT INTO audit_log (workspace, generation, ts, id, actor, action, target, detail, address) VALUES `+strings.Join(rows, ", "), args...)
+		if err != nil {
+			return err
+		}
+	}
+	_, err := tx.ExecContext(ctx, `DELETE FROM audit_log WHERE workspace = $1 AND generation = $2 AND id < $3 AND (ts < $4 OR id <= $5)`,
+		p.Workspace, p.Generation, first+int64(len(entries))+auditTrimBatch, now.Add(-AuditRetention).UnixMicro(), last-AuditEntriesMax)
+	return err
+}
+
+func auditText(s string) string {
+	if len(s) > auditTextBytesMax {
+		s = strings.ToValidUTF8(s[:auditTextBytesMax], "") + "…"
+	}
+	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
+}
+
+// AuditFilter selects audit entries. A zero field matches every entry.
+type AuditFilter struct {
+	Actor        topology.UserID
+	Action       string // a whole action, or its noun
+	Target       string
+	Since, Until time.Time // entries from Since, and before Until
+}
+
+// AuditLog returns a page of the matching entries, newest first, with IDs below before unless it
+// is 0.
+func (d *Directory) AuditLog(ctx context.Context, p topology.Place, f AuditFilter, before int64, limit int) ([]AuditEntry, error) {
+	if unstorable([]any{f.Actor, f.Action, f.Target}) {
+		return nil, nil
+	}
+	args := []any{p.Workspace, p.Generation, clampLimit(limit), max(f.Since.UnixMicro(), d.now().Add(-AuditRetention).UnixMicro())}
+	where := `workspace = $1 AND generation = $2 AND ts >= $4`
+	and := func(applies bool, condition string, value any) {
+		if applies {
+			where += ` AND ` + condition + placeholders(&args, []any{value})
+		}
+	}
+	and(before > 0, `id < `, before)
+	and(f.Actor != "", `actor = `, f.Actor)
+	and(f.Target != "", `target = `, f.Target)
+	and(!f.Until.IsZero(), `ts < `, f.Until.UnixMicro())
+	if f.Action != "" {
+		where += ` AND action || '.' LIKE ` + placeholders(&args, []any{escapeLike(f.Action) + ".%"}) + ` ESCAPE '\'`
+	}
+	scan := func(s scanner) (e AuditEntry, err error) {
+		err = s.Scan(&e.ID, &e.TS, &e.Actor, &e.Action, &e.Target, &e.Detail, &e.Address)
+		return e, err
+	}
+	return queryAll(ctx, d, scan, `SELECT id, ts, actor, action, target, detail, address FROM audit_log WHERE `+where+` ORDER BY id DESC LIMIT $3`, args...)
+}
+
+// escapeLike quotes s for a LIKE pattern whose escape character is a backslash.
+func escapeLike(s string) string {
+	return strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(s)
+}
