@@ -134,7 +134,7 @@ test('notification settings reach the server and apply to an open page', { timeo
   await page.keyboard.press('Escape')
   await openMenu('Workspace settings')
   await page.getByRole('switch', { name: /^Hide message text/ }).click()
-  await page.keyboard.press('Escape')
+  await page.getByRole('button', { name: 'Back to chat' }).click()
   await ann.open('random')
   await page.getByTitle('Channel details').click()
   await ann.pane.getByLabel('Notify me about').selectOption('none')

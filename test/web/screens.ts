@@ -164,6 +164,8 @@ export const screens: readonly Screen[] = [
     path: '/w/acme?messages=1',
     steps: inOrder(menu('Workspace settings'), shows('GB used')),
   },
+  { name: 'admin-error', phoneOnly: true, path: '/w/acme/admin/members?messages=1', steps: shows('has no server') },
+  { name: 'guest-no-channels', phoneOnly: true, path: '/w/acme?state=guest&channels=0', steps: shows('As a guest') },
   {
     name: 'retention',
     phoneOnly: true,

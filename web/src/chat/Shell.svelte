@@ -1,5 +1,8 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte'
+  import Button from '../ui/Button.svelte'
+  import Empty from '../ui/Empty.svelte'
+  import Progress from '../ui/Progress.svelte'
   import { toastOnError } from '../ui/toasts.svelte'
   import { channelLabel } from './channels'
   import ChannelPage from './channel/ChannelPage.svelte'
@@ -23,15 +26,16 @@
   const nav = getNavigation()
   const ws = $derived(nav.workspace)
   const view = $derived(nav.route.view)
+  const admin = $derived(nav.route.admin)
   const paneChannelId = $derived(nav.channelId || nav.route.channelId)
   /** The pane closes when the user loses access to its channel. */
   const pane = $derived(
     nav.pane?.kind !== 'search' && (!paneChannelId || ws?.channel(paneChannelId)?.noAccess) ? undefined : nav.pane,
   )
 
-  const title = $derived(
-    [view ? t.views[view] : channelLabel(nav.channel), ws?.name, 'Parley'].filter(Boolean).join(' · '),
-  )
+  let adminTitle = $state('')
+  const pageTitle = $derived(admin ? adminTitle : view ? t.views[view] : channelLabel(nav.channel))
+  const title = $derived([pageTitle, ws?.name, 'Parley'].filter(Boolean).join(' · '))
   const mentions = $derived(nav.app.workspaces.reduce((sum, w) => sum + w.mentions, 0))
   const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0 || w.unreadThreads > 0))
 
@@ -57,7 +61,15 @@
 <svelte:document ondragover={guardFileDrop} ondrop={guardFileDrop} />
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 
-{#if ws}
+{#if ws && admin}
+  {#await import('./admin/Admin.svelte')}
+    <Progress label={t.loading} />
+  {:then { default: Admin }}
+    {#key ws.id}<Admin workspace={ws} page={admin} ontitle={(text) => (adminTitle = text)} />{/key}
+  {:catch}
+    <Empty title={t.pageNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
+  {/await}
+{:else if ws}
   {#if shown === 'all'}<a class="skip" href="#messages">{t.toMessages}</a>{/if}
   <div class={['shell', { beside: pane && shown === 'all' }]}>
     {#if shown === 'all' || shown === 'list'}
@@ -89,9 +101,8 @@
       {/key}
     {/if}
   </div>
-
-  {#key ws.id}<Dialogs workspace={ws} />{/key}
 {/if}
+{#if ws}{#key ws.id}<Dialogs workspace={ws} />{/key}{/if}
 
 <style>
   .skip {

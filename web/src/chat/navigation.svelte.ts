@@ -1,6 +1,15 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
-import { currentRoute, emptyRoute, formatRoute, linkedAccount, type Pane, type Route, type View } from './route'
+import {
+  currentRoute,
+  emptyRoute,
+  formatRoute,
+  linkedAccount,
+  type AdminPage,
+  type Pane,
+  type Route,
+  type View,
+} from './route'
 import type { EditSession } from './messages/edit.svelte'
 import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
@@ -18,7 +27,7 @@ export type DialogName =
   | 'status'
   | 'dnd'
   | 'notifications'
-  | 'workspace'
+  | 'invite'
 
 /** A destructive action that waits for the user's confirmation. */
 export interface Confirmation {
@@ -76,7 +85,7 @@ export class Navigation {
   /** The channel in the main area. Except on phones, it defaults to the last opened channel or else the first one. */
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
-    if (!ws || this.route.view) return ''
+    if (!ws || this.route.view || this.route.admin) return ''
     if (this.route.channelId && isNamed(ws, this.route.slug)) return this.route.channelId
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
@@ -158,6 +167,10 @@ export class Navigation {
 
   openView(view: View) {
     if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '', view })
+  }
+
+  openAdmin(admin: AdminPage) {
+    if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '', admin })
   }
 
   /** Opens a thread beside the current view, or else beside its channel. */

@@ -17,6 +17,7 @@ test.each<[string, Route]>([
   ],
   ['/w/acme/C1?about=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'about' } }],
   ['/w/acme/C1?pins=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'pins' } }],
+  ['/w/acme/admin/sign-in', { slug: 'acme', channelId: '', messageId: '', admin: 'sign-in' }],
   ['/w/acme?view=saved', { slug: 'acme', channelId: '', messageId: '', view: 'saved' }],
   [
     '/w/acme/C1?view=threads&thread=M2',
@@ -29,6 +30,10 @@ test.each<[string, Route]>([
 
 test.each(['/', '/elsewhere/acme', '/w'])('%s parses as the empty route', (path) => {
   expect(at(path)).toEqual(emptyRoute)
+})
+
+test.each(['/w/acme/admin', '/w/acme/admin/unknown'])('%s opens the first admin page', (path) => {
+  expect(at(path).admin).toBe('members')
 })
 
 test('an invalid percent escape is left unchanged', () => {

@@ -8,6 +8,10 @@ export type Pane =
 export const views = ['threads', 'mentions', 'saved'] as const
 export type View = (typeof views)[number]
 
+/** The admin pages, in menu order. Each name is the last part of the page's URL. */
+export const adminPages = ['members', 'invitations', 'sign-in', 'settings', 'integrations', 'export', 'audit'] as const
+export type AdminPage = (typeof adminPages)[number]
+
 /** The navigation state encoded in the URL, used for links and browser history. */
 export interface Route {
   /** The workspace's slug. A link in a notification can have its ID instead. */
@@ -18,6 +22,8 @@ export interface Route {
   /** If set, `channelId` only identifies the channel of the thread in the pane. */
   readonly view?: View
   readonly pane?: Pane
+  /** The admin page that replaces the chat. */
+  readonly admin?: AdminPage
 }
 
 export const emptyRoute: Route = { slug: '', channelId: '', messageId: '' }
@@ -33,12 +39,15 @@ export function linkedAccount(): string | null {
 }
 
 /**
- * Parses a URL such as `/w/acme/C1/M1?thread=M2&reply=M3` or `/w/acme/C1?search=deploy`. Other paths give the empty
- * route.
+ * Parses a URL such as `/w/acme/C1/M1?thread=M2&reply=M3`, `/w/acme/C1?search=deploy` or `/w/acme/admin/audit`. Other
+ * paths give the empty route.
  */
 export function parseRoute(url: URL): Route {
   const [start, slug = '', channelId = '', messageId = ''] = url.pathname.split('/').slice(1).map(decoded)
   if (start !== 'w') return emptyRoute
+  if (channelId === 'admin') {
+    return { ...emptyRoute, slug, admin: adminPages.find((name) => name === messageId) ?? adminPages[0] }
+  }
   const view = views.find((name) => name === url.searchParams.get('view'))
   return { slug, channelId, messageId, view, pane: paneOf(url.searchParams) }
 }
@@ -53,8 +62,9 @@ function paneOf(query: URLSearchParams): Pane | undefined {
   return query.has('about') ? { kind: 'about' } : undefined
 }
 
-export function formatRoute({ slug, channelId, messageId, view, pane }: Route): string {
+export function formatRoute({ slug, channelId, messageId, view, pane, admin }: Route): string {
   if (!slug) return '/'
+  if (admin) return `/w/${encodeURIComponent(slug)}/admin/${admin}`
   const path = ['w', slug, channelId, messageId].filter(Boolean).map(encodeURIComponent).join('/')
   const query = new URLSearchParams()
   if (view) query.set('view', view)

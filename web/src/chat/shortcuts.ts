@@ -13,7 +13,7 @@ export function shortcut(event: KeyboardEvent, nav: Navigation): void {
 /** The shortcuts with Ctrl+Shift. Threads uses Y because browsers reserve T. */
 const withShift: Record<string, (nav: Navigation) => void> = {
   f: (nav) => nav.search(''),
-  l: (nav) => open(nav, 'browse'),
+  l: (nav) => !nav.workspace?.me.guest && open(nav, 'browse'),
   k: (nav) => open(nav, 'direct'),
   y: (nav) => nav.openView('threads'),
   m: (nav) => nav.openView('mentions'),

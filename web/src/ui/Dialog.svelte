@@ -10,12 +10,14 @@
     /** Called on Escape, the close button or a backdrop click. The parent must then unmount the dialog. */
     onclose: () => void
     wide?: boolean
+    /** Set to false to ignore backdrop clicks, if closing the dialog loses something for good. */
+    dismissible?: boolean
     children: Snippet
     /** The footer buttons, with the confirm button last. */
     actions?: Snippet
   }
 
-  let { title, onclose, wide = false, children, actions }: Props = $props()
+  let { title, onclose, wide = false, dismissible = true, children, actions }: Props = $props()
   const id = $props.id()
 
   let pressedBackdrop = false
@@ -31,7 +33,7 @@
   }}
   onpointerdown={(event) => (pressedBackdrop = event.target === event.currentTarget)}
   onclick={(event) => {
-    if (pressedBackdrop && event.target === event.currentTarget) onclose()
+    if (dismissible && pressedBackdrop && event.target === event.currentTarget) onclose()
   }}
 >
   <div class="inside">

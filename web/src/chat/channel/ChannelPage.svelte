@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Hash, Lock } from 'lucide'
+  import { Hash, Lock, UserPlus } from 'lucide'
   import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
@@ -66,10 +66,19 @@
   })
 </script>
 
+{#snippet invite()}
+  <Button icon={UserPlus} onclick={() => (nav.dialog = 'invite')}>{t.invitePeople}</Button>
+{/snippet}
+
 {#if !room}
   <h1 class="unseen">{workspace.name}</h1>
   <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
-    <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+    {#if workspace.me.guest}
+      {t.guestNoChannels}
+    {:else}
+      <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+      {#if workspace.me.admin}{@render invite()}{/if}
+    {/if}
   </Empty>
 {:else if channel?.noAccess}
   <h1 class="unseen">{workspace.name}</h1>
@@ -101,6 +110,10 @@
       <div class="start" {@attach loadRetention}>
         <h2><ChannelIcon {channel} size={26} /><bdi>{channel?.name}</bdi></h2>
         <p>{introduction}</p>
+        {#if workspace.me.admin && channel?.default && channel.memberCount === 1}
+          <p class="explanation">{t.inviteHint}</p>
+          {@render invite()}
+        {/if}
       </div>
     {/snippet}
   </MessageList>

@@ -23,7 +23,7 @@
         {t.unarchive}
       </Button>
     {/if}
-  {:else if !channel.isMember && !channel.private}
+  {:else if !channel.isMember && !channel.private && !workspace.me.guest}
     <p>{t.notMember}</p>
     <Button kind="primary" {busy} onclick={() => run(workspace.join(channel.id))}>{t.join}</Button>
   {:else}

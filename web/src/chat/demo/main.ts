@@ -45,6 +45,7 @@ const states: Record<string, () => unknown> = {
     // A mention in a thread remains after the channel has been read.
     Object.defineProperty(workspace?.channel('C0000'), 'mentions', { get: () => 1, set: () => {} })
   },
+  guest: () => Object.assign(workspace?.me ?? {}, { admin: false, owner: false, guest: true }),
   error: () => {
     const room = workspace?.open(workspace.channels[0]?.id ?? '') as Changeable<Timeline> | undefined
     if (room)

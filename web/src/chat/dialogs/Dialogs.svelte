@@ -37,8 +37,8 @@
   {#await import('./Preferences.svelte') then { default: Preferences }}<Preferences {workspace} {onclose} />{/await}
 {:else if nav.dialog === 'notifications'}
   {#await import('./NotificationSettings.svelte') then { default: Settings }}<Settings {workspace} {onclose} />{/await}
-{:else if nav.dialog === 'workspace'}
-  {#await import('./WorkspaceSettings.svelte') then { default: Settings }}<Settings {workspace} {onclose} />{/await}
+{:else if nav.dialog === 'invite'}
+  {#await import('../admin/invitations/Invite.svelte') then { default: Invite }}<Invite {workspace} {onclose} />{/await}
 {:else if nav.dialog === 'keys'}
   {#await import('./Keys.svelte') then { default: Keys }}<Keys {onclose} />{/await}
 {:else if nav.dialog === 'settings'}

@@ -1,8 +1,10 @@
 <script lang="ts">
   import Dialog from '../../ui/Dialog.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
   let { onclose }: { onclose: () => void } = $props()
+  const nav = getNavigation()
 
   const command = navigator.platform.startsWith('Mac') ? '⌘' : 'Ctrl'
   const groups = $derived([
@@ -19,7 +21,7 @@
         ['Alt ↑ ↓', t.keyChannels],
         ['Alt Shift ↑ ↓', t.keyUnread],
         [`${command} 1–9`, t.keyWorkspaces],
-        [`${command} Shift L`, t.browseChannels],
+        ...(nav.workspace?.me.guest ? [] : [[`${command} Shift L`, t.browseChannels]]),
         [`${command} ,`, t.preferences],
         [`${command} /`, t.keys],
       ],

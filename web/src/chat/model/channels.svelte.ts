@@ -152,6 +152,8 @@ export class Channels {
 
   onEvent(e: ChannelChange): void {
     const c = this.getOrPlaceholder(e.channel_id)
+    // A guest can look up only the users with whom they share a channel.
+    if (this.ws.me.guest && (e.event === 'member_joined' || e.event === 'gained')) this.ws.userCache.retry()
     if (e.event === 'member_joined' || e.event === 'member_left') {
       const count = e.user_ids?.length ?? 0
       if (!c.direct) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
@@ -173,7 +175,7 @@ export class Channels {
         return this.#patch(c, { is_member: true, closed: false })
       case 'lost':
         if (e.closed) return this.#patch(c, { closed: true })
-        return c.private ? this.#revoke(c) : this.#patch(c, { is_member: false })
+        return c.private || this.ws.me.guest ? this.#revoke(c) : this.#patch(c, { is_member: false })
       case 'deleted':
         return this.#revoke(c)
     }
@@ -215,7 +217,7 @@ export class Channels {
       return at < 0 ? 9 : name === want ? 0 : at === 0 ? 1 : /[-_.]/.test(name[at - 1] ?? '') ? 2 : 3
     }
     return [...this.#all.values()]
-      .filter((c) => !c.direct && !c.noAccess)
+      .filter((c) => !c.direct && !c.noAccess && (c.isMember || !this.ws.me.guest))
       .map((c) => ({ c, rank: rank(fold(c.name)) + (c.isMember && !c.archived ? 0 : 4) }))
       .filter((x) => x.rank < 9)
       .sort((a, b) => a.rank - b.rank || b.c.lastActivity - a.c.lastActivity || order.compare(a.c.name, b.c.name))

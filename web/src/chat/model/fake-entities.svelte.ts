@@ -9,7 +9,10 @@ export class FakeUser implements T.User {
   title = $state('')
   timeZone = $state('')
   avatar = $state('')
-  admin = false
+  admin = $state(false)
+  owner = $state(false)
+  guest = $state(false)
+  bot = false
   inactive = false
   known = true
   constructor(

@@ -40,6 +40,8 @@ const sentences = [
     'We would never have caught it without the new dashboards, so thanks to everyone who helped build them.',
 ]
 
+const noServer = () => Promise.reject(new ApiError('offline', 'the demo has no server'))
+
 class FakeTimeline implements T.ChannelTimeline, T.Thread {
   loading = false
   atBottom = true
@@ -165,6 +167,7 @@ class FakeWorkspace implements T.Workspace {
   me: FakeUser
   account: FakeAccount
   session = 'S1'
+  api = { get: noServer, post: noServer, call: noServer }
   notifications = new FakeNotifications()
   retention = new FakeRetention()
   files = new FakeFiles((channelId) =>
@@ -191,7 +194,7 @@ class FakeWorkspace implements T.Workspace {
     }
     const users = [...this.userCache.values()]
     this.me = users[0]!
-    this.me.admin = true
+    this.me.admin = this.me.owner = true
     this.account = new FakeAccount(this.me)
     for (let i = 0; i < size.channels; i++) {
       const c = new FakeChannel(

@@ -1,12 +1,15 @@
 import { createSubscriber } from 'svelte/reactivity'
+import { t } from '../t'
 import type { Presence, User, UserStatus } from './types'
 import type { WireUser } from './wire'
 
 export interface UserState {
   /** Undefined until the user has loaded. */
   profile?: WireUser
-  /** Empty while the name loads. It falls back to the ID only if loading fails. */
+  /** Empty until the user has loaded. */
   label: string
+  /** True if the lookup failed or returned nothing, as it does when a guest shares no channel with the user. */
+  missing?: boolean
   presence: Presence
 }
 
@@ -39,7 +42,8 @@ export class UserModel implements User {
   }
 
   get label() {
-    return this.#displayed.label
+    const { label, missing } = this.#displayed
+    return label || (missing ? t.unknownUser : '')
   }
   get presence() {
     return this.#displayed.presence
@@ -69,6 +73,15 @@ export class UserModel implements User {
   }
   get admin() {
     return this.state.profile?.admin ?? false
+  }
+  get owner() {
+    return this.state.profile?.owner ?? false
+  }
+  get guest() {
+    return this.state.profile?.guest ?? false
+  }
+  get bot() {
+    return this.state.profile?.bot ?? false
   }
   get inactive() {
     return this.state.profile?.inactive ?? false

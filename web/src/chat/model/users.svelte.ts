@@ -192,7 +192,7 @@ export class UserCache {
     }
     for (const id of ids) {
       const p = this.#all.get(id)
-      if (p && !p.known) p.update({ label: id })
+      if (p && !p.known) p.update({ missing: true })
     }
   }
 }

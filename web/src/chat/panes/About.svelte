@@ -9,6 +9,7 @@
   import { channelLabel } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Channel, User, Workspace } from '../model/types'
+  import RoleTag from '../people/RoleTag.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
   import { dayName } from '../time'
@@ -67,7 +68,7 @@
     nav.confirm({ title: t.removePerson(user.label), text: t.confirmRemove(user.label, name), action: t.remove, run })
   }
 
-  const canManageMembers = $derived(channel.isMember && !channel.direct && !channel.archived)
+  const canManageMembers = $derived(channel.isMember && !channel.direct && !channel.archived && !workspace.me.guest)
 </script>
 
 <Pane title={channel.direct ? t.aboutConversation : t.aboutChannel} about={channelLabel(channel)}>
@@ -115,6 +116,7 @@
             {#if user.status}<StatusEmoji status={user.status} />{/if}
             <bdi class="quiet">{user.title}</bdi>
           </button>
+          <RoleTag {user} />
           {#if user.id === workspace.me.id}
             <span class="quiet">{t.you}</span>
           {:else if channel.private && canManageMembers}

@@ -9,6 +9,7 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { clockIn, formatDeadline } from '../time'
+  import RoleTag from './RoleTag.svelte'
   import StatusEmoji from './StatusEmoji.svelte'
 
   let { user, anchor, onclose }: { user: User; anchor: Element; onclose: () => void } = $props()
@@ -24,8 +25,13 @@
       <Avatar {user} size={56} presence />
       <div>
         <h2><bdi>{user.label}</bdi></h2>
+        <RoleTag {user} />
         {#if user.title}<p><bdi>{user.title}</bdi></p>{/if}
-        <p class="quiet"><bdi>@{user.name}</bdi>{presence && ` · ${presence}`}</p>
+        {#if user.known}
+          <p class="quiet"><bdi>@{user.name}</bdi>{presence && ` · ${presence}`}</p>
+        {:else if user.label}
+          <p class="quiet">{t.unknownUserHint}</p>
+        {/if}
       </div>
     </div>
     {#if user.status}
@@ -38,18 +44,18 @@
       </p>
     {/if}
     {#if localTime}<p class="line" title={user.timeZone}><Icon icon={Clock} />{t.localTime(localTime)}</p>{/if}
-    <div class="buttons">
-      {#if !user.inactive}
-        <Button kind="primary" icon={MessageSquare} onclick={() => toastOnError(nav.openDirect([user.id]))}>
-          {t.message}
-        </Button>
-      {/if}
-      {#if user.id === nav.workspace?.me.id}
-        <Button onclick={() => (nav.dialog = 'profile')}>{t.editProfile}</Button>
-      {:else}
-        <Button onclick={() => nav.search(`from:${user.name}`)}>{t.messagesBy}</Button>
-      {/if}
-    </div>
+    {#if user.known}<div class="buttons">
+        {#if !user.inactive}
+          <Button kind="primary" icon={MessageSquare} onclick={() => toastOnError(nav.openDirect([user.id]))}>
+            {t.message}
+          </Button>
+        {/if}
+        {#if user.id === nav.workspace?.me.id}
+          <Button onclick={() => (nav.dialog = 'profile')}>{t.editProfile}</Button>
+        {:else}
+          <Button onclick={() => nav.search(`from:${user.name}`)}>{t.messagesBy}</Button>
+        {/if}
+      </div>{/if}
   </div>
 </Popover>
 

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Plus, Search, Settings, SquarePen } from 'lucide'
+  import { Plus, Search, Settings, SquarePen, UserPlus } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
@@ -26,6 +26,15 @@
   const unreadDirect = $derived(workspace.directs.findLast(isUnread))
   const counts = $derived({ threads: workspace.unreadThreads, mentions: workspace.unreadMentions, saved: 0 })
 
+  const { admin, guest } = $derived(workspace.me)
+  const browse = $derived({ label: t.browseChannels, onselect: () => (nav.dialog = 'browse') })
+  const adminItems = $derived([
+    { label: t.invitePeople, onselect: () => (nav.dialog = 'invite') },
+    { label: t.manageMembers, onselect: () => nav.openAdmin('members') },
+    { label: t.workspaceSettings, onselect: () => nav.openAdmin('settings') },
+    'line' as const,
+  ])
+
   function signOut() {
     const ws = workspace
     // Removing the device needs the session, so it comes first.
@@ -46,10 +55,10 @@
       items={[
         { label: t.markAllRead, onselect: () => markAllRead(nav) },
         'line',
+        ...(admin ? adminItems : []),
         { label: t.preferences, onselect: () => (nav.dialog = 'preferences') },
         { label: t.notify, onselect: () => (nav.dialog = 'notifications') },
-        ...(workspace.me.admin ? [{ label: t.workspaceSettings, onselect: () => (nav.dialog = 'workspace') }] : []),
-        { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
+        ...(guest ? [] : [browse]),
         { label: t.keys, onselect: () => (nav.dialog = 'keys') },
         'line',
         { label: t.signOut, onselect: signOut },
@@ -82,25 +91,27 @@
       {/each}
     </nav>
     <Section name="channels" title={t.channels} channels={workspace.channels}>
-      <Menu
-        icon={Plus}
-        label={t.addChannel}
-        align="end"
-        small
-        items={[
-          { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
-          { label: t.newChannel, onselect: () => (nav.dialog = 'create') },
-        ]}
-      />
+      {#if !guest}<Menu
+          icon={Plus}
+          label={t.addChannel}
+          align="end"
+          small
+          items={[browse, { label: t.newChannel, onselect: () => (nav.dialog = 'create') }]}
+        />{/if}
     </Section>
     {#if workspace.channels.length === 0 && workspace.status !== 'starting'}
       <Empty title={t.noChannels}>
-        <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+        {#if guest}{t.guestNoChannels}{:else}<Button onclick={browse.onselect}>{t.browseChannels}</Button>{/if}
       </Empty>
     {/if}
     <Section name="directs" title={t.directMessages} channels={workspace.directs}>
       <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
     </Section>
+    {#if admin}
+      <Row label={t.invitePeople} onclick={() => (nav.dialog = 'invite')}>
+        <Icon icon={UserPlus} size={16} />{t.invitePeople}
+      </Row>
+    {/if}
   </div>
 
   {#if list && unreadDirect}<UnreadBelow {list} channelId={unreadDirect.id} />{/if}

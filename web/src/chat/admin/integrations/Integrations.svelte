@@ -1,0 +1,153 @@
+<script lang="ts">
+  import { Bot as BotIcon, Ellipsis, Plus, Webhook as WebhookIcon } from 'lucide'
+  import Button from '../../../ui/Button.svelte'
+  import CopyField from '../../../ui/CopyField.svelte'
+  import Menu, { type MenuItem } from '../../../ui/Menu.svelte'
+  import Tag from '../../../ui/Tag.svelte'
+  import { toast } from '../../../ui/toasts.svelte'
+  import type { Workspace } from '../../model/types'
+  import { getNavigation } from '../../navigation.svelte'
+  import { t } from '../../t'
+  import { formatShort } from '../../time'
+  import List from '../List.svelte'
+  import { pageOf, Pager } from '../resource.svelte'
+  import Secrets, { type Revealed } from '../Secrets.svelte'
+  import Section from '../Section.svelte'
+  import { a } from '../strings'
+  import Summary from '../Summary.svelte'
+  import * as api from './api'
+  import Commands from './Commands.svelte'
+  import EditScopes from './EditScopes.svelte'
+  import NewBot from './NewBot.svelte'
+  import NewWebhook from './NewWebhook.svelte'
+
+  let { workspace }: { workspace: Workspace } = $props()
+  const nav = getNavigation()
+
+  let scopes = $state.raw<readonly string[]>([])
+  let commands = $state.raw<readonly api.Command[]>([])
+  const bots = new Pager(async (cursor) => {
+    const [list, registered] = await Promise.all([api.listBots(workspace), api.listCommands(workspace)])
+    scopes = list.scopes
+    commands = registered
+    return pageOf(list.bots, cursor)
+  })
+  const webhooks = new Pager(async (cursor) => pageOf((await api.listWebhooks(workspace)).reverse(), cursor))
+
+  /** Loads both lists, because a change to a bot or a webhook can affect the other list. */
+  const reload = () => Promise.all([bots.load(), webhooks.load()])
+  void reload()
+
+  let dialog = $state.raw<{ kind: 'bot' | 'webhook' } | { kind: 'scopes' | 'commands'; bot: api.Bot }>()
+  let revealed = $state.raw<Revealed>()
+  const onclose = () => (dialog = undefined)
+
+  const baseUrl = $derived({ label: a.baseUrl, value: `${location.origin}/slack/api/`, hint: a.baseUrlHint })
+  const commandsOf = (bot: api.Bot) => commands.filter((c) => c.bot_user_id === bot.id)
+  const creation = ({ created_by, created_ts }: api.Bot | api.Webhook) =>
+    a.created(formatShort(Date.parse(created_ts)), created_by ? workspace.user(created_by).label : '')
+
+  function showTokens(bot: api.BotTokens) {
+    const secrets = [
+      { label: a.botToken, value: bot.token, hint: a.botTokenHint },
+      { label: a.appToken, value: bot.app_token, hint: a.appTokenHint },
+      baseUrl,
+    ]
+    revealed = { title: a.tokensOf(bot.name), text: a.tokensShownOnce, secrets }
+    void reload()
+  }
+
+  function showWebhook({ path, channel_name }: api.Webhook & { path: string }) {
+    const secrets = [{ label: a.webhookUrl, value: location.origin + path, hint: a.webhookUrlHint }]
+    revealed = { title: a.webhookFor(channel_name), text: a.webhookShownOnce, secrets }
+    void reload()
+  }
+
+  function confirmRevoke(title: string, text: string, request: () => Promise<unknown>) {
+    async function run() {
+      await request()
+      toast(a.revoked)
+      void reload()
+    }
+    nav.confirm({ title, text, action: a.revoke, run })
+  }
+
+  function actionsFor(bot: api.Bot): (MenuItem | 'line')[] {
+    const run = () => api.rotateTokens(workspace, bot.id).then(showTokens)
+    return [
+      { label: a.editScopes, onselect: () => (dialog = { kind: 'scopes', bot }) },
+      { label: a.commands, onselect: () => (dialog = { kind: 'commands', bot }) },
+      {
+        label: a.rotate,
+        onselect: () => nav.confirm({ title: a.rotate, text: a.confirmRotate(bot.name), action: a.rotate, run }),
+      },
+      'line',
+      {
+        label: a.revoke,
+        danger: true,
+        onselect: () =>
+          confirmRevoke(a.revokeBot, a.confirmRevokeBot(bot.name), () => api.revokeBot(workspace, bot.id)),
+      },
+    ]
+  }
+
+  function revokeWebhook({ id, channel_name }: api.Webhook) {
+    confirmRevoke(a.revokeWebhook, a.confirmRevokeWebhook(channel_name), () => api.revokeWebhook(workspace, id))
+  }
+</script>
+
+<Section title={a.webhooks} hint={a.webhooksHint}>
+  {#snippet actions()}
+    <Button icon={Plus} onclick={() => (dialog = { kind: 'webhook' })}>{a.newWebhook}</Button>
+  {/snippet}
+  <List pager={webhooks} label={a.webhooks} icon={WebhookIcon} empty={a.noWebhooks}>
+    {#snippet row(webhook)}
+      <Summary
+        title="#{webhook.channel_name}"
+        details={[a.postsAs(webhook.name), webhook.locked && a.lockedShort, creation(webhook)]}
+      />
+      <Button
+        small
+        aria-label={a.revokeWebhookOf(webhook.name, webhook.channel_name)}
+        onclick={() => revokeWebhook(webhook)}
+      >
+        {a.revoke}
+      </Button>
+    {/snippet}
+  </List>
+</Section>
+
+<Section title={a.bots} hint={a.botsHint}>
+  {#snippet actions()}
+    <Button icon={Plus} disabled={scopes.length === 0} onclick={() => (dialog = { kind: 'bot' })}>{a.newBot}</Button>
+  {/snippet}
+  <CopyField {...baseUrl} />
+  <List pager={bots} label={a.bots} icon={BotIcon} empty={a.noBots}>
+    {#snippet row(bot)}
+      <Summary
+        title={bot.display_name || bot.name}
+        details={[
+          `@${bot.name}`,
+          bot.scopes.length === scopes.length ? a.allScopes : a.scopeCount(bot.scopes.length),
+          ...commandsOf(bot).map((c) => `/${c.name}`),
+          creation(bot),
+        ]}
+      >
+        {#if bot.inactive}<Tag text={t.deactivated} warn />{/if}
+      </Summary>
+      <Menu icon={Ellipsis} label={a.actionsFor(bot.display_name || bot.name)} align="end" items={actionsFor(bot)} />
+    {/snippet}
+  </List>
+</Section>
+
+{#if dialog?.kind === 'webhook'}
+  <NewWebhook {workspace} oncreated={showWebhook} {onclose} />
+{:else if dialog?.kind === 'bot'}
+  <NewBot {workspace} {scopes} oncreated={showTokens} {onclose} />
+{:else if dialog?.kind === 'scopes'}
+  <EditScopes {workspace} bot={dialog.bot} {scopes} onsaved={bots.load} {onclose} />
+{:else if dialog?.kind === 'commands'}
+  <Commands {workspace} bot={dialog.bot} commands={commandsOf(dialog.bot)} onchange={bots.load} {onclose} />
+{:else if revealed && !nav.overlay}
+  <Secrets {revealed} onclose={() => (revealed = undefined)} />
+{/if}

@@ -1,0 +1,109 @@
+<script lang="ts">
+  import { Ellipsis, UserPlus, Users } from 'lucide'
+  import Button from '../../../ui/Button.svelte'
+  import Field from '../../../ui/Field.svelte'
+  import Menu, { type MenuItem } from '../../../ui/Menu.svelte'
+  import Select from '../../../ui/Select.svelte'
+  import Tag from '../../../ui/Tag.svelte'
+  import { toast, toastOnError } from '../../../ui/toasts.svelte'
+  import Avatar from '../../Avatar.svelte'
+  import type { Workspace } from '../../model/types'
+  import { getNavigation } from '../../navigation.svelte'
+  import { roleOf } from '../../people/role'
+  import { t } from '../../t'
+  import Columns from '../Columns.svelte'
+  import List from '../List.svelte'
+  import { loaded, loadOnChange, Pager } from '../resource.svelte'
+  import Section from '../Section.svelte'
+  import { getMethods } from '../sign-in/api'
+  import { a } from '../strings'
+  import Summary from '../Summary.svelte'
+  import { listMembers, resetSecondFactor, setStatus, unlinkSso, type Member } from './api'
+  import EditRole from './EditRole.svelte'
+  import ResetPassword from './ResetPassword.svelte'
+
+  let { workspace }: { workspace: Workspace } = $props()
+  const nav = getNavigation()
+
+  const filter = $state({ q: '', role: '', status: '' })
+  const members = new Pager((after) => listMembers(workspace, filter, after))
+  loadOnChange(() => ({ ...filter }), members.first)
+  const methods = loaded(() => getMethods(workspace))
+
+  let dialog = $state.raw<{ kind: 'role' | 'password'; member: Member; name: string }>()
+  const onclose = () => (dialog = undefined)
+
+  const nameOf = (member: Member) => member.display_name || member.name
+
+  async function apply(request: Promise<unknown>, confirmation: string) {
+    await request
+    toast(confirmation)
+    void members.load()
+  }
+
+  function actionsFor(member: Member): (MenuItem | 'line')[] {
+    const { me } = workspace
+    const { id } = member
+    const name = nameOf(member)
+    const confirmed = (kind: keyof typeof a.memberActions, request: () => Promise<unknown>): MenuItem => {
+      const { label, text, done } = a.memberActions[kind]
+      const run = () => apply(request(), done(name))
+      return { label, onselect: () => nav.confirm({ title: label, text: text(name), action: label, run }) }
+    }
+
+    if (member.bot) return [{ label: a.manageIntegrations, onselect: () => nav.openAdmin('integrations') }]
+    if (member.admin && !me.owner && id !== me.id) return []
+    if (member.inactive) {
+      const onselect = () => toastOnError(apply(setStatus(workspace, id, 'restore'), a.restored(name)))
+      return [{ label: a.restore, onselect }]
+    }
+    const role = {
+      label: member.guest ? a.changeRoleOrChannels : a.changeRole,
+      onselect: () => (dialog = { kind: 'role', member, name }),
+    }
+    // Users manage their own credentials in their preferences.
+    if (id === me.id) return [role]
+    return [
+      role,
+      'line',
+      { label: a.resetPassword, onselect: () => (dialog = { kind: 'password', member, name }) },
+      ...(member.account?.second_factor ? [confirmed('resetFactor', () => resetSecondFactor(workspace, id))] : []),
+      ...(me.owner && methods.value?.sso ? [confirmed('unlinkSso', () => unlinkSso(workspace, id))] : []),
+      confirmed('signOut', () => setStatus(workspace, id, 'sign_out')),
+      'line',
+      { ...confirmed('deactivate', () => setStatus(workspace, id, 'deactivate')), danger: true },
+    ]
+  }
+</script>
+
+<Section hint={a.membersHint}>
+  {#snippet actions()}
+    <Button kind="primary" icon={UserPlus} onclick={() => (nav.dialog = 'invite')}>{t.invitePeople}</Button>
+  {/snippet}
+  <Columns>
+    <Field label={a.findMembers} type="search" placeholder={a.findMembersHint} bind:value={filter.q} />
+    <Select label={a.role} options={[['', a.all], ...Object.entries(t.roles)]} bind:value={filter.role} />
+    <Select label={t.status} options={[['', a.all], ...Object.entries(a.statuses)]} bind:value={filter.status} />
+  </Columns>
+  <List pager={members} label={a.pages.members} icon={Users} empty={a.noMembers} hint={a.changeFilters}>
+    {#snippet row(member)}
+      {const items = $derived(actionsFor(member))}
+      <Avatar user={workspace.user(member.id)} size={32} />
+      <Summary
+        title={nameOf(member)}
+        details={[`@${member.name}`, member.email, member.account?.second_factor && a.hasSecondFactor]}
+      >
+        <Tag text={t.roles[roleOf(member)]} />
+        {#if member.id === workspace.me.id}<Tag text={t.you} />{/if}
+        {#if member.inactive}<Tag text={t.deactivated} warn />{/if}
+      </Summary>
+      {#if items.length > 0}<Menu icon={Ellipsis} label={a.actionsFor(nameOf(member))} align="end" {items} />{/if}
+    {/snippet}
+  </List>
+</Section>
+
+{#if dialog?.kind === 'role'}
+  <EditRole {workspace} member={dialog.member} name={dialog.name} onsaved={members.load} {onclose} />
+{:else if dialog}
+  <ResetPassword {workspace} member={dialog.member} name={dialog.name} mail={!!methods.value?.mail} {onclose} />
+{/if}

@@ -1,0 +1,122 @@
+<script lang="ts">
+  import Button from '../../../ui/Button.svelte'
+  import CopyField from '../../../ui/CopyField.svelte'
+  import Field from '../../../ui/Field.svelte'
+  import Notice from '../../../ui/Notice.svelte'
+  import { toast } from '../../../ui/toasts.svelte'
+  import type { Problem, Workspace } from '../../model/types'
+  import { getNavigation } from '../../navigation.svelte'
+  import { t } from '../../t'
+  import { a } from '../strings'
+  import { removeProvider, setProvider, type Provider } from './api'
+
+  interface Props {
+    workspace: Workspace
+    settings: Provider
+    onchange: () => Promise<void>
+  }
+
+  /** The settings of the OpenID Connect provider. */
+  let { workspace, settings, onchange }: Props = $props()
+  const nav = getNavigation()
+
+  // The user can overwrite these values, and they reset when the settings reload.
+  let issuer = $derived(settings.issuer)
+  let clientId = $derived(settings.client_id)
+  let label = $derived(settings.label)
+  let domains = $derived(settings.join_domains?.join(', ') ?? '')
+  let secret = $state('')
+  let busy = $state(false)
+  let problem = $state.raw<Problem>()
+
+  const disabled = $derived(!workspace.me.owner)
+  const keepsSecret = $derived(settings.has_secret && issuer === settings.issuer && clientId === settings.client_id)
+  const fields = ['issuer', 'client_id', 'client_secret', 'label', 'join_domains']
+  const errorOf = (field: string) => (problem?.field === field ? problem.message : undefined)
+
+  async function save(event: SubmitEvent) {
+    event.preventDefault()
+    busy = true
+    problem = undefined
+    try {
+      await setProvider(workspace, {
+        issuer: issuer.trim(),
+        client_id: clientId.trim(),
+        client_secret: secret.trim() || undefined,
+        label: label.trim(),
+        join_domains: domains.match(/[^\s,;]+/g) ?? [],
+      })
+      secret = ''
+      await onchange()
+      toast(a.saved)
+    } catch (err) {
+      problem = err as Problem
+    } finally {
+      busy = false
+    }
+  }
+
+  function remove() {
+    const run = () => removeProvider(workspace).then(onchange)
+    nav.confirm({ title: a.removeProvider, text: a.confirmRemoveProvider, action: a.removeProvider, run })
+  }
+</script>
+
+<CopyField label={a.redirectUri} value={location.origin + settings.redirect_path} hint={a.redirectUriHint} />
+<form onsubmit={save}>
+  <Field
+    label={a.issuer}
+    inputmode="url"
+    placeholder="https://accounts.google.com"
+    required
+    {disabled}
+    error={errorOf('issuer')}
+    bind:value={issuer}
+  />
+  <Field label={a.clientId} required {disabled} error={errorOf('client_id')} bind:value={clientId} />
+  <Field
+    label={a.clientSecret}
+    type="password"
+    autocomplete="new-password"
+    hint={keepsSecret ? a.secretStored : a.secretOptional}
+    {disabled}
+    error={errorOf('client_secret')}
+    bind:value={secret}
+  />
+  <Field
+    label={a.providerName}
+    hint={a.providerNameHint}
+    maxlength={40}
+    {disabled}
+    error={errorOf('label')}
+    bind:value={label}
+  />
+  <Field
+    label={a.joinDomains}
+    hint={a.joinDomainsHint}
+    {disabled}
+    error={errorOf('join_domains')}
+    bind:value={domains}
+  />
+  {#if problem && !fields.includes(problem.field ?? '')}<Notice kind="bad">{problem.message}</Notice>{/if}
+  {#if !disabled}
+    <div>
+      <Button type="submit" kind="primary" {busy}>{busy ? a.checkingProvider : t.save}</Button>
+      {#if settings.configured}<Button kind="danger" onclick={remove}>{a.removeProvider}</Button>{/if}
+    </div>
+  {/if}
+</form>
+
+<style>
+  form {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr);
+    gap: var(--s4);
+  }
+
+  div {
+    display: flex;
+    flex-wrap: wrap;
+    gap: var(--s2);
+  }
+</style>
