@@ -1,10 +1,9 @@
 import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
-import axe from 'axe-core'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { defects } from './axe'
 import { openBrowser } from './user'
-import { screens, themes, widths, type Screen } from './screens'
+import { screens, widths, type Screen } from './screens'
 import { consoleScreens } from './screens.console'
 import { mockControlPlane } from './screens.control'
 import { serveDemo, type Demo } from './screens.demo'
@@ -68,18 +67,6 @@ async function show(screen: Screen, width: keyof typeof widths, inspect: (page: 
   }
 }
 
-/** Returns axe violations, one line per element. The second theme affects only the color checks. */
-async function findings(page: Page, theme: string): Promise<string[]> {
-  const rules = theme === themes[0] ? {} : { runOnly: ['color-contrast', 'link-in-text-block'] }
-  const { violations } = await page.evaluate(
-    (rules) => (window as unknown as { axe: typeof axe }).axe.run({ resultTypes: ['violations'], ...rules }),
-    rules,
-  )
-  return violations.flatMap((v) =>
-    v.nodes.map((node) => `${v.id}: ${node.target.join(' ')}: ${node.failureSummary ?? ''}`),
-  )
-}
-
 // The wide layout has the same content as the laptop layout, so it is used only for screenshots.
 const tried = (Object.keys(widths) as (keyof typeof widths)[]).filter((width) => shots || width !== 'wide')
 
@@ -89,14 +76,7 @@ for (const screen of [...screens, ...consoleScreens].filter(({ name }) => !only 
     `${screen.name}, %s`,
     async (width, { expect }) => {
       await show(screen, width, async (page) => {
-        await page.evaluate(axe.source)
-        for (const colorScheme of themes) {
-          await page.emulateMedia({ colorScheme })
-          if (shots) await page.screenshot({ path: join(shots, `${screen.name}-${width}-${colorScheme}.png`) })
-          expect.soft(await findings(page, colorScheme), `${colorScheme}: axe`).toEqual([])
-        }
-        const over = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
-        expect.soft(over, 'wider than the page').toBeLessThanOrEqual(0)
+        expect(await defects(page, `${screen.name}-${width}`)).toEqual([])
       })
     },
   )

@@ -35,6 +35,15 @@ describe('users', () => {
     expect(subscribed()).toEqual(['U1'])
   })
 
+  it('are shown as unknown until the server returns them', async () => {
+    const { ws } = await visit()
+    const view = await settled(display(() => ws.user('U9').label))
+    expect(view.value).toBe('Unknown user')
+    server.users.set('U9', { id: 'U9', name: 'zed', display_name: 'Zed', guest: true })
+    await settled(server.cut())
+    expect([view.value, ws.user('U9').guest]).toEqual(['Zed', true])
+  })
+
   it('are subscribed to within the limit of the server', async () => {
     const { ws } = await visit()
     await settled(display(() => Array.from({ length: 600 }, (_, i) => ws.user(`X${i}`).presence)))
