@@ -51,20 +51,25 @@ func parseArgs(query, contentType string, body []byte) (args, error) {
 	if err := a.addForm(query); err != nil {
 		return nil, err
 	}
-	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF")))
+	body = trimBody(body)
 	mediaType, params, _ := mime.ParseMediaType(contentType) // without a valid type, the body decides
 	var err error
 	switch {
 	case len(body) == 0:
 	case mediaType == "multipart/form-data":
 		err = a.addMultipart(body, params["boundary"])
-	case body[0] == '{', mediaType == "application/json" && !bytes.HasPrefix(body, []byte("payload=")):
+	case isJSONObject(body), mediaType == "application/json" && !bytes.HasPrefix(body, []byte("payload=")):
 		err = a.addJSON(body) // curl -d labels JSON as a form
 	default:
 		err = a.addForm(string(body))
 	}
 	return a, err
 }
+
+// trimBody removes surrounding white space, and the byte order mark that PowerShell adds.
+func trimBody(body []byte) []byte { return bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF"))) }
+
+func isJSONObject(body []byte) bool { return bytes.HasPrefix(trimBody(body), []byte("{")) }
 
 // addForm adds the fields of a URL-encoded form. Unlike url.ParseQuery, it accepts the unescaped
 // semicolons and percent signs that curl -d sends.

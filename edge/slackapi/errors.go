@@ -33,18 +33,19 @@ func rename(err error, kind problem.Kind, name string) error {
 
 // failure is the response to a failed request.
 type failure struct {
-	*apiError
-	status     int // 200 unless the client should retry
-	retryAfter int // seconds
+	apiError
+	status     int   // 200 unless the client should retry
+	retryAfter int   // seconds
+	cause      error // for the log
 }
 
 // failureOf converts an error to Slack's form. SDKs retry on a status other than 200, so only
 // errors after which nothing has been applied have one.
-func failureOf(err error) failure {
+func failureOf(err error) *failure {
 	if e, ok := errors.AsType[*apiError](err); ok {
-		return failure{apiError: e, status: http.StatusOK}
+		return &failure{apiError: *e, status: http.StatusOK}
 	}
-	f := failure{apiError: &apiError{detail: problem.Show(err)}, status: http.StatusOK}
+	f := &failure{apiError: apiError{detail: problem.Show(err)}, status: http.StatusOK, cause: err}
 	switch problem.KindOf(err) {
 	case problem.Invalid:
 		f.name = "invalid_arguments"

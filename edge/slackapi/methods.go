@@ -34,9 +34,28 @@ type request struct {
 }
 
 func (a *Adapter) methodTable() map[string]method {
+	const token = cellapi.BotToken
 	table := map[string]method{
-		"api.test":  {handle: apiTest},
-		"auth.test": {cellapi.BotToken, "", authTest},
+		"api.test":                     {handle: apiTest},
+		"auth.test":                    {token, "", authTest},
+		"bots.info":                    {token, "users:read", botsInfo},
+		"chat.delete":                  {token, "chat:write", chatDelete},
+		"chat.postMessage":             {token, "chat:write", chatPostMessage},
+		"chat.update":                  {token, "chat:write", chatUpdate},
+		"conversations.history":        {token, "", conversationsHistory},
+		"conversations.info":           {token, "", conversationsInfo},
+		"conversations.join":           {token, "channels:join", conversationsJoin},
+		"conversations.list":           {token, "", conversationsList},
+		"conversations.members":        {token, "", conversationsMembers},
+		"conversations.open":           {token, "", conversationsOpen},
+		"conversations.replies":        {token, "", conversationsReplies},
+		"conversations.setTopic":       {token, "", conversationsSetTopic},
+		"files.completeUploadExternal": {token, "files:write", filesCompleteUpload},
+		"files.getUploadURLExternal":   {token, "files:write", filesGetUploadURL},
+		"reactions.add":                {token, "reactions:write", reactionsAdd},
+		"reactions.remove":             {token, "reactions:write", reactionsRemove},
+		"users.info":                   {token, "users:read", usersInfo},
+		"users.list":                   {token, "users:read", usersList},
 	}
 	maps.Copy(table, a.sockets.methods())
 	return table
@@ -90,34 +109,36 @@ func tokenOf(r *http.Request, arguments args) string {
 
 // writeResponse writes the result of a Web API method, and records it in the metrics.
 func (a *Adapter) writeResponse(w http.ResponseWriter, name string, start time.Time, out object, err error) {
-	status, response := http.StatusOK, object{"ok": err == nil}
-	maps.Copy(response, out)
-	if f := a.observe(w, name, start, err); err != nil {
-		maps.Copy(response, f.fields)
-		status, response["error"] = f.status, f.name
-		response["response_metadata"] = object{"messages": []string{"[ERROR] " + f.detail}}
+	status, response := http.StatusOK, object{"ok": true}
+	var f *failure
+	if err != nil {
+		f = failureOf(err)
+		status, out = f.status, f.fields
+		response = object{"ok": false, "error": f.name, "response_metadata": object{"messages": []string{"[ERROR] " + f.detail}}}
 	}
+	maps.Copy(response, out)
+	a.observe(w, name, start, f)
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(response) // fails only if the client has disconnected
 }
 
-// observe records a finished request. If it failed, observe sets Retry-After as necessary and returns
-// the failure.
-func (a *Adapter) observe(w http.ResponseWriter, name string, start time.Time, err error) failure {
+// observe records a finished request, and sets Retry-After if the client should retry. f is nil after
+// a success.
+func (a *Adapter) observe(w http.ResponseWriter, name string, start time.Time, f *failure) {
 	a.metrics.duration.WithLabelValues(name).Observe(time.Since(start).Seconds())
-	if err == nil {
+	if f == nil {
 		a.metrics.requests.WithLabelValues(name, "ok").Inc()
-		return failure{}
+		return
 	}
-	f := failureOf(err)
 	a.metrics.requests.WithLabelValues(name, f.name).Inc()
-	a.log.Debug("Slack API request failed", "method", name, "err", err)
+	if f.name == "internal_error" {
+		a.log.Error("Slack API request failed", "method", name, "err", f.cause)
+	}
 	if f.retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(f.retryAfter))
 	}
-	return f
 }
 
 // apiTest returns its arguments, and fails with the error that they name.

@@ -55,5 +55,9 @@ func New(edge Edge, registerer prometheus.Registerer, log *slog.Logger) *Adapter
 // Route registers the adapter's endpoints.
 func (a *Adapter) Route(mux *http.ServeMux) {
 	mux.HandleFunc(chat.SlackAPIPath+"{method...}", a.serveMethod)
+	mux.HandleFunc("POST "+uploadPath+"{token}", a.serveUpload)
+	mux.HandleFunc("PUT "+uploadPath+"{token}", a.serveUpload)
+	mux.HandleFunc("GET "+downloadPath+"{id}/{name...}", a.serveDownload)
+	mux.HandleFunc(chat.WebhookPath+"{token...}", a.serveWebhook)
 	a.sockets.route(mux)
 }

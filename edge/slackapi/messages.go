@@ -1,0 +1,204 @@
+package slackapi
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"parley/internal/mrkdwn"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+// typedNamesMax limits the typed @names that one conversion resolves.
+const typedNamesMax = 5 * chat.UserIDsMax
+
+// references holds what Slack's form of some messages needs in addition to the messages.
+type references struct {
+	authors map[topology.UserID]chat.User
+	names   map[string]topology.UserID // users by name and by folded name
+	roots   map[topology.MessageID]chat.Message
+}
+
+// slackMessages converts messages of one channel to Slack's form, without the channel member. It
+// looks up their authors, typed @names and thread roots, except for the roots among the messages.
+func (b *bot) slackMessages(ctx context.Context, messages ...chat.Message) ([]object, error) {
+	var refs references
+	var err error
+	if refs.authors, err = b.authorsOf(ctx, messages); err != nil {
+		return nil, err
+	}
+	if refs.names, err = b.typedNamesIn(ctx, messages); err != nil {
+		return nil, err
+	}
+	if refs.roots, err = b.rootsOf(ctx, messages); err != nil {
+		return nil, err
+	}
+	out := make([]object, len(messages))
+	for i, m := range messages {
+		out[i] = b.slackMessage(m, refs)
+	}
+	return out, nil
+}
+
+func (b *bot) self() chat.User { return chat.User{ID: b.User, Name: b.Name, Bot: true} }
+
+func (b *bot) authorsOf(ctx context.Context, messages []chat.Message) (map[topology.UserID]chat.User, error) {
+	wanted := map[topology.UserID]bool{}
+	for _, m := range messages {
+		if m.UserID != b.User && m.UserID != "" {
+			wanted[m.UserID] = true
+		}
+	}
+	out := map[topology.UserID]chat.User{b.User: b.self()}
+	for part := range slices.Chunk(slices.Collect(maps.Keys(wanted)), chat.UserIDsMax) {
+		users, err := b.client.UsersByID(ctx, part...)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range users {
+			out[u.ID] = u
+		}
+	}
+	return out, nil
+}
+
+func (b *bot) typedNamesIn(ctx context.Context, messages []chat.Message) (map[string]topology.UserID, error) {
+	const namesPerRequest = 25 // 80 characters of up to 12 escaped bytes each must fit in the request line
+	var wanted []string
+	for _, m := range messages {
+		if m.Rich != nil {
+			continue
+		}
+		for s := range markup.Spans(m.Text) {
+			wanted = append(wanted, s.Names[:min(len(s.Names), typedNamesMax-len(wanted))]...)
+		}
+	}
+	slices.Sort(wanted)
+	out := map[string]topology.UserID{}
+	for part := range slices.Chunk(slices.Compact(wanted), namesPerRequest) {
+		users, err := b.client.UsersByName(ctx, part...)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range users {
+			if folded := markup.Fold(u.Name); out[folded] == "" {
+				out[folded] = u.ID
+			}
+			out[u.Name] = u.ID
+		}
+	}
+	return out, nil
+}
+
+func (b *bot) rootsOf(ctx context.Context, messages []chat.Message) (map[topology.MessageID]chat.Message, error) {
+	out := map[topology.MessageID]chat.Message{}
+	for _, m := range messages {
+		out[m.MessageID] = m
+	}
+	for _, m := range messages {
+		id := rootOf(m)
+		if _, known := out[id]; known || id == "" {
+			continue
+		}
+		root, err := b.client.Message(ctx, m.ChannelID, id)
+		if err != nil && !problem.Is(err, problem.NotFound) { // the root may have expired
+			return nil, err
+		}
+		out[id] = root
+	}
+	return out, nil
+}
+
+func (r references) userID(name string) string {
+	if id, ok := r.names[name]; ok {
+		return string(id)
+	}
+	return string(r.names[markup.Fold(name)])
+}
+
+func (b *bot) slackMessage(m chat.Message, refs references) object {
+	team := teamID(b.Workspace.ID)
+	out := object{"type": "message", "ts": formatTS(m.TS), "user": m.UserID, "team": team}
+	if author := refs.authors[m.UserID]; author.Bot {
+		out["bot_id"], out["app_id"], out["bot_profile"] = botID(author.ID), appID(author.ID), slackBot(author, team)
+	}
+	addContent(out, m, refs)
+	addThread(out, m, refs.roots[rootOf(m)])
+	if m.EditedTS != nil {
+		out["edited"] = object{"user": m.UserID, "ts": formatTS(*m.EditedTS)}
+	}
+	for _, r := range m.Reactions {
+		reactions, _ := out["reactions"].([]object)
+		out["reactions"] = append(reactions, object{"name": r.Name, "count": r.Count, "users": r.UserIDs})
+	}
+	for _, f := range m.Files {
+		files, _ := out["files"].([]object)
+		out["files"] = append(files, b.slackFile(f, m.UserID, m.TS))
+	}
+	if m.Deleted {
+		out["subtype"], out["hidden"], out["text"] = "tombstone", true, "This message was deleted."
+	}
+	return out
+}
+
+func addContent(out object, m chat.Message, refs references) {
+	rich := m.Rich
+	if rich == nil {
+		out["text"] = mrkdwn.FromText(m.Text, refs.userID)
+		return
+	}
+	out["text"] = rich.Text
+	if len(rich.Blocks) > 0 {
+		out["blocks"] = rich.Blocks
+	}
+	if len(rich.Attachments) > 0 {
+		out["attachments"] = rich.Attachments
+	}
+	if rich.Username != "" {
+		out["username"] = rich.Username
+	}
+	if rich.IconEmoji != "" {
+		out["icons"] = object{"emoji": ":" + strings.Trim(rich.IconEmoji, ":") + ":"}
+	} else if rich.IconURL != "" {
+		out["icons"] = object{"image_48": rich.IconURL}
+	}
+}
+
+// addThread adds a message's thread fields. root is zero unless the message is a reply.
+func addThread(out object, m, root chat.Message) {
+	if root.TS != 0 {
+		out["thread_ts"], out["parent_user_id"] = formatTS(root.TS), root.UserID
+	}
+	if m.Broadcast || m.BroadcastOf != nil {
+		out["subtype"] = "thread_broadcast"
+	}
+	if hasReplies(m) {
+		out["thread_ts"], out["reply_count"] = formatTS(m.TS), m.ReplyCount-m.DeletedReplyCount
+		if m.LastReplyTS != nil {
+			out["latest_reply"] = formatTS(*m.LastReplyTS)
+		}
+	}
+}
+
+func hasReplies(m chat.Message) bool { return m.ReplyCount > m.DeletedReplyCount }
+
+// slackFile converts a file to Slack's form. Its URLs need the bot's token.
+func (b *bot) slackFile(f chat.File, owner topology.UserID, ts chat.Timestamp) object {
+	address := b.baseURL + downloadPath + string(f.ID) + "/" + url.PathEscape(f.Name)
+	mediaType, _, _ := strings.Cut(f.Type, ";")
+	out := object{
+		"id": f.ID, "name": f.Name, "title": f.Name, "mimetype": mediaType, "size": f.Size, "user": owner, "mode": "hosted",
+		"filetype": strings.ToLower(strings.TrimPrefix(path.Ext(f.Name), ".")), "created": ts.Time().Unix(), "timestamp": ts.Time().Unix(),
+		"url_private": address, "url_private_download": address, "is_external": false,
+	}
+	if f.Width > 0 {
+		out["original_w"], out["original_h"] = f.Width, f.Height
+	}
+	return out
+}
