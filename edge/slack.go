@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"parley/client"
 	"parley/edge/slackapi"
 	"parley/internal/problem"
@@ -23,9 +25,11 @@ const (
 	botClaimsTTL = 365 * 24 * time.Hour
 )
 
-func (e *Edge) routeSlack(mux *http.ServeMux) {
+func (e *Edge) routeSlack(mux *http.ServeMux) { e.newSlackAdapter(e.metrics.registerer).Route(mux) }
+
+func (e *Edge) newSlackAdapter(registerer prometheus.Registerer) *slackapi.Adapter {
 	s := &slackEdge{edge: e, limiter: newRateLimiter[string](botRequestsPerS, botRequestsBurst)}
-	slackapi.New(s, e.metrics.registerer, e.log).Route(mux)
+	return slackapi.New(s, registerer, e.log)
 }
 
 // slackEdge implements slackapi.Edge.
@@ -33,6 +37,9 @@ type slackEdge struct {
 	edge    *Edge
 	limiter *rateLimiter[string] // by hash of the secret, so that a wrong secret cannot use up a bot's limit
 }
+
+// ID implements slackapi.Edge.
+func (s *slackEdge) ID() topology.EdgeID { return s.edge.cfg.ID }
 
 // Authenticate implements slackapi.Edge.
 func (s *slackEdge) Authenticate(r *http.Request, c cellapi.BotCredential) (cellapi.BotIdentity, error) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"parley/client"
 	"parley/internal/ids"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"

@@ -1,10 +1,10 @@
 package slackapi
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
+	"parley/internal/mrkdwn"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -55,12 +55,8 @@ func channelScope(ch chat.Channel, action string) string {
 	}
 }
 
-const microsPerSecond = 1_000_000
-
 // formatTS returns a timestamp in Slack's form, which identifies a message within its channel.
-func formatTS(t chat.Timestamp) string {
-	return fmt.Sprintf("%010d.%06d", t/microsPerSecond, t%microsPerSecond)
-}
+func formatTS(t chat.Timestamp) string { return mrkdwn.FormatTS(t) }
 
 // parseTS parses seconds with an optional fraction, without the rounding errors of a float. It
 // ignores digits after the sixth decimal.

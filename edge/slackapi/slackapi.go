@@ -21,6 +21,8 @@ import (
 
 // Edge is the edge that the adapter runs in.
 type Edge interface {
+	// ID returns the edge's ID.
+	ID() topology.EdgeID
 	// Authenticate asks the workspace's cell about a credential, without caching. It applies the rate
 	// limit of the bot or webhook, and counts a refusal against the address of r.
 	Authenticate(r *http.Request, c cellapi.BotCredential) (cellapi.BotIdentity, error)

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
 )
