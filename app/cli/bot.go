@@ -1,5 +1,197 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
 
-func botCommands() []*cobra.Command { return nil }
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+func botCommands() []*cobra.Command {
+	return []*cobra.Command{
+		group("bot", "Manage bots that use the Slack-compatible API", botCreate(), botList(), botScopes(), botRotate(), botRevoke(), botSlashCommands()),
+		group("webhook", "Manage Slack-compatible incoming webhooks", webhookCreate(), webhookList(), webhookRevoke()),
+	}
+}
+
+func botCreate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create NAME", Short: "Create a bot and print its tokens", Args: exactArgs("NAME"),
+		Long: "Create a bot and print its tokens, which cannot be shown again.\n\n" +
+			"The bot token (xoxb-) calls the Web API, and the app token (xapp-) opens Socket Mode connections.\n" +
+			"A bot has every scope unless you pass --scope. Members can add it to their channels.",
+		Example: "  parley bot create deploybot --workspace acme --channel general --command deploy\n" +
+			"  parley bot create grafana --workspace acme --scope chat:write,chat:write.public,files:write -o json",
+	}
+	var r chat.CreateBotRequest
+	workspace := addWorkspaceFlag(cmd)
+	cmd.Flags().StringVar(&r.DisplayName, "display-name", "", "name shown with the bot's messages")
+	cmd.Flags().StringSliceVar(&r.Scopes, "scope", nil, "scope to grant; repeat or separate with commas (default: all)")
+	channels := cmd.Flags().StringSlice("channel", nil, "name or ID of a channel to add the bot to; repeatable")
+	commands := cmd.Flags().StringSlice("command", nil, "slash command that the bot handles; repeatable")
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+		ctx := cmd.Context()
+		if _, err := asJSON(cmd); err != nil { // before the tokens exist
+			return err
+		}
+		r.Name = args[0]
+		for _, name := range *channels {
+			ch, err := findChannel(ctx, c, name)
+			if err != nil {
+				return fmt.Errorf("channel %s: %w", name, err)
+			}
+			r.ChannelIDs = append(r.ChannelIDs, ch.ID)
+		}
+		bot, err := c.CreateBot(ctx, r)
+		if err != nil {
+			return err
+		}
+		if err := showTokens(cmd, c, bot); err != nil {
+			return err
+		}
+		for _, name := range *commands {
+			if _, err := c.PutCommand(ctx, name, chat.PutCommandRequest{BotUserID: bot.ID}); err != nil {
+				return fmt.Errorf("the bot was created, but its command %s was not (retry with \"bot command add\"): %w", name, err)
+			}
+		}
+		return nil
+	})
+	return cmd
+}
+
+func showTokens(cmd *cobra.Command, c *client.Client, bot chat.BotTokens) error {
+	t := table{head: []string{"SETTING", "VALUE"}}
+	t.add("SLACK_API_URL", c.SlackAPIURL())
+	t.add("SLACK_BOT_TOKEN", bot.Token)
+	t.add("SLACK_APP_TOKEN", bot.AppToken)
+	fmt.Fprintf(cmd.ErrOrStderr(), "store the tokens of @%s now; they cannot be shown again\n", bot.Name)
+	return showJSON(cmd, struct {
+		chat.BotTokens
+		APIURL string `json:"api_url"`
+	}{bot, c.SlackAPIURL()}, t)
+}
+
+func botList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List a workspace's bots", Args: exactArgs(), Example: "  parley bot list --workspace acme"}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		bots, err := c.Bots(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return showJSON(cmd, chat.BotList{Bots: bots, Scopes: chat.BotScopes()}, botTable(bots...))
+	})
+	return cmd
+}
+
+func botTable(bots ...chat.Bot) table {
+	t := table{head: []string{"NAME", "ID", "STATUS", "CREATED", "SCOPES"}}
+	for _, b := range bots {
+		status, scopes := "active", strings.Join(b.Scopes, ",")
+		if b.Inactive {
+			status = "deactivated"
+		}
+		if slices.Equal(b.Scopes, chat.BotScopes()) {
+			scopes = "all"
+		}
+		t.add(b.Name, string(b.ID), status, formatTime(int64(b.CreatedTS)), orDash(scopes))
+	}
+	return t
+}
+
+// withBot is like withAdminClient for a command whose first argument names a bot.
+func withBot(cmd *cobra.Command, do func(cmd *cobra.Command, c *client.Client, bot chat.Bot, args []string) error) {
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
+		bot, err := findBot(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		return do(cmd, c, bot, args[1:])
+	})
+}
+
+func findBot(ctx context.Context, c *client.Client, name string) (chat.Bot, error) {
+	bots, err := c.Bots(ctx)
+	if err != nil {
+		return chat.Bot{}, err
+	}
+	for _, b := range bots {
+		if string(b.ID) == name || strings.EqualFold(b.Name, strings.TrimPrefix(name, "@")) {
+			return b, nil
+		}
+	}
+	return chat.Bot{}, problem.New(problem.NotFound, "the workspace has no bot %q; \"bot list\" shows its bots", name)
+}
+
+func botScopes() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "scopes BOT", Short: "Show or change a bot's scopes", Args: exactArgs("BOT"),
+		Example: "  parley bot scopes deploybot --workspace acme --remove files:read,files:write\n" +
+			"  parley bot scopes grafana --workspace acme --set chat:write",
+	}
+	set := cmd.Flags().StringSlice("set", nil, "replace the scopes; all selects every scope")
+	add := cmd.Flags().StringSlice("add", nil, "scopes to add")
+	remove := cmd.Flags().StringSlice("remove", nil, "scopes to remove")
+	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) (err error) {
+		scopes := bot.Scopes
+		if slices.Equal(*set, []string{"all"}) {
+			scopes = chat.BotScopes()
+		} else if len(*set) > 0 {
+			scopes = *set
+		}
+		scopes = slices.Concat(scopes, *add)
+		for _, scope := range *remove {
+			if !slices.Contains(chat.BotScopes(), scope) {
+				return usage("unknown scope %q; the scopes are %s", scope, strings.Join(chat.BotScopes(), ", "))
+			}
+			scopes = slices.DeleteFunc(scopes, func(s string) bool { return s == scope })
+		}
+		if !slices.Equal(scopes, bot.Scopes) {
+			if bot, err = c.SetBotScopes(cmd.Context(), bot.ID, scopes); err != nil {
+				return err
+			}
+		}
+		return showJSON(cmd, bot, botTable(bot))
+	})
+	return cmd
+}
+
+func botRotate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rotate BOT", Short: "Replace a bot's tokens; the old ones stop working immediately", Args: exactArgs("BOT"),
+		Example: "  parley bot rotate deploybot --workspace acme -o json",
+	}
+	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) error {
+		if _, err := asJSON(cmd); err != nil { // before the old tokens end
+			return err
+		}
+		tokens, err := c.RotateBotTokens(cmd.Context(), bot.ID)
+		if err != nil {
+			return err
+		}
+		return showTokens(cmd, c, tokens)
+	})
+	return cmd
+}
+
+func botRevoke() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "revoke BOT", Short: "Revoke a bot's tokens and webhooks, and close its sockets", Args: exactArgs("BOT"),
+		Long:    "Revoke a bot's tokens and webhooks, close its sockets and deactivate its user. Its messages remain.\nCreating a bot with the same name restores the user, with its channels and new tokens.",
+		Example: "  parley bot revoke deploybot --workspace acme",
+	}
+	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) error {
+		if err := c.RevokeBot(cmd.Context(), bot.ID); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "revoked @%s\n", bot.Name)
+		bot.Inactive = true
+		return showJSON(cmd, bot)
+	})
+	return cmd
+}

@@ -1,5 +1,148 @@
-// Package bots is a placeholder.
+// Package bots manages a workspace's bots and incoming webhooks, and verifies their credentials for
+// the edge's Slack adapter.
+//
+// Creating either takes three steps: find or create the user, add it to its channels, and store the
+// credential. The first two are idempotent, so a request that a move interrupts can be repeated.
 package bots
 
-// Service is a placeholder.
-type Service struct{}
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
+)
+
+// Roster adds users to channels; see package roster.
+type Roster interface {
+	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
+}
+
+// Service manages bots and webhooks. The caller must have checked that the request is an admin's.
+type Service struct {
+	directory *directory.Cache
+	roster    Roster
+}
+
+// New returns a Service.
+func New(d *directory.Cache, r Roster) *Service { return &Service{directory: d, roster: r} }
+
+// Create creates a bot. It reuses the user of a revoked bot or a webhook with the same name.
+func (s *Service) Create(ctx context.Context, p topology.Place, by topology.UserID, r chat.CreateBotRequest) (chat.BotTokens, error) {
+	scopes := chat.BotScopes()
+	var err error
+	if len(r.Scopes) > 0 {
+		if scopes, err = normalizeScopes(r.Scopes); err != nil {
+			return chat.BotTokens{}, err
+		}
+	}
+	id, hasTokens, err := s.ensureUser(ctx, p, chat.NewUser{Name: r.Name, DisplayName: r.DisplayName}, r.ChannelIDs)
+	if err != nil {
+		return chat.BotTokens{}, err
+	}
+	if hasTokens {
+		return chat.BotTokens{}, directory.ErrBotExists()
+	}
+	if err := s.join(ctx, p, id, by, r.ChannelIDs); err != nil {
+		return chat.BotTokens{}, err
+	}
+	return issueTokens(p, id, func(h directory.BotHashes) (directory.Bot, error) {
+		return s.directory.CreateBot(ctx, p, id, by, scopes, h)
+	})
+}
+
+// ensureUser validates a bot user and the channels that it will join, and then finds or creates it.
+func (s *Service) ensureUser(ctx context.Context, p topology.Place, u chat.NewUser, channels []topology.ChannelID) (id topology.UserID, hasTokens bool, err error) {
+	u.Name = strings.TrimPrefix(u.Name, "@")
+	if err := u.Check(); err != nil {
+		return "", false, err
+	}
+	for _, ch := range channels {
+		row, err := directory.Readable(ctx, s.directory, p, "", true, ch)
+		if err != nil {
+			return "", false, err
+		}
+		if row.Archived {
+			return "", false, problem.New(problem.Conflict, "#%s is archived; unarchive it or choose another channel", row.Name)
+		}
+	}
+	return s.directory.EnsureBotUser(ctx, p, u.Name, u.DisplayName)
+}
+
+func (s *Service) join(ctx context.Context, p topology.Place, id, by topology.UserID, channels []topology.ChannelID) error {
+	for _, ch := range channels {
+		if _, err := s.roster.Add(ctx, p, ch, []topology.UserID{id}, by); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// normalizeScopes validates and sorts scopes. It accepts connections:write, which a Slack app's
+// manifest lists for Socket Mode, but every app token allows that.
+func normalizeScopes(in []string) ([]string, error) {
+	supported := chat.BotScopes()
+	scopes := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(in))), func(s string) bool { return s == "connections:write" })
+	for _, scope := range scopes {
+		if !slices.Contains(supported, scope) {
+			return nil, problem.Field("scopes", "%.60q is not supported; use %s", scope, strings.Join(supported, ", "))
+		}
+	}
+	return scopes, nil
+}
+
+// issueTokens generates a bot's tokens, and calls store with their hashes.
+func issueTokens(p topology.Place, id topology.UserID, store func(directory.BotHashes) (directory.Bot, error)) (chat.BotTokens, error) {
+	token, appToken := newCredential(cellapi.BotToken, p, string(id)), newCredential(cellapi.AppToken, p, string(id))
+	bot, err := store(directory.BotHashes{Token: token.Hash(), AppToken: appToken.Hash()})
+	if err != nil {
+		return chat.BotTokens{}, err
+	}
+	return chat.BotTokens{Bot: describeBot(bot), Token: token.Token(), AppToken: appToken.Token()}, nil
+}
+
+func newCredential(kind cellapi.BotCredentialKind, p topology.Place, id string) cellapi.BotCredential {
+	return cellapi.BotCredential{Kind: kind, Workspace: p.Workspace, ID: id, Secret: rand.Text()}
+}
+
+// List returns the bots that are not revoked.
+func (s *Service) List(ctx context.Context, p topology.Place) (chat.BotList, error) {
+	rows, err := s.directory.Bots(ctx, p)
+	out := chat.BotList{Bots: make([]chat.Bot, len(rows)), Scopes: chat.BotScopes()}
+	for i, row := range rows {
+		out.Bots[i] = describeBot(row)
+	}
+	return out, err
+}
+
+// SetScopes replaces a bot's scopes. Its open sockets close, so that it reconnects with the new ones.
+func (s *Service) SetScopes(ctx context.Context, p topology.Place, id topology.UserID, scopes []string) (chat.Bot, error) {
+	scopes, err := normalizeScopes(scopes)
+	if err != nil {
+		return chat.Bot{}, err
+	}
+	bot, err := s.directory.SetBotScopes(ctx, p, id, scopes)
+	return describeBot(bot), err
+}
+
+// Rotate replaces a bot's tokens and closes its sockets.
+func (s *Service) Rotate(ctx context.Context, p topology.Place, id topology.UserID) (chat.BotTokens, error) {
+	return issueTokens(p, id, func(h directory.BotHashes) (directory.Bot, error) { return s.directory.RotateBot(ctx, p, id, h) })
+}
+
+// Revoke revokes a bot's tokens and webhooks, closes its sockets and deactivates its user.
+func (s *Service) Revoke(ctx context.Context, p topology.Place, id topology.UserID) error {
+	return s.directory.RevokeBot(ctx, p, id)
+}
+
+func describeBot(b directory.Bot) chat.Bot {
+	return chat.Bot{
+		ID: b.ID, Name: b.Name, DisplayName: b.DisplayName, Scopes: append([]string{}, b.Scopes...), Inactive: b.Inactive,
+		CreatedBy: b.CreatedBy, CreatedTS: chat.Timestamp(b.Created),
+	}
+}

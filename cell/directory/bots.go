@@ -1,3 +1,277 @@
 package directory
 
-func botTables() []table { return nil }
+import (
+	"context"
+	"strings"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+func botTables() []table {
+	return []table{{name: "webhooks", key: "id", ofChannel: true}, {name: "bots", key: "id"}}
+}
+
+// BotUser holds the fields of a bot's or webhook's user, read together with its credential.
+type BotUser struct {
+	ID                topology.UserID
+	Name, DisplayName string
+	Inactive          bool
+	SignedOut         int64 // µs; claims issued up to this time are revoked
+}
+
+// BotHashes holds the hashes of a bot's tokens.
+type BotHashes struct{ Token, AppToken string }
+
+// Bot is a bot user that has tokens.
+type Bot struct {
+	BotUser
+	Scopes    []string
+	Hashes    BotHashes
+	CreatedBy topology.UserID
+	Created   int64 // µs
+	Revoked   int64 // µs, or 0
+}
+
+const (
+	botUserColumns = `u.id, u.name, u.display_name, u.inactive, u.signed_out`
+	selectBots     = `SELECT ` + botUserColumns + `, b.scopes, b.token_hash, b.app_hash, b.created_by, b.created, b.revoked
+		FROM bots b JOIN users u ON u.workspace = b.workspace AND u.generation = b.generation AND u.id = b.id
+		WHERE b.workspace = $1 AND b.generation = $2`
+)
+
+func scanBot(s scanner) (b Bot, err error) {
+	var scopes string
+	err = s.Scan(&b.ID, &b.Name, &b.DisplayName, &b.Inactive, &b.SignedOut,
+		&scopes, &b.Hashes.Token, &b.Hashes.AppToken, &b.CreatedBy, &b.Created, &b.Revoked)
+	b.Scopes = strings.Fields(scopes)
+	return b, err
+}
+
+func errNoBot() error { return problem.New(problem.NotFound, "no such bot") }
+
+// Bots returns the bots that are not revoked, sorted by name.
+func (d *Directory) Bots(ctx context.Context, p topology.Place) ([]Bot, error) {
+	return queryAll(ctx, d, scanBot, selectBots+` AND b.revoked = 0 ORDER BY u.name`, p.Workspace, p.Generation)
+}
+
+// Bot returns a bot, which may be revoked, or NotFound. It is never served from a cache.
+func (d *Directory) Bot(ctx context.Context, p topology.Place, id topology.UserID) (bot Bot, err error) {
+	err = d.call(ctx, func(ctx context.Context) (err error) {
+		bot, err = loadBot(ctx, d.queries, p, id)
+		return err
+	})
+	return bot, err
+}
+
+func loadBot(ctx context.Context, db querier, p topology.Place, id topology.UserID) (Bot, error) {
+	if !storable(string(id)) {
+		return Bot{}, errNoBot()
+	}
+	rows, err := queryRows(ctx, db, scanBot, selectBots+` AND b.id = $3`, p.Workspace, p.Generation, id)
+	if err != nil {
+		return Bot{}, err
+	}
+	if len(rows) == 0 {
+		return Bot{}, errNoBot()
+	}
+	return rows[0], nil
+}
+
+// EnsureBotUser returns the bot user with this name, in any letter case. It creates the user if the
+// name is free, and restores the user of a revoked bot. hasTokens reports whether it is a Bot that is
+// not revoked.
+func (d *Directory) EnsureBotUser(ctx context.Context, p topology.Place, name, displayName string) (id topology.UserID, hasTokens bool, err error) {
+	if err := validateKey("name", name); err != nil {
+		return "", false, err
+	}
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		users, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users
+			WHERE workspace = $1 AND generation = $2 AND folded = $3 AND bot = 1 ORDER BY id LIMIT 1`, p.Workspace, p.Generation, markup.Fold(name))
+		if err != nil {
+			return err
+		}
+		if len(users) == 0 {
+			u, err := d.createUser(ctx, tx, p, newUser{User: User{Name: name, DisplayName: displayName, Bot: true}})
+			id, hasTokens = u.ID, false
+			return err
+		}
+		id = users[0].ID
+		hasTokens, err = reuseBotUser(ctx, tx, p, users[0])
+		return err
+	})
+	return id, hasTokens, err
+}
+
+func reuseBotUser(ctx context.Context, tx *txn, p topology.Place, u User) (hasTokens bool, err error) {
+	bot, err := loadBot(ctx, tx, p, u.ID)
+	switch {
+	case err != nil && !problem.Is(err, problem.NotFound):
+		return false, err
+	case !u.Inactive:
+		return err == nil && bot.Revoked == 0, nil
+	case bot.Revoked == 0:
+		return false, problem.New(problem.Conflict, "the bot user %q is deactivated; restore it or choose another name", u.Name)
+	default:
+		return false, signOutBot(ctx, tx, p, u.ID, false)
+	}
+}
+
+// signOutBot revokes the claims of a bot's user, which closes its sockets, and sets its status.
+func signOutBot(ctx context.Context, tx *txn, p topology.Place, id topology.UserID, inactive bool) error {
+	entry, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return err
+	}
+	// A bot's claims are issued at signed_out + 1, so the value must rise even if the clock does not.
+	_, err = tx.ExecContext(ctx, `UPDATE users SET entry = $4, inactive = $5, signed_out = CASE WHEN signed_out < $6 THEN $6 ELSE signed_out + 1 END
+		WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id, clampInt64(entry), boolToInt(inactive), tx.now().UnixMicro())
+	return err
+}
+
+// ErrBotExists returns the error for creating a bot twice.
+func ErrBotExists() error {
+	return problem.New(problem.Conflict, "a bot with this name exists; rotate its tokens, revoke it or choose another name")
+}
+
+// CreateBot gives scopes and tokens to a user from EnsureBotUser.
+func (d *Directory) CreateBot(ctx context.Context, p topology.Place, id, by topology.UserID, scopes []string, h BotHashes) (bot Bot, err error) {
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		if err := checkRoom(ctx, tx, p, `bots WHERE revoked = 0 AND`, "bots", chat.BotsMax); err != nil {
+			return err
+		}
+		created, err := exists(ctx, tx, `INSERT INTO bots (workspace, generation, id, scopes, token_hash, app_hash, created_by, created, revoked)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0) ON CONFLICT (workspace, generation, id) DO UPDATE SET scopes = excluded.scopes,
+			token_hash = excluded.token_hash, app_hash = excluded.app_hash, created_by = excluded.created_by, created = excluded.created, revoked = 0
+			WHERE bots.revoked > 0 RETURNING 1`, p.Workspace, p.Generation, id, strings.Join(scopes, " "), h.Token, h.AppToken, by, tx.now().UnixMicro())
+		if err != nil {
+			return err
+		}
+		if !created {
+			return ErrBotExists()
+		}
+		if bot, err = loadBot(ctx, tx, p, id); err != nil {
+			return err
+		}
+		return insertAudit(ctx, tx, p, AuditEntry{Action: "bot.create", Target: string(id), Detail: bot.Name + " with " + describeScopes(scopes)})
+	})
+	return bot, err
+}
+
+// checkRoom returns Conflict if the workspace has most rows. rows is a table name followed by the
+// start of a WHERE clause.
+func checkRoom(ctx context.Context, tx *txn, p topology.Place, rows, noun string, most int) error {
+	var n int
+	err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+rows+` workspace = $1 AND generation = $2`, p.Workspace, p.Generation).Scan(&n)
+	if err == nil && n >= most {
+		return problem.New(problem.Conflict, "the workspace has reached the limit of %d %s; revoke one first", most, noun)
+	}
+	return err
+}
+
+func describeScopes(scopes []string) string {
+	if len(scopes) == len(chat.BotScopes()) {
+		return "all scopes"
+	}
+	return strings.Join(scopes, ", ")
+}
+
+// SetBotScopes replaces a bot's scopes and revokes its current claims.
+func (d *Directory) SetBotScopes(ctx context.Context, p topology.Place, id topology.UserID, scopes []string) (Bot, error) {
+	return d.updateBot(ctx, p, id, func(_ *txn, b *Bot) (AuditEntry, error) {
+		b.Scopes = scopes
+		return AuditEntry{Action: "bot.set_scopes", Detail: b.Name + " to " + describeScopes(scopes)}, nil
+	})
+}
+
+// RotateBot replaces a bot's tokens and revokes its current claims.
+func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology.UserID, h BotHashes) (Bot, error) {
+	return d.updateBot(ctx, p, id, func(_ *txn, b *Bot) (AuditEntry, error) {
+		b.Hashes = h
+		return AuditEntry{Action: "bot.rotate", Detail: b.Name}, nil
+	})
+}
+
+// RevokeBot revokes a bot's tokens and claims, deletes its webhooks and deactivates its user. It does
+// nothing if the bot is already revoked.
+func (d *Directory) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
+	bot, err := d.updateBot(ctx, p, id, func(tx *txn, b *Bot) (AuditEntry, error) {
+		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
+		_, err := tx.ExecContext(ctx, `DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id)
+		return AuditEntry{Action: "bot.revoke", Detail: b.Name}, err
+	})
+	if problem.Is(err, problem.NotFound) && bot.Revoked > 0 {
+		return nil
+	}
+	return err
+}
+
+// updateBot edits a bot, signs it out and audits the change. For a revoked bot, it returns the bot
+// and NotFound.
+func (d *Directory) updateBot(ctx context.Context, p topology.Place, id topology.UserID, edit func(*txn, *Bot) (AuditEntry, error)) (bot Bot, err error) {
+	err = d.tx(ctx, func(tx *txn) (err error) {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		if bot, err = loadBot(ctx, tx, p, id); err != nil {
+			return err
+		}
+		if bot.Revoked > 0 {
+			return errNoBot()
+		}
+		audit, err := edit(tx, &bot)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, revoked = $7 WHERE workspace = $1 AND generation = $2 AND id = $3`,
+			p.Workspace, p.Generation, id, strings.Join(bot.Scopes, " "), bot.Hashes.Token, bot.Hashes.AppToken, bot.Revoked)
+		if err != nil {
+			return err
+		}
+		if err := signOutBot(ctx, tx, p, id, bot.Inactive); err != nil {
+			return err
+		}
+		audit.Target = string(id)
+		return insertAudit(ctx, tx, p, audit)
+	})
+	return bot, err
+}
+
+// EnsureBotUser finds, creates or restores a bot user.
+func (c *Cache) EnsureBotUser(ctx context.Context, p topology.Place, name, displayName string) (id topology.UserID, hasTokens bool, err error) {
+	id, hasTokens, err = c.Directory.EnsureBotUser(ctx, p, name, displayName)
+	c.userCreated(err, p, id, nil)
+	if id != "" {
+		c.invalidateAfter(err, userChanged(p, id))
+	}
+	return id, hasTokens, err
+}
+
+// SetBotScopes replaces a bot's scopes.
+func (c *Cache) SetBotScopes(ctx context.Context, p topology.Place, id topology.UserID, scopes []string) (Bot, error) {
+	bot, err := c.Directory.SetBotScopes(ctx, p, id, scopes)
+	c.invalidateAfter(err, userChanged(p, id))
+	return bot, err
+}
+
+// RotateBot replaces a bot's tokens.
+func (c *Cache) RotateBot(ctx context.Context, p topology.Place, id topology.UserID, h BotHashes) (Bot, error) {
+	bot, err := c.Directory.RotateBot(ctx, p, id, h)
+	c.invalidateAfter(err, userChanged(p, id))
+	return bot, err
+}
+
+// RevokeBot revokes a bot.
+func (c *Cache) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
+	err := c.Directory.RevokeBot(ctx, p, id)
+	c.invalidateAfter(err, userChanged(p, id))
+	return err
+}

@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+func botSlashCommands() *cobra.Command {
+	return group("command", "Manage the slash commands that bots handle", slashCommandAdd(), slashCommandList(), slashCommandRemove())
+}
+
+func slashCommandAdd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "add BOT COMMAND", Short: "Give a bot a slash command, or change its description", Args: exactArgs("BOT", "COMMAND"),
+		Example: `  parley bot command add deploybot /deploy --workspace acme --description "Deploy a service" --usage "[service]"`,
+	}
+	var r chat.PutCommandRequest
+	cmd.Flags().StringVar(&r.Description, "description", "", "text shown in the list of commands")
+	cmd.Flags().StringVar(&r.UsageHint, "usage", "", "the command's arguments, such as [service]")
+	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, args []string) error {
+		r.BotUserID = bot.ID
+		added, err := c.PutCommand(cmd.Context(), args[0], r)
+		if err != nil {
+			return err
+		}
+		return showJSON(cmd, added, slashCommandTable([]chat.Bot{bot}, added))
+	})
+	return cmd
+}
+
+func slashCommandList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List a workspace's slash commands", Args: exactArgs(), Example: "  parley bot command list --workspace acme"}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		commands, err := c.Commands(cmd.Context())
+		if err != nil {
+			return err
+		}
+		bots, err := c.Bots(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return showJSON(cmd, chat.CommandList{Commands: commands}, slashCommandTable(bots, commands...))
+	})
+	return cmd
+}
+
+func slashCommandRemove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove COMMAND", Short: "Remove a slash command", Args: exactArgs("COMMAND"), Example: "  parley bot command remove /deploy --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
+		name := strings.TrimPrefix(args[0], "/")
+		if err := c.DeleteCommand(cmd.Context(), name); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "removed /%s\n", name)
+		return showJSON(cmd, map[string]string{"name": name})
+	})
+	return cmd
+}
+
+func slashCommandTable(bots []chat.Bot, commands ...chat.Command) table {
+	names := map[topology.UserID]string{}
+	for _, b := range bots {
+		names[b.ID] = b.Name
+	}
+	t := table{head: []string{"COMMAND", "BOT", "USAGE", "DESCRIPTION"}}
+	for _, c := range commands {
+		t.add("/"+c.Name, orDash(names[c.BotUserID]), orDash(c.UsageHint), orDash(c.Description))
+	}
+	return t
+}

@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
+)
+
+func webhookCreate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create", Short: "Create an incoming webhook and print its URL", Args: exactArgs(),
+		Long: "Create an incoming webhook and print its URL, which cannot be shown again.\n\n" +
+			"Anyone with the URL can post to the channel. Unless the webhook is locked, the channel field of a\n" +
+			"payload can select a public channel or a user instead.",
+		Example: "  parley webhook create --workspace acme --channel alerts --name alertmanager",
+	}
+	var r chat.CreateWebhookRequest
+	channel := cmd.Flags().String("channel", "", "name or ID of the channel to post to (required)")
+	cmd.Flags().StringVar(&r.Name, "name", chat.DefaultWebhookName, "bot user to post as; it is created if necessary")
+	cmd.Flags().BoolVar(&r.Locked, "locked", false, "ignore the channel field of payloads")
+	run := withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		ch, err := findChannel(cmd.Context(), c, *channel)
+		if err != nil {
+			return fmt.Errorf("channel %s: %w", *channel, err)
+		}
+		r.ChannelID = ch.ID
+		hook, err := c.CreateWebhook(cmd.Context(), r)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "store the URL now; it is a secret and cannot be shown again")
+		t := table{head: []string{"ID", "CHANNEL", "URL"}}
+		t.add(hook.ID, "#"+hook.ChannelName, c.WebhookURL(hook))
+		return showJSON(cmd, struct {
+			chat.Webhook
+			URL string `json:"url"`
+		}{hook.Webhook, c.WebhookURL(hook)}, t)
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *channel == "" {
+			return usage("--channel is required")
+		}
+		if _, err := asJSON(cmd); err != nil { // before the URL exists
+			return err
+		}
+		return run(cmd, args)
+	}
+	return cmd
+}
+
+func webhookList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List a workspace's incoming webhooks", Args: exactArgs(), Example: "  parley webhook list --workspace acme"}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		hooks, err := c.Webhooks(cmd.Context())
+		if err != nil {
+			return err
+		}
+		t := table{head: []string{"ID", "NAME", "CHANNEL", "LOCKED", "CREATED"}}
+		for _, h := range hooks {
+			t.add(h.ID, h.Name, "#"+h.ChannelName, strconv.FormatBool(h.Locked), formatTime(int64(h.CreatedTS)))
+		}
+		return showJSON(cmd, chat.WebhookList{Webhooks: hooks}, t)
+	})
+	return cmd
+}
+
+func webhookRevoke() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "revoke WEBHOOK", Short: "Revoke an incoming webhook, given its ID or its URL", Args: exactArgs("WEBHOOK"),
+		Example: "  parley webhook revoke H01JG0M5ZP8Q3W9XKT2V7RC4BD --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
+		id := args[0]
+		if token, ok := cellapi.ParseBotCredential(id[strings.LastIndex(id, "/")+1:]); ok {
+			id = token.ID
+		}
+		if err := c.RevokeWebhook(cmd.Context(), id); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "revoked webhook %s\n", id)
+		return showJSON(cmd, map[string]string{"id": id})
+	})
+	return cmd
+}
