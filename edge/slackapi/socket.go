@@ -1,6 +1,7 @@
 package slackapi
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,3 +14,9 @@ func newSocketMode(*Adapter, prometheus.Registerer) *socketMode { return &socket
 func (*socketMode) route(*http.ServeMux) {}
 
 func (*socketMode) methods() map[string]method { return nil }
+
+// Drain asks the bots to reconnect to other edges.
+func (*Adapter) Drain(context.Context) {}
+
+// Close closes all sockets.
+func (*Adapter) Close() {}
