@@ -29,7 +29,7 @@ func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[
 	if err != nil {
 		return nil, err
 	}
-	u, err := a.directory.PutStanding(ctx, c.Place, in.User, directory.StatusChange(in.Body.Standing), a.now())
+	u, err := a.roleStore().ChangeStatus(ctx, c.Place, in.User, directory.StatusChange(in.Body.Standing), c.Owner, a.now())
 	if err != nil {
 		return nil, err
 	}
@@ -43,5 +43,8 @@ func (a *API) revokeServiceTokens(ctx context.Context, _ *struct{}) (*struct{}, 
 		return nil, err
 	}
 	a.log.Info("revoking service tokens", "workspace", c.Place.Workspace, "by", c.User)
+	if err := a.audit(ctx, "service_token.revoke", "", "all service tokens"); err != nil { // first, because a revoked caller cannot retry
+		return nil, err
+	}
 	return nil, a.directory.SignOutTools(ctx, c.Place, a.now())
 }

@@ -75,11 +75,11 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 		if err := errors.Join(u.Check(), u.CheckOrigin()); err != nil {
 			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
-		if u.Owner && !c.Owner {
-			return nil, problem.New(problem.Denied, "only an owner can create an owner")
+		if err := a.checkMayPut(ctx, c, u); err != nil {
+			return nil, err
 		}
 		users[i] = directory.Person{
-			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot},
+			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID,
 		}
 	}
@@ -93,6 +93,17 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
 	}
 	return respond(out), nil
+}
+
+// checkMayPut authorizes the parts of a new user that need an owner.
+func (a *API) checkMayPut(ctx context.Context, c caller, u chat.NewUser) error {
+	switch {
+	case u.Owner && !c.Owner:
+		return problem.New(problem.Denied, "only an owner can create an owner")
+	case u.UserID != "" && u.Email != "": // adds the address to an existing user
+		return a.checkMayChangeEmail(ctx, c, u.UserID)
+	}
+	return nil
 }
 
 // prefixField prepends the path of the enclosing object to the field name in a validation error.
@@ -257,6 +268,9 @@ func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.Admin
 	}
 	a.log.Info("import finished", "workspace", c.Place.Workspace, "channel", row.ID, "file", row.ImportDigest, "origin", row.Origin, "by", c.User)
 	if row.ImportDigest != "" {
+		if err := a.audit(ctx, "import.finish", string(row.ID), "#"+row.Name); err != nil {
+			return nil, err
+		}
 		if err := a.markImportedRead(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}); err != nil {
 			return nil, err
 		}

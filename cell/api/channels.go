@@ -74,7 +74,7 @@ func (a *API) registerChannels(doc huma.API) {
 
 func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.ChannelPage], error) {
 	c := callerOf(ctx)
-	rows, err := a.directory.FindChannels(ctx, c.Place, c.User, directory.ChannelFilter{All: c.Reads || c.Admin && in.All, Mine: in.Mine, Name: in.Query}, in.After, in.Limit+1)
+	rows, err := a.directory.FindChannels(ctx, c.Place, c.User, directory.ChannelFilter{All: c.Reads || c.Admin && in.All, Mine: in.Mine || c.Guest, Name: in.Query}, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -49,10 +50,18 @@ func (c caller) file(id topology.FileID) files.Ref {
 
 // readableFile returns a file if the caller may read it.
 func (a *API) readableFile(ctx context.Context, c caller, id topology.FileID) (directory.File, error) {
-	return a.files.Find(ctx, c.file(id), func(ch topology.ChannelID) error {
+	f, err := a.files.Find(ctx, c.file(id), func(ch topology.ChannelID) error {
 		_, err := a.readableChannel(ctx, c, ch)
 		return err
 	})
+	if err != nil || f.State != directory.FileAvatar {
+		return f, err
+	}
+	visible, err := a.visibleIDs(ctx, c, []topology.UserID{f.Owner}, 1)
+	if err == nil && len(visible) == 0 {
+		err = problem.New(problem.NotFound, "no such file")
+	}
+	return f, err
 }
 
 func (a *API) getFile(ctx context.Context, in *fileIn) (*body[chat.FileInfo], error) {
@@ -84,6 +93,9 @@ func (a *API) setQuota(ctx context.Context, in *body[chat.StorageRequest]) (*bod
 		return nil, err
 	}
 	if err := a.files.SetQuota(ctx, c.Place, in.Body.QuotaBytes); err != nil {
+		return nil, err
+	}
+	if err := a.audit(ctx, "storage.set_quota", "", fmt.Sprintf("%d bytes", in.Body.QuotaBytes)); err != nil {
 		return nil, err
 	}
 	return a.getStorage(ctx, nil)
@@ -138,6 +150,11 @@ func (a *API) commitAmendment(ctx context.Context, req channel.Amendment) (chann
 
 // commitImport commits a batch with the files that its messages list.
 func (a *API) commitImport(ctx context.Context, im channel.Import, by topology.UserID, messages []chat.ImportMessage) (uint64, error) {
+	if im.AtRev != 0 { // the channel is visible, so the messages appear without import.finish
+		if err := a.audit(ctx, "import.append", string(im.Channel.Channel), fmt.Sprintf("%d messages after revision %d", len(messages), im.AtRev)); err != nil {
+			return 0, err
+		}
+	}
 	ids := make([][]topology.FileID, len(messages))
 	for i := range messages {
 		ids[i] = messages[i].FileIDs

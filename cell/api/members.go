@@ -81,6 +81,11 @@ func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.Memb
 	if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
+	if !c.Admin {
+		if err := a.checkNoGuests(ctx, c.Place, in.Body.UserIDs); err != nil {
+			return nil, err
+		}
+	}
 	return a.add(ctx, c, in.Channel, in.Body.UserIDs)
 }
 
@@ -133,11 +138,40 @@ func (a *API) checkCanManage(ctx context.Context, c caller, ch topology.ChannelI
 }
 
 func (a *API) add(ctx context.Context, c caller, ch topology.ChannelID, us []topology.UserID) (*body[chat.MembershipResponse], error) {
+	if err := a.auditPrivateAdd(ctx, c, ch, us); err != nil {
+		return nil, err
+	}
 	rev, err := a.roster.Add(ctx, c.Place, ch, us, c.User)
 	if err != nil {
 		return nil, err
 	}
 	return respond(chat.MembershipResponse{Rev: rev}), nil
+}
+
+// auditPrivateAdd audits an admin who is about to add users to a private channel without being a
+// member of it.
+func (a *API) auditPrivateAdd(ctx context.Context, c caller, ch topology.ChannelID, us []topology.UserID) error {
+	if !c.Admin {
+		return nil
+	}
+	row, err := a.directory.Channel(ctx, c.Place, ch)
+	if err != nil || !row.Private || row.IsDirect() || row.Importing || row.Archived {
+		return err
+	}
+	if _, member, err := a.directory.Member(ctx, c.Place, ch, c.User); err != nil || member {
+		return err
+	}
+	users, err := a.directory.UsersByID(ctx, c.Place, us)
+	if err != nil {
+		return err
+	}
+	names := make([]string, len(us))
+	for i, u := range us {
+		if names[i] = users[u].Name; names[i] == "" {
+			return nil // the roster rejects the request
+		}
+	}
+	return a.audit(ctx, "channel.add_members", string(ch), strings.Join(names, ", "))
 }
 
 func (a *API) remove(ctx context.Context, c caller, ch topology.ChannelID, u topology.UserID) (*body[chat.MembershipResponse], error) {

@@ -159,7 +159,10 @@ func (a *API) setNotificationPolicy(ctx context.Context, in *body[chat.Notificat
 	if err != nil {
 		return nil, err
 	}
-	return in, a.notify.SetPolicy(ctx, c.Place, in.Body)
+	if err := a.notify.SetPolicy(ctx, c.Place, in.Body); err != nil {
+		return nil, err
+	}
+	return in, a.audit(ctx, "notifications.set_policy", "", string(chat.Encode(in.Body)))
 }
 
 func (a *API) getUserEmail(ctx context.Context, in *emailIn) (*body[chat.EmailAddress], error) {
@@ -177,6 +180,9 @@ func (a *API) getUserEmail(ctx context.Context, in *emailIn) (*body[chat.EmailAd
 func (a *API) setUserEmail(ctx context.Context, in *setEmailIn) (*body[chat.EmailAddress], error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := a.checkMayChangeEmail(ctx, c, in.User); err != nil {
 		return nil, err
 	}
 	if err := a.notify.SetEmailAddress(ctx, c.Place, in.User, in.Body.Email); err != nil {

@@ -18,7 +18,8 @@ func (a *API) listPresence(ctx context.Context, in *presenceIn) (*body[chat.Pres
 	if a.presence == nil {
 		return nil, problem.New(problem.Unsupported, "this cell has no presence store")
 	}
-	p, now := callerOf(ctx).Place, a.now()
+	c := callerOf(ctx)
+	p, now := c.Place, a.now()
 	snapshot, err := a.snapshots.get(ctx, a.presence, p, now)
 	if err != nil {
 		return nil, err
@@ -27,7 +28,10 @@ func (a *API) listPresence(ctx context.Context, in *presenceIn) (*body[chat.Pres
 	if found {
 		start++
 	}
-	ids := snapshot.ids[start:]
+	ids, err := a.visibleIDs(ctx, c, snapshot.ids[start:], in.Limit+1)
+	if err != nil {
+		return nil, err
+	}
 	out := chat.PresencePage{Users: []chat.UserPresence{}, Truncated: len(snapshot.statuses) > len(snapshot.ids)}
 	if len(ids) > in.Limit {
 		ids, out.Next = ids[:in.Limit], string(ids[in.Limit-1])

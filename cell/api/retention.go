@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -88,5 +89,13 @@ func (a *API) setRetention(ctx context.Context, c caller, ch topology.ChannelID,
 		return nil, err
 	}
 	a.log.Info("retention period changed", "workspace", c.Place.Workspace, "channel", ch, "user", c.User, "days", period.Days)
-	return respond(chat.RetentionResult{Retention: period}), nil
+	detail := "default period"
+	switch {
+	case r.Days == nil:
+	case *r.Days == 0:
+		detail = "keep forever"
+	default:
+		detail = strconv.Itoa(*r.Days) + " days"
+	}
+	return respond(chat.RetentionResult{Retention: period}), a.audit(ctx, "retention.set", string(ch), detail)
 }

@@ -7,19 +7,44 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"parley/cell/directory"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-func (a *API) registerRoles(huma.API, *http.ServeMux) {}
+type adminUsersIn struct {
+	Query  string `query:"q" maxLength:"320" doc:"part of a name or an email address, or the prefixes of words in a display name"`
+	Role   string `query:"role" enum:"owner,admin,member,guest,bot"`
+	Status string `query:"status" enum:"active,deactivated"`
+	After  string `query:"after" doc:"pagination cursor: the next field of the previous page"`
+	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+}
+
+type setRoleIn struct {
+	User topology.UserID `path:"user_id"`
+	Body chat.RoleRequest
+}
+
+type userChannelsIn struct {
+	User topology.UserID `path:"user_id"`
+}
+
+type setGuestChannelsIn struct {
+	User topology.UserID `path:"user_id"`
+	Body chat.GuestChannelsRequest
+}
+
+func (a *API) registerRoles(doc huma.API, _ *http.ServeMux) {
+	const users, user = "/api/v1/admin/users", "/api/v1/admin/users/{user_id}"
+	route(a, doc, http.MethodGet, users, "admin-list-users", "List users with their email address, role and status, sorted by name", http.StatusOK, 0, a.listAdminUsers)
+	route(a, doc, http.MethodPut, user+"/role", "admin-set-role", "Change a user's role", http.StatusOK, chat.BodyBytesMax, a.setRole)
+	route(a, doc, http.MethodGet, user+"/channels", "admin-list-user-channels", "List a user's channels", http.StatusOK, 0, a.listUserChannels)
+	route(a, doc, http.MethodPut, user+"/channels", "admin-set-guest-channels", "Replace a guest's channels", http.StatusOK, chat.BodyBytesMax, a.setGuestChannels)
+	route(a, doc, http.MethodGet, "/api/v1/admin/audit", "admin-list-audit", "List the workspace's audit log, newest first", http.StatusOK, 0, a.listAudit)
+}
 
 // roleStore returns the directory with the methods that the Directory interface lacks.
 func (a *API) roleStore() *directory.Cache { return a.directory.(*directory.Cache) }
-
-// audit adds an entry to the audit log on behalf of the request's caller.
-func (a *API) audit(ctx context.Context, action, target, detail string) error {
-	return a.roleStore().Audit(ctx, callerOf(ctx).Place, directory.AuditEntry{Action: action, Target: target, Detail: detail})
-}
 
 // sessionUser returns a user as a sign-in link or session describes it.
 func sessionUser(u directory.User) chat.SessionUser {
@@ -35,9 +60,100 @@ func (a *API) applyJoins(ctx context.Context, p topology.Place, channels []topol
 
 // applyOutboxes is like applyJoins, for any membership changes of the given channels.
 func (a *API) applyOutboxes(ctx context.Context, p topology.Place, channels []topology.ChannelID) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout/2) // leaves time for the response
+	defer cancel()
 	for _, ch := range channels {
+		if ctx.Err() != nil {
+			return
+		}
 		if _, err := a.roster.Add(ctx, p, ch, nil, ""); err != nil { // adding no users only applies the outbox
 			a.log.Debug("membership change left to the outbox sweep", "workspace", p.Workspace, "channel", ch, "err", err)
 		}
 	}
+}
+
+func (a *API) setRole(ctx context.Context, in *setRoleIn) (*body[chat.User], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	u, changed, err := a.roleStore().SetRole(ctx, c.Place, directory.RoleChange{
+		User: in.User, Role: in.Body.Role, Channels: in.Body.ChannelIDs, By: c.User, ByOwner: c.Owner, DryRun: in.Body.DryRun,
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.applyOutboxes(ctx, c.Place, changed)
+	return respond(u.Wire(c.Place.Workspace, a.now())), nil
+}
+
+func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*body[chat.GuestChannels], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := a.directory.User(ctx, c.Place, in.User); err != nil {
+		return nil, err
+	}
+	rows, err := a.roleStore().UserChannels(ctx, c.Place, in.User)
+	out := chat.GuestChannels{Channels: make([]chat.GuestChannel, len(rows))}
+	for i, row := range rows {
+		out.Channels[i] = chat.GuestChannel{ID: row.ID, Name: row.Name, Private: row.Private, Archived: row.Archived}
+	}
+	return respond(out), err
+}
+
+func (a *API) setGuestChannels(ctx context.Context, in *setGuestChannelsIn) (*body[chat.GuestChannels], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := a.roleStore().SetGuestChannels(ctx, c.Place, in.User, in.Body.ChannelIDs, c.User)
+	if err != nil {
+		return nil, err
+	}
+	a.applyOutboxes(ctx, c.Place, changed)
+	return a.listUserChannels(ctx, &userChannelsIn{User: in.User})
+}
+
+func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.AdminUserPage], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := a.roleStore().FilterUsers(ctx, c.Place, directory.UserFilter{Text: in.Query, Role: in.Role, Status: in.Status}, in.After, in.Limit+1)
+	if err != nil {
+		return nil, err
+	}
+	out := chat.AdminUserPage{Users: []chat.AdminUser{}}
+	if len(rows) > in.Limit {
+		rows = rows[:in.Limit]
+		out.Next = rows[in.Limit-1].Name
+	}
+	ids := make([]topology.UserID, len(rows))
+	for i, u := range rows {
+		ids[i] = u.ID
+	}
+	addresses, err := a.roleStore().EmailAddresses(ctx, c.Place, ids)
+	for _, u := range rows {
+		row := chat.AdminUser{User: u.Wire(c.Place.Workspace, a.now()), Email: addresses[u.ID], Role: u.Role(), Status: chat.UserActive}
+		if u.Inactive {
+			row.Status = chat.UserDeactivated
+		}
+		out.Users = append(out.Users, row)
+	}
+	return respond(out), err
+}
+
+// checkMayChangeEmail protects other admins and owners from an admin, because an email address can
+// be used to sign in.
+func (a *API) checkMayChangeEmail(ctx context.Context, c caller, u topology.UserID) error {
+	if c.Owner || u == c.User {
+		return nil
+	}
+	users, err := a.directory.UsersByID(ctx, c.Place, []topology.UserID{u}) // not cached
+	if target := users[u]; target.Admin {
+		return problem.New(problem.Denied, "only an owner can change the email address of %s, who is an %s", target.Name, target.Role())
+	}
+	return err
 }

@@ -62,7 +62,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	if in.Sort == "relevant" {
 		r.Order = search.Relevant
 	}
-	found, err := a.search.Find(ctx, finder.Caller{Place: c.Place, User: c.User, Admin: c.Reads}, r)
+	found, err := a.search.Find(ctx, finder.Caller{Place: c.Place, User: c.User, Admin: c.Reads, Guest: c.Guest}, r)
 	if err != nil {
 		return nil, err
 	}

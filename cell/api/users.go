@@ -50,7 +50,7 @@ func (a *API) registerUsers(doc huma.API) {
 
 func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage], error) {
 	c := callerOf(ctx)
-	rows, err := a.queryUsers(ctx, c.Place, in)
+	rows, err := a.queryUsers(ctx, c, in)
 	if err != nil {
 		return nil, err
 	}
@@ -67,22 +67,33 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 
 // queryUsers returns the users that match the request. When paginating, it fetches one extra user
 // to detect a next page.
-func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]directory.User, error) {
+func (a *API) queryUsers(ctx context.Context, c caller, in *usersIn) ([]directory.User, error) {
 	switch {
+	case in.Query != "" && c.Guest:
+		return a.roleStore().FindUsersAs(ctx, c.Place, c.User, in.Query, in.Limit)
 	case in.Query != "":
-		return a.directory.FindUsers(ctx, p, in.Query, in.Limit)
+		return a.directory.FindUsers(ctx, c.Place, in.Query, in.Limit)
 	case len(in.Names) > 0:
-		return a.usersByName(ctx, p, in.Names, in.Limit)
-	case len(in.IDs) == 0:
-		return a.directory.Users(ctx, p, in.After, in.Limit+1)
+		return a.usersByName(ctx, c, in.Names, in.Limit)
+	case len(in.IDs) > 0:
+		return a.usersByID(ctx, c, in.IDs, in.Limit)
+	case c.Guest:
+		return a.roleStore().UsersVisibleTo(ctx, c.Place, c.User, in.After, in.Limit+1)
 	}
-	var out []directory.User
-	for _, id := range in.IDs {
-		u, err := a.directory.User(ctx, p, id)
+	return a.directory.Users(ctx, c.Place, in.After, in.Limit+1)
+}
+
+// usersByID returns the users with the given IDs that the caller may see, in that order.
+func (a *API) usersByID(ctx context.Context, c caller, ids []topology.UserID, limit int) (out []directory.User, err error) {
+	if ids, err = a.visibleIDs(ctx, c, ids, len(ids)); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		u, err := a.directory.User(ctx, c.Place, id)
 		if err != nil && !problem.Is(err, problem.NotFound) {
 			return nil, err
 		}
-		if err == nil && len(out) < in.Limit {
+		if err == nil && len(out) < limit {
 			out = append(out, u)
 		}
 	}
@@ -90,8 +101,8 @@ func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]
 }
 
 // usersByName returns the users that the names would mention, sorted by name.
-func (a *API) usersByName(ctx context.Context, p topology.Place, names []string, limit int) ([]directory.User, error) {
-	resolved, err := a.directory.UsersByName(ctx, p, names)
+func (a *API) usersByName(ctx context.Context, c caller, names []string, limit int) ([]directory.User, error) {
+	resolved, err := a.directory.UsersByName(ctx, c.Place, names)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +112,10 @@ func (a *API) usersByName(ctx context.Context, p topology.Place, names []string,
 			ids = append(ids, id)
 		}
 	}
-	users, err := a.directory.UsersByID(ctx, p, ids)
+	if ids, err = a.visibleIDs(ctx, c, ids, len(ids)); err != nil {
+		return nil, err
+	}
+	users, err := a.directory.UsersByID(ctx, c.Place, ids)
 	out := slices.SortedFunc(maps.Values(users), func(a, b directory.User) int { return strings.Compare(a.Name, b.Name) })
 	return out[:min(len(out), limit)], err
 }

@@ -48,8 +48,12 @@ func checkNotRevoked(revokedAt int64, issued time.Time) error {
 	return nil
 }
 
-// PutStanding changes a user's account status and returns the updated user.
-func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (user User, err error) {
+// PutStanding changes a user's account status with an owner's rights, and returns the updated user.
+func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (User, error) {
+	return d.changeStatus(ctx, p, u, s, true, now)
+}
+
+func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, byOwner bool, now time.Time) (user User, err error) {
 	set := `signed_out = $5`
 	switch s {
 	case Deactivate:
@@ -61,7 +65,7 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 		return User{}, problem.Field("standing", "unknown account status change %q", s)
 	}
 	err = d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
+		if err := beginStatusChange(ctx, tx, p, u, s, byOwner); err != nil {
 			return err
 		}
 		entry, err := nextChangeID(ctx, tx)
@@ -73,14 +77,32 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 		if err != nil {
 			return err
 		}
-		if len(rows) == 0 {
-			return problem.New(problem.NotFound, "no such user")
-		}
 		user = rows[0]
 		user.Ended = ""
 		return deleteSignIns(ctx, tx, p, u)
 	})
 	return user, err
+}
+
+// beginStatusChange locks the workspace, checks that the change is allowed and audits it.
+func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, s StatusChange, byOwner bool) error {
+	if err := lockForWrite(ctx, tx, p); err != nil {
+		return err
+	}
+	old, err := loadUser(ctx, tx, p, u)
+	if err != nil {
+		return err
+	}
+	if old.Owner && !byOwner {
+		return problem.New(problem.Denied, "only an owner can deactivate, restore or sign out the owner %s", old.Name)
+	}
+	if s == Deactivate {
+		if err := checkNotLastOwner(ctx, tx, p, old, "deactivate"); err != nil {
+			return err
+		}
+	}
+	action := map[StatusChange]string{Deactivate: "user.deactivate", Restore: "user.restore", SignOut: "user.sign_out"}[s]
+	return insertAudit(ctx, tx, p, AuditEntry{Action: action, Target: string(u)})
 }
 
 // Standings returns the users whose account status or profile has ever changed in this cell.
@@ -119,9 +141,14 @@ func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop f
 	})
 }
 
-// PutStanding changes a user's account status.
+// PutStanding changes a user's account status with an owner's rights.
 func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (User, error) {
-	user, err := c.Directory.PutStanding(ctx, p, u, s, now)
+	return c.ChangeStatus(ctx, p, u, s, true, now)
+}
+
+// ChangeStatus is like PutStanding, but denies a change to an owner unless byOwner is set.
+func (c *Cache) ChangeStatus(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, byOwner bool, now time.Time) (User, error) {
+	user, err := c.changeStatus(ctx, p, u, s, byOwner, now)
 	c.invalidateAfter(err, userChanged(p, u))
 	return user, err
 }

@@ -30,7 +30,10 @@ func (d *Directory) PutLook(ctx context.Context, p topology.Place, l AdminAccess
 			SELECT $1, $2, id, $4, $5, $6, $7 FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3
 			ON CONFLICT (workspace, generation, channel, since, person) DO NOTHING`,
 			p.Workspace, p.Generation, l.Channel, l.Since, l.Person, l.Until, l.Why)
-		return err
+		if err != nil {
+			return err
+		}
+		return insertAudit(ctx, tx, p, AuditEntry{Actor: l.Person, Action: "channel.access", Target: string(l.Channel), Detail: l.Why})
 	})
 }
 

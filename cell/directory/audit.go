@@ -49,6 +49,11 @@ func WithActor(ctx context.Context, user topology.UserID, address string) contex
 	return context.WithValue(ctx, auditActorKey{}, auditActor{user, address})
 }
 
+func actorOf(ctx context.Context) auditActor {
+	by, _ := ctx.Value(auditActorKey{}).(auditActor) // the zero value means that the actor is unknown
+	return by
+}
+
 // Audit adds an entry to the workspace's audit log. A change that is stored in the directory should
 // call insertAudit in its own transaction instead.
 func (d *Directory) Audit(ctx context.Context, p topology.Place, e AuditEntry) error {
@@ -71,8 +76,7 @@ func insertAudit(ctx context.Context, tx *txn, p topology.Place, entries ...Audi
 	if err := tx.QueryRowContext(ctx, `SELECT `+edge+`LIMIT 1), 0), `+edge+`DESC LIMIT 1), 0)`, p.Workspace, p.Generation).Scan(&first, &last); err != nil {
 		return err
 	}
-	by, _ := ctx.Value(auditActorKey{}).(auditActor) // the zero value means that the actor is unknown
-	now := tx.now()
+	by, now := actorOf(ctx), tx.now()
 	for part := range slices.Chunk(entries, copyInsertRows) {
 		args := []any{p.Workspace, p.Generation, now.UnixMicro()}
 		rows := make([]string, len(part))
@@ -125,7 +129,7 @@ func (d *Directory) AuditLog(ctx context.Context, p topology.Place, f AuditFilte
 	and(f.Target != "", `target = `, f.Target)
 	and(!f.Until.IsZero(), `ts < `, f.Until.UnixMicro())
 	if f.Action != "" {
-		where += ` AND action || '.' LIKE ` + placeholders(&args, []any{escapeLike(f.Action) + ".%"}) + ` ESCAPE '\'`
+		where += ` AND action || '.' LIKE ` + placeholders(&args, []string{likeEscaper.Replace(strings.TrimSuffix(f.Action, ".")) + ".%"}) + ` ESCAPE '!'`
 	}
 	scan := func(s scanner) (e AuditEntry, err error) {
 		err = s.Scan(&e.ID, &e.TS, &e.Actor, &e.Action, &e.Target, &e.Detail, &e.Address)
@@ -134,7 +138,30 @@ func (d *Directory) AuditLog(ctx context.Context, p topology.Place, f AuditFilte
 	return queryAll(ctx, d, scan, `SELECT id, ts, actor, action, target, detail, address FROM audit_log WHERE `+where+` ORDER BY id DESC LIMIT $3`, args...)
 }
 
-// escapeLike quotes s for a LIKE pattern whose escape character is a backslash.
-func escapeLike(s string) string {
-	return strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(s)
+// AuditNames returns the current names of the users and channels among the actors and targets of
+// entries, by ID. Direct conversations have no name.
+func (d *Directory) AuditNames(ctx context.Context, p topology.Place, entries []AuditEntry) (map[string]string, error) {
+	var ids []string
+	for _, e := range entries {
+		ids = append(ids, string(e.Actor), e.Target)
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	out := map[string]string{}
+	scan := func(s scanner) (id string, err error) {
+		var name string
+		err = s.Scan(&id, &name)
+		out[id] = name
+		return id, err
+	}
+	for table, condition := range map[string]string{`users`: ``, `channels`: ` AND participants = ''`} {
+		_, err := lookupAll(ctx, d, scan, ids, func(part []string) (string, []any) {
+			args := []any{p.Workspace, p.Generation}
+			return `SELECT id, name` + lookupClause(&args, part, table, `id`) + condition, args
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
 }

@@ -114,11 +114,11 @@ func (d *Directory) DefaultChannels(ctx context.Context, p topology.Place) ([]to
 }
 
 // joinDefaultChannels adds users to the default channels in the transaction that creates them. It
-// skips guests and bots.
+// skips guests, bots and deactivated users.
 func joinDefaultChannels(ctx context.Context, tx *txn, p topology.Place, users []User, now time.Time) error {
 	ids := make([]topology.UserID, 0, len(users))
 	for _, u := range users {
-		if !u.Guest && !u.Bot {
+		if !u.Guest && !u.Bot && !u.Inactive {
 			ids = append(ids, u.ID)
 		}
 	}

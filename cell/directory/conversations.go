@@ -50,6 +50,9 @@ func (d *Directory) insertConversation(ctx context.Context, tx *txn, p topology.
 	if err := insertChannel(ctx, tx, p, row, e.Subjects); err != nil {
 		return err
 	}
+	if err := checkGuestsMayTalk(ctx, tx, p, row.CreatedBy, e.Subjects); err != nil {
+		return err
+	}
 	if err := insertOutbox(ctx, tx, &e); err != nil {
 		return err
 	}

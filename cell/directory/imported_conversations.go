@@ -34,7 +34,10 @@ func (d *Directory) FinishDirectImport(ctx context.Context, ref topology.Channel
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE members SET direct = 1, closed = 1, joined_rev = $4, closed_rev = $4, joined_seq = $5, closed_seq = $5
 			WHERE workspace = $1 AND generation = $2 AND channel = $3`, ref.Workspace, ref.Generation, ref.Channel, rev, seq)
-		return err
+		if err != nil {
+			return err
+		}
+		return insertAudit(ctx, tx, ref.Place, AuditEntry{Action: "import.finish", Target: string(ref.Channel), Detail: "direct conversation"})
 	})
 }
 

@@ -89,6 +89,9 @@ func (d *Directory) OutboxRefused(ctx context.Context, e Entry) error {
 // finishDeletion deletes the row of a channel whose log has ended, and queues its purge. It also
 // drops later outbox entries, which the log would reject.
 func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error {
+	if err := auditDeletion(ctx, tx, e); err != nil {
+		return err
+	}
 	for _, drop := range []string{
 		`DELETE FROM outbox WHERE workspace = $1 AND generation = $2 AND channel = $3`,
 		`DELETE FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
@@ -98,6 +101,23 @@ func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error 
 		}
 	}
 	return enqueuePurge(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
+}
+
+// auditDeletion audits the deletion of a channel with its name, which cannot be looked up later.
+func auditDeletion(ctx context.Context, tx *txn, e Entry) error {
+	rows, err := queryRows(ctx, tx, scanChannel, `SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
+		e.Place.Workspace, e.Place.Generation, e.Channel)
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	entry := AuditEntry{Actor: e.Author, Action: "channel.delete", Target: string(e.Channel), Detail: "#" + rows[0].Name}
+	if rows[0].IsDirect() {
+		entry.Detail = "imported direct conversation"
+	}
+	if actorOf(ctx).user != e.Author { // another user's request is applying the outbox
+		ctx = WithActor(ctx, "", "")
+	}
+	return insertAudit(ctx, tx, e.Place, entry)
 }
 
 // enqueuePurge records a pending purge, which also notifies caches of the deletion.

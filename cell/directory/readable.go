@@ -14,8 +14,8 @@ type Channels interface {
 }
 
 // Readable returns a channel's row if the user may read it: the user is a member or an admin, or
-// the channel is public. Otherwise it returns NotFound, which hides the channel's existence. Only
-// its members may read a direct conversation.
+// the channel is public and the user is not a guest. Otherwise it returns NotFound, which hides the
+// channel's existence. Only its members may read a direct conversation.
 func Readable(ctx context.Context, channels Channels, p topology.Place, u topology.UserID, admin bool, ch topology.ChannelID) (Channel, error) {
 	unknown := problem.New(problem.NotFound, "no such channel")
 	row, err := channels.Channel(ctx, p, ch)
@@ -33,7 +33,11 @@ func Readable(ctx context.Context, channels Channels, p topology.Place, u topolo
 	case row.Importing:
 		return Channel{}, unknown
 	case !row.Private:
-		return row, nil
+		if guest, err := isGuest(ctx, channels, p, u); err != nil {
+			return Channel{}, err
+		} else if !guest {
+			return row, nil
+		}
 	}
 	_, member, err := channels.Member(ctx, p, ch, u)
 	if err != nil {
@@ -43,4 +47,20 @@ func Readable(ctx context.Context, channels Channels, p topology.Place, u topolo
 		return Channel{}, unknown
 	}
 	return row, nil
+}
+
+// isGuest reports whether u is a guest. Directory, Cache and Fresh can all look up users; any other
+// implementation of Channels that cannot has no guests.
+func isGuest(ctx context.Context, channels Channels, p topology.Place, u topology.UserID) (bool, error) {
+	users, ok := channels.(interface {
+		User(ctx context.Context, p topology.Place, u topology.UserID) (User, error)
+	})
+	if !ok || u == "" {
+		return false, nil
+	}
+	user, err := users.User(ctx, p, u)
+	if problem.Is(err, problem.NotFound) {
+		return false, nil
+	}
+	return user.Guest, err
 }

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -64,6 +65,9 @@ func (d *Directory) SetEmailAddress(ctx context.Context, p topology.Place, u top
 	}
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		if err := insertAudit(ctx, tx, p, AuditEntry{Action: "user.set_email", Target: string(u), Detail: cmp.Or(normalizeEmail(address), "removed")}); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM addresses WHERE workspace = $1 AND generation = $2 AND person = $3`, p.Workspace, p.Generation, u)

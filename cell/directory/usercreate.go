@@ -69,7 +69,5 @@ func joinChannels(ctx context.Context, tx *txn, p topology.Place, u topology.Use
 // returned err.
 func (c *Cache) userCreated(err error, p topology.Place, u topology.UserID, channels []topology.ChannelID) {
 	c.invalidateNames(err)
-	for _, ch := range channels {
-		c.invalidateAfter(err, membersChanged(p, ch, []topology.UserID{u}))
-	}
+	c.membershipsChanged(err, p, u, channels)
 }

@@ -357,19 +357,20 @@ func numbered(name string, n int) string {
 func (c *userMatcher) store(ctx context.Context) error {
 	users := make([][]any, len(c.added))
 	names := make([]userNames, len(c.added))
-	audit := make([]AuditEntry, len(c.added))
+	audit := make([]AuditEntry, 0, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), markup.Fold(u.Name), c.p.Generation}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), boolToInt(u.Inactive), markup.Fold(u.Name), c.p.Generation}
 		names[i] = userNames{u.Name, u.DisplayName}
-		audit[i] = AuditEntry{Action: "user.create", Target: string(u.ID), Detail: "as " + string(u.Role())}
+		role := u.Role()
 		if u.Bot {
-			audit[i].Detail = "as bot"
+			role = "bot"
 		}
+		audit = append(audit, AuditEntry{Action: "user.create", Target: string(u.ID), Detail: "as " + string(role)})
 	}
 	if err := insertPrefixes(ctx, c.tx, c.p, names); err != nil {
 		return err
 	}
-	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, folded, indexed_generation)`, users, ``); err != nil {
+	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`
@@ -378,6 +379,11 @@ func (c *userMatcher) store(ctx context.Context) error {
 	}
 	if err := c.insert(ctx, `addresses (workspace, generation, address, person)`, identityRows(c.newAddress), ``); err != nil {
 		return err
+	}
+	for _, a := range c.newAddress {
+		if !c.isNew[a.user] {
+			audit = append(audit, AuditEntry{Action: "user.add_email", Target: string(a.user), Detail: a.value})
+		}
 	}
 	if err := insertAudit(ctx, c.tx, c.p, audit...); err != nil {
 		return err

@@ -13,6 +13,11 @@ import (
 // FindUsers returns, sorted by name, up to limit users for whom every word of query is a prefix of
 // a word in their name or display name.
 func (d *Directory) FindUsers(ctx context.Context, p topology.Place, query string, limit int) ([]User, error) {
+	return d.FindUsersAs(ctx, p, "", query, limit)
+}
+
+// FindUsersAs is like FindUsers. Unless guest is empty, it finds only users whom that guest may see.
+func (d *Directory) FindUsersAs(ctx context.Context, p topology.Place, guest topology.UserID, query string, limit int) ([]User, error) {
 	words := searchWords(query)
 	if len(words) == 0 {
 		return nil, nil
@@ -22,9 +27,16 @@ func (d *Directory) FindUsers(ctx context.Context, p topology.Place, query strin
 			return nil, err
 		}
 	}
-	args := []any{p.Workspace, p.Generation, clampLimit(limit)}
+	args := []any{p.Workspace, p.Generation}
+	if guest != "" {
+		args = append(args, guest)
+	}
 	matches := matchingNames(strings.Split(placeholders(&args, words), ", "))
-	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+` LIMIT $3) AS matches`+
+	if guest != "" {
+		matches = `SELECT candidate FROM (` + matches + `) AS unfiltered` + d.engine.joinUsers(`name`, `candidate`) + ` AND ` + sharesChannel(`users.id`) + ` ORDER BY candidate`
+	}
+	matches += ` LIMIT ` + placeholders(&args, []int{clampLimit(limit)})
+	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+`) AS matches`+
 		d.engine.joinUsers(`name`, `candidate`)+` ORDER BY candidate`, args...)
 }
 

@@ -77,6 +77,7 @@ type Caller struct {
 	topology.Place
 	User  topology.UserID // empty for a service token
 	Admin bool
+	Guest bool // searches only the user's own channels, and resolves only their members
 }
 
 // Request holds the parameters of a search.

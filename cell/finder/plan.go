@@ -141,7 +141,7 @@ func (f *Finder) resolveUsers(ctx context.Context, a Caller, filter string, name
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := f.Directory.UsersByName(ctx, a.Place, withLowerCase(names))
+	found, err := f.usersByName(ctx, a, withLowerCase(names))
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func (f *Finder) expandMentions(ctx context.Context, a Caller, phrases []search.
 	if len(names) == 0 {
 		return nil
 	}
-	found, err := f.Directory.UsersByName(ctx, a.Place, names)
+	found, err := f.usersByName(ctx, a, names)
 	if err != nil {
 		return err
 	}

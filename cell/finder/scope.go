@@ -2,6 +2,7 @@ package finder
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -42,6 +43,9 @@ func (f *Finder) resolveScope(ctx context.Context, p *plan, q *query.Query, only
 	if q.Direct {
 		selected := p.query.Channels
 		p.query.Channels = slices.DeleteFunc(direct, func(ch topology.ChannelID) bool { return restricted && !slices.Contains(selected, ch) })
+	}
+	if p.caller.Guest && !restricted && !q.Direct { // the cursor would reveal hits in other public channels
+		p.query.Channels, restricted = slices.Clone(p.query.Mine), true
 	}
 	p.empty = (restricted || q.Direct) && len(p.query.Channels) == 0
 	return f.addAdminChannels(ctx, p)
@@ -134,4 +138,24 @@ func (f *Finder) checkReadable(ctx context.Context, a Caller, ch topology.Channe
 		return problem.New(problem.NotFound, "no such channel")
 	}
 	return err
+}
+
+// guestDirectory is the part of the directory that tells which users a guest may see.
+type guestDirectory interface {
+	VisibleUsers(ctx context.Context, p topology.Place, guest topology.UserID, us []topology.UserID) (map[topology.UserID]bool, error)
+}
+
+// usersByName resolves names, omitting the users whom the caller may not see.
+func (f *Finder) usersByName(ctx context.Context, a Caller, names []string) (map[string]topology.UserID, error) {
+	found, err := f.Directory.UsersByName(ctx, a.Place, names)
+	if err != nil || !a.Guest {
+		return found, err
+	}
+	dir, ok := f.Directory.(guestDirectory)
+	if !ok {
+		return nil, problem.New(problem.Unsupported, "this cell's directory does not support guests")
+	}
+	visible, err := dir.VisibleUsers(ctx, a.Place, a.User, slices.Collect(maps.Values(found)))
+	maps.DeleteFunc(found, func(_ string, u topology.UserID) bool { return !visible[u] })
+	return found, err
 }

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"parley/cell/directory"
@@ -23,10 +24,19 @@ type notice struct {
 // checked is the state of a post and of some of its recipients just before sending.
 type checked struct {
 	content    content
+	forGuests  content // set if one of the users is a guest
 	users      map[topology.UserID]directory.User
 	recipients map[topology.UserID]*recipient // without devices that are signed out
 	suppressed map[topology.UserID]reason
 	statuses   map[topology.UserID]presence.Status
+}
+
+// contentFor returns what the notification says to one of the users.
+func (c *checked) contentFor(u topology.UserID) content {
+	if c.users[u].Guest {
+		return c.forGuests
+	}
+	return c.content
 }
 
 // reasonAgainst returns why a notice must not be sent, or "" if it must.
@@ -52,15 +62,19 @@ func (s *Service) recheckDelay() time.Duration {
 func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us []topology.UserID) (*checked, error) {
 	c := &checked{recipients: map[topology.UserID]*recipient{}, suppressed: map[topology.UserID]reason{}}
 	var err error
-	if c.content, err = e.loadContent(ctx, ws, p); problem.Is(err, problem.NotFound) {
+	if c.users, err = e.dir.UsersByID(ctx, ws.Place(), us); err != nil {
+		return nil, err
+	}
+	c.content, err = e.loadContent(ctx, ws, p, false)
+	if err == nil && slices.ContainsFunc(us, func(u topology.UserID) bool { return c.users[u].Guest }) {
+		c.forGuests, err = e.loadContent(ctx, ws, p, true)
+	}
+	if problem.Is(err, problem.NotFound) {
 		for _, u := range us {
 			c.suppressed[u] = reasonDeleted
 		}
 		return c, nil
 	} else if err != nil {
-		return nil, err
-	}
-	if c.users, err = e.dir.UsersByID(ctx, ws.Place(), us); err != nil {
 		return nil, err
 	}
 	if c.statuses, err = e.deps.Presence.Read(ctx, ws.Place(), us); err != nil {

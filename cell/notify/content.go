@@ -21,7 +21,7 @@ const (
 	hiddenBody = "New message"
 )
 
-// content is what a notification says about a message. It is the same for all recipients.
+// content is what a notification says about a message. Guests get their own version.
 type content struct {
 	Title string
 	Body  string
@@ -29,7 +29,7 @@ type content struct {
 }
 
 // loadContent returns NotFound if the message or its channel was deleted.
-func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *post) (content, error) {
+func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *post, forGuests bool) (content, error) {
 	row, err := s.dir.Channel(ctx, ws.Place(), p.channel.Channel)
 	if err != nil {
 		return content{}, err
@@ -48,7 +48,7 @@ func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *po
 	}
 	c := content{Title: title(author, row, p), Body: hiddenBody, Path: messagePath(ws, p)}
 	if !policy.HideText {
-		c.Body, err = s.body(ctx, ws.Place(), &m)
+		c.Body, err = s.body(ctx, p.channel, &m, forGuests)
 	}
 	return c, err
 }
@@ -83,7 +83,7 @@ func messagePath(ws directory.Workspace, p *post) string {
 }
 
 // body returns a message as plain text, followed by the names of its files.
-func (s *Service) body(ctx context.Context, p topology.Place, m *history.Message) (string, error) {
+func (s *Service) body(ctx context.Context, ch topology.ChannelRef, m *history.Message, forGuests bool) (string, error) {
 	var failed error
 	lookups := 0
 	text := markup.Rewrite(m.Text, func(span markup.Span) string {
@@ -96,7 +96,7 @@ func (s *Service) body(ctx context.Context, p topology.Place, m *history.Message
 			if lookups++; lookups > lookupsMax || failed != nil {
 				return span.Raw
 			}
-			name, err := s.mentionName(ctx, p, span)
+			name, err := s.mentionName(ctx, ch, span, forGuests)
 			if !problem.Is(err, problem.NotFound) {
 				failed = err
 			}
@@ -116,15 +116,21 @@ func (s *Service) body(ctx context.Context, p topology.Place, m *history.Message
 	return text, failed
 }
 
-// mentionName returns the text for a mention of a user or a channel. It does not reveal the name of
-// a private channel.
-func (s *Service) mentionName(ctx context.Context, p topology.Place, span markup.Span) (string, error) {
+// mentionName returns the text for a mention of a user or a channel in a message of channel in. It
+// does not reveal the name of a private channel. For guests, it names only that channel and its
+// members.
+func (s *Service) mentionName(ctx context.Context, in topology.ChannelRef, span markup.Span, forGuests bool) (string, error) {
 	if span.Kind == markup.Person {
-		u, err := s.dir.User(ctx, p, topology.UserID(span.ID))
+		if forGuests {
+			if _, member, err := s.dir.Member(ctx, in.Place, in.Channel, topology.UserID(span.ID)); err != nil || !member {
+				return "@" + cmp.Or(span.Label, span.ID), err
+			}
+		}
+		u, err := s.dir.User(ctx, in.Place, topology.UserID(span.ID))
 		return "@" + cmp.Or(nameOf(u), span.Label, span.ID), err
 	}
-	ch, err := s.dir.Channel(ctx, p, topology.ChannelID(span.ID))
-	if err != nil || ch.Private || ch.Importing {
+	ch, err := s.dir.Channel(ctx, in.Place, topology.ChannelID(span.ID))
+	if err != nil || ch.Private || ch.Importing || forGuests && ch.ID != in.Channel {
 		return "#" + cmp.Or(span.Label, "private-channel"), err
 	}
 	return "#" + ch.Name, nil

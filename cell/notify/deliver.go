@@ -151,7 +151,7 @@ func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
 	}
 	m := push.Message{Urgent: d.job.incident || d.trigger != triggerAll, Payload: chat.PushPayload{
 		ID: string(d.job.ID), WorkspaceID: d.place.Workspace, UserID: d.user, ChannelID: d.job.channel.Channel,
-		MessageID: d.job.ID, ThreadRoot: d.job.Root, Title: c.content.Title, Body: c.content.Body, Path: c.content.Path,
+		MessageID: d.job.ID, ThreadRoot: d.job.Root, Title: c.content.Title, Body: c.contentFor(d.user).Body, Path: c.content.Path,
 	}}
 	e.tasks.start(func(ctx context.Context) {
 		defer b.finish(1, false)

@@ -161,7 +161,7 @@ func (e *engine) composeDigest(ctx context.Context, ws directory.Workspace, d *d
 			e.finishItem(item, why, "")
 		default:
 			letter.user, letter.address = c.users[u], c.recipients[u].address
-			letter.messages = append(letter.messages, letterMessage{content: c.content, id: item.job.ID, time: item.job.time()})
+			letter.messages = append(letter.messages, letterMessage{content: c.contentFor(u), id: item.job.ID, time: item.job.time()})
 			continue
 		}
 		d.items = slices.Delete(d.items, i, i+1)

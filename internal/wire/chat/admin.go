@@ -25,6 +25,7 @@ type NewUser struct {
 	Owner       bool   `json:"owner,omitempty" doc:"implies admin; only an owner or a service token can set it"`
 	Guest       bool   `json:"guest,omitempty" doc:"a guest does not join the default channels"`
 	Bot         bool   `json:"bot,omitempty" doc:"a bot cannot sign in or have another role than member"`
+	Inactive    bool   `json:"inactive,omitempty" doc:"create the user deactivated"`
 
 	// Origin is the user's ID in an external system. If it is set, users are not matched by name:
 	// an existing user with the same name is treated as a different person, and the new user gets
