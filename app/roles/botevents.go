@@ -1,5 +1,13 @@
 package roles
 
-import "parley/cell/api"
+import (
+	"time"
 
-func (w *cell) addBotEvents(*api.Deps) error { return nil }
+	"parley/cell/api"
+	"parley/cell/botevents"
+)
+
+func (w *cell) addBotEvents(d *api.Deps) error { //nolint:unparam // the signature of all services that wireServices adds
+	d.BotEvents = &botevents.Service{Directory: w.cached, Bus: w.bus, Now: time.Now}
+	return nil
+}

@@ -1,9 +1,190 @@
 package api
 
 import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"parley/cell/botevents"
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
 )
 
-func (a *API) registerBotEvents(huma.API, *http.ServeMux) {}
+type commandIn struct {
+	Name string `path:"name" doc:"the command's name, without the slash"`
+}
+
+type putCommandIn struct {
+	Name string `path:"name" doc:"the command's name, without the slash"`
+	Body chat.PutCommandRequest
+}
+
+type runCommandIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Key     string             `header:"Idempotency-Key" doc:"idempotency key; equivalent to client_msg_id"`
+	// RequestID is the same in each of an edge's attempts, so a move cannot run a command twice.
+	RequestID string `header:"Parley-Request-Id" hidden:"true"`
+	Body      chat.RunCommandRequest
+}
+
+type ephemeralIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Body    chat.EphemeralRequest
+}
+
+func (a *API) registerBotEvents(doc huma.API, root *http.ServeMux) {
+	s := a.botEvents
+	if s == nil {
+		return
+	}
+	const command, channel = "/api/v1/admin/commands/{name}", "/api/v1/channels/{channel_id}"
+	route(a, doc, http.MethodGet, "/api/v1/commands", "list-commands", "List the workspace's slash commands", http.StatusOK, 0, a.listCommands)
+	route(a, doc, http.MethodPut, command, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
+	route(a, doc, http.MethodDelete, command, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
+	route(a, doc, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
+	route(a, doc, http.MethodPost, channel+"/ephemeral", "post-ephemeral", "Show a bot's message to one member without storing it",
+		http.StatusOK, chat.BodyBytesMax, a.postEphemeral)
+
+	root.Handle("POST "+cellapi.PathSocketTicket, botEventsHandler(a, emptyResponse(s.PutTicket)))
+	root.Handle("POST "+cellapi.PathSocketOpen, botEventsHandler(a, s.Open))
+	root.Handle("POST "+cellapi.PathSocketSync, botEventsHandler(a, s.Sync))
+	root.Handle("POST "+cellapi.PathCommandClaim, botEventsHandler(a, emptyResponse(s.Claim)))
+	root.Handle("POST "+cellapi.PathCommandAck, botEventsHandler(a, emptyResponse(s.Acknowledge)))
+	root.Handle("POST "+cellapi.PathCommandRespond, botEventsHandler(a, s.Respond))
+}
+
+// botEventsBodyBytesMax allows for a checkpoint, and for a message whose text is escaped as JSON.
+const botEventsBodyBytesMax = 2 << 20
+
+// botEventsHandler is like workspaceHandler, but it accepts large bodies, ignores the fields that a
+// newer edge adds, and does not respond from a copy of the workspace that has just moved away.
+func botEventsHandler[I, O any](a *API, handle func(context.Context, topology.Place, I) (O, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		row, epoch, err := a.servedWorkspace(w, r)
+		if err != nil {
+			problem.Write(w, err)
+			return
+		}
+		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: row.Place(), epoch: epoch, recheck: true}
+		var in I
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, botEventsBodyBytesMax)).Decode(&in); err != nil {
+			problem.Write(g, problem.Wrap(err, problem.Invalid, "invalid request body: %v", err))
+			return
+		}
+		out, err := handle(r.Context(), row.Place(), in)
+		if err != nil {
+			problem.Write(g, err)
+			return
+		}
+		g.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
+	}
+}
+
+func emptyResponse[I any](do func(context.Context, topology.Place, I) error) func(context.Context, topology.Place, I) (struct{}, error) {
+	return func(ctx context.Context, p topology.Place, in I) (struct{}, error) { return struct{}{}, do(ctx, p, in) }
+}
+
+func (a *API) listCommands(ctx context.Context, _ *struct{}) (*body[chat.CommandList], error) {
+	commands, err := a.botEvents.Directory.Commands(ctx, callerOf(ctx).Place)
+	return respond(chat.CommandList{Commands: append([]chat.Command{}, commands...)}), err
+}
+
+func (a *API) putCommand(ctx context.Context, in *putCommandIn) (*body[chat.Command], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	command := chat.Command{BotUserID: in.Body.BotUserID, Description: in.Body.Description, UsageHint: in.Body.UsageHint}
+	if command.Name, err = botevents.CommandName("name", in.Name); err != nil {
+		return nil, err
+	}
+	return respond(command), a.botEvents.Register(ctx, c.Place, command)
+}
+
+func (a *API) deleteCommand(ctx context.Context, in *commandIn) (*struct{}, error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name, err := botevents.CommandName("name", in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &struct{}{}, a.botEvents.Directory.DeleteCommand(ctx, c.Place, name)
+}
+
+func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*body[chat.CommandRun], error) {
+	c := callerOf(ctx)
+	if c.User == "" {
+		return nil, problem.New(problem.Denied, "cannot run a command with a service token; use a user's token")
+	}
+	row, root, err := a.transientTarget(ctx, c, in.Channel, in.Body.ThreadRoot)
+	if err != nil {
+		return nil, err
+	}
+	_, member, err := a.directory.Member(ctx, c.Place, in.Channel, c.User)
+	if err != nil {
+		return nil, err
+	}
+	if !member {
+		return nil, problem.New(problem.Denied, "you are not a member of this channel; join it to run commands")
+	}
+	user, err := a.directory.User(ctx, c.Place, c.User)
+	if err != nil {
+		return nil, err
+	}
+	e := chat.CommandEvent{Text: in.Body.Text, ChannelID: in.Channel, ThreadRoot: root, UserID: c.User, UserName: user.Name, ChannelName: row.Name}
+	if e.Command, err = botevents.CommandName("command", in.Body.Command); err != nil {
+		return nil, err
+	}
+	switch e.Direct = row.ToWire(true, 0).Kind == chat.KindDM; {
+	case e.Direct:
+		e.ChannelName = "directmessage"
+	case row.Private:
+		e.ChannelName = "privategroup"
+	}
+	run, err := a.botEvents.Run(ctx, c.Place, cmp.Or(in.Body.ClientMsgID, in.Key, in.RequestID, rand.Text()), e)
+	return respond(run), err
+}
+
+func (a *API) postEphemeral(ctx context.Context, in *ephemeralIn) (*body[chat.EphemeralEvent], error) {
+	c := callerOf(ctx)
+	if !c.Bot {
+		return nil, problem.New(problem.Denied, "only bots can post ephemeral messages")
+	}
+	_, root, err := a.transientTarget(ctx, c, in.Channel, in.Body.ThreadRoot)
+	if err != nil {
+		return nil, err
+	}
+	e, err := a.botEvents.SendEphemeral(ctx, c.Place, in.Body.UserID, chat.EphemeralEvent{
+		EphemeralID: rand.Text(), ChannelID: in.Channel, ThreadRoot: root, UserID: c.User, Text: in.Body.Text, Rich: in.Body.Rich,
+	})
+	return respond(e), err
+}
+
+// transientTarget returns the channel and the thread of a command or an ephemeral message, after the
+// checks that a channel server would apply to a post.
+func (a *API) transientTarget(ctx context.Context, c caller, ch topology.ChannelID, root *topology.MessageID) (directory.Channel, topology.MessageID, error) {
+	row, err := a.readableChannel(ctx, c, ch)
+	switch {
+	case err != nil:
+		return row, "", err
+	case row.Archived:
+		return row, "", problem.New(problem.Conflict, "this channel is archived")
+	case root == nil || *root == "":
+		return row, "", nil
+	}
+	m, err := a.channels.Get(ctx, topology.ChannelRef{Place: c.Place, Channel: ch}, *root)
+	if problem.Is(err, problem.NotFound) || problem.Is(err, problem.Invalid) || err == nil && m.Root != "" {
+		err = problem.Field("thread_root", "must be the message_id of a top-level message of this channel")
+	}
+	return row, *root, err
+}

@@ -1,7 +1,22 @@
 package api_test
 
-import "parley/cell/api"
+import (
+	"time"
 
-func (c *cell) addBotEvents(*api.Deps) {}
+	"parley/cell/api"
+	"parley/cell/botevents"
+)
 
-func botEventsRights() rights { return rights{} }
+func botEventsRights() rights {
+	return rights{
+		"GET /api/v1/commands":                         {nil, [5]int{200, 200, 200, 200, 401}},
+		"PUT /api/v1/admin/commands/{name}":            {`{"bot_user_id":"Uann"}`, [5]int{403, 403, 400, 400, 401}},
+		"DELETE /api/v1/admin/commands/{name}":         {nil, [5]int{403, 403, 404, 404, 401}},
+		"POST /api/v1/channels/{channel_id}/commands":  {`{"command":"not a name"}`, [5]int{400, 404, 403, 403, 401}},
+		"POST /api/v1/channels/{channel_id}/ephemeral": {`{"user_id":"Uann","text":"x"}`, [5]int{403, 403, 403, 403, 401}},
+	}
+}
+
+func (c *cell) addBotEvents(d *api.Deps) {
+	d.BotEvents = &botevents.Service{Directory: c.cached, Bus: d.Inbox.Bus, Now: time.Now}
+}

@@ -1,3 +1,195 @@
 package directory
 
-func botEventTables() []table { return nil }
+import (
+	"context"
+	"time"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+func botEventTables() []table {
+	return []table{
+		{name: "bot_tickets", key: "hash"},
+		{name: "bot_sockets", key: "bot, edge"},
+		{name: "bot_leases", key: "bot"},
+		{name: "bot_commands", key: "name"},
+		{name: "command_runs", key: "id"},
+	}
+}
+
+const (
+	// BotLeaseTTL is how long a bot's events wait for an edge that has failed. The edge's sockets
+	// count against the bot's limit for the same time.
+	BotLeaseTTL = 10 * time.Second
+	// botLeaseRenewal is the age at which a sync renews a lease. Earlier syncs only read.
+	botLeaseRenewal = 4 * time.Second
+	// botTicketTTL is how long a bot has to open the socket for which it has a ticket.
+	botTicketTTL = 30 * time.Second
+	// botTicketsMax limits a bot's stored tickets. A new ticket replaces the oldest.
+	botTicketsMax = 50
+)
+
+// PutBotTicket stores a ticket for one of a bot's sockets. RedeemBotTicket returns app.
+func (d *Directory) PutBotTicket(ctx context.Context, p topology.Place, bot topology.UserID, secret, app string, now time.Time) error {
+	return d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `DELETE FROM bot_tickets WHERE workspace = $1 AND generation = $2 AND bot = $3 AND hash NOT IN
+			(SELECT hash FROM bot_tickets WHERE workspace = $1 AND generation = $2 AND bot = $3 AND expires > $4 ORDER BY expires DESC LIMIT $5)`,
+			p.Workspace, p.Generation, bot, now.UnixMicro(), botTicketsMax-1)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `INSERT INTO bot_tickets (workspace, generation, hash, bot, app, socket, expires) VALUES ($1, $2, $3, $4, $5, '', $6)
+			ON CONFLICT (workspace, generation, hash) DO NOTHING`, p.Workspace, p.Generation, hashSecret(secret), bot, app, now.Add(botTicketTTL).UnixMicro())
+		return err
+	})
+}
+
+// RedeemBotTicket binds a ticket to a socket. It returns Unauthentic if the ticket is unknown, has
+// expired or belongs to another socket.
+func (d *Directory) RedeemBotTicket(ctx context.Context, p topology.Place, secret, socket string, now time.Time) (app string, err error) {
+	const where = ` WHERE workspace = $1 AND generation = $2 AND hash = $3 AND expires > $4 AND socket IN ('', $5)`
+	args := []any{p.Workspace, p.Generation, hashSecret(secret), now.UnixMicro(), socket}
+	apps, err := queryAll(ctx, d, scanBotText, `SELECT app FROM bot_tickets`+where, args...) // so that an invalid ticket costs no write
+	if err == nil && len(apps) > 0 {
+		err = d.tx(ctx, func(tx *txn) error {
+			if err := lockForWrite(ctx, tx, p); err != nil {
+				return err
+			}
+			apps, err = queryRows(ctx, tx, scanBotText, `UPDATE bot_tickets SET socket = $5`+where+` RETURNING app`, args...)
+			return err
+		})
+	}
+	if err != nil {
+		return "", err
+	}
+	if len(apps) == 0 {
+		return "", problem.New(problem.Unauthentic, "the socket URL is unknown, used or older than %s; call apps.connections.open for a new one", botTicketTTL)
+	}
+	return apps[0], nil
+}
+
+func scanBotText(s scanner) (v string, err error) {
+	err = s.Scan(&v)
+	return v, err
+}
+
+// BotSockets returns the number of a bot's sockets on each edge that has any.
+func (d *Directory) BotSockets(ctx context.Context, p topology.Place, bot topology.UserID, now time.Time) (map[topology.EdgeID]int, error) {
+	out := map[topology.EdgeID]int{}
+	scan := func(s scanner) (edge topology.EdgeID, err error) {
+		var n int
+		err = s.Scan(&edge, &n)
+		out[edge] = n
+		return edge, err
+	}
+	_, err := queryAll(ctx, d, scan, `SELECT edge, sockets FROM bot_sockets WHERE workspace = $1 AND generation = $2 AND bot = $3 AND expires > $4`,
+		p.Workspace, p.Generation, bot, now.UnixMicro())
+	return out, err
+}
+
+// BotSync is an edge's periodic report about one bot.
+type BotSync struct {
+	Bot      topology.UserID
+	Edge     topology.EdgeID
+	Sockets  int           // 0 releases the lease
+	Holding  bool          // the edge believes that it has the lease
+	Progress string        // stored if the edge does have the lease; empty if unchanged
+	KeepFor  time.Duration // how long after the end of a lease its progress is passed on
+}
+
+// SyncBot records an edge's sockets, and acquires, renews or releases the bot's lease. At most one
+// edge has the lease. An edge that acquires it gets the progress that the last holder stored.
+func (d *Directory) SyncBot(ctx context.Context, p topology.Place, s BotSync, now time.Time) (held bool, progress string, err error) {
+	var state botSyncState
+	err = d.call(ctx, func(ctx context.Context) (err error) { state, err = readBotSync(ctx, d.queries, p, s); return err })
+	if held = state.grants(s, now); err != nil || state.current(s, held, now) {
+		return held && err == nil, "", err
+	}
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		if state, err = readBotSync(ctx, tx, p, s); err != nil {
+			return err
+		}
+		if err := putBotSockets(ctx, tx, p, s, now); err != nil {
+			return err
+		}
+		held = state.grants(s, now)
+		progress, err = putBotLease(ctx, tx, p, s, state, now)
+		return err
+	})
+	return held && err == nil, progress, err
+}
+
+// botSyncState is a bot's lease and the row of one edge. A missing row has zero values.
+type botSyncState struct {
+	holder         topology.EdgeID
+	leaseExpires   int64
+	sockets        int
+	socketsExpires int64
+}
+
+func readBotSync(ctx context.Context, db querier, p topology.Place, s BotSync) (botSyncState, error) {
+	const (
+		lease   = ` FROM bot_leases WHERE workspace = $1 AND generation = $2 AND bot = $3)`
+		sockets = ` FROM bot_sockets WHERE workspace = $1 AND generation = $2 AND bot = $3 AND edge = $4)`
+	)
+	scan := func(s scanner) (b botSyncState, err error) {
+		err = s.Scan(&b.holder, &b.leaseExpires, &b.sockets, &b.socketsExpires)
+		return b, err
+	}
+	rows, err := queryRows(ctx, db, scan, `SELECT COALESCE((SELECT edge`+lease+`, ''), COALESCE((SELECT expires`+lease+`, 0),
+		COALESCE((SELECT sockets`+sockets+`, 0), COALESCE((SELECT expires`+sockets+`, 0)`, p.Workspace, p.Generation, s.Bot, s.Edge)
+	if err != nil {
+		return botSyncState{}, err
+	}
+	return rows[0], nil
+}
+
+// grants reports whether the edge has the lease after the sync. An edge that has lost the lease must
+// learn so before it can acquire it again, because its progress is out of date.
+func (b botSyncState) grants(s BotSync, now time.Time) bool {
+	return s.Sockets > 0 && (b.holder == s.Edge || !s.Holding && b.leaseExpires <= now.UnixMicro())
+}
+
+// current reports whether the sync needs no write.
+func (b botSyncState) current(s BotSync, held bool, now time.Time) bool {
+	fresh := now.Add(BotLeaseTTL - botLeaseRenewal).UnixMicro()
+	return s.Sockets > 0 && s.Sockets == b.sockets && b.socketsExpires > fresh &&
+		(!held || s.Holding && s.Progress == "" && b.leaseExpires > fresh)
+}
+
+func putBotSockets(ctx context.Context, tx *txn, p topology.Place, s BotSync, now time.Time) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM bot_sockets WHERE workspace = $1 AND generation = $2 AND bot = $3 AND (edge = $4 OR expires <= $5)`,
+		p.Workspace, p.Generation, s.Bot, s.Edge, now.UnixMicro())
+	if err != nil || s.Sockets == 0 {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO bot_sockets (workspace, generation, bot, edge, sockets, expires) VALUES ($1, $2, $3, $4, $5, $6)`,
+		p.Workspace, p.Generation, s.Bot, s.Edge, s.Sockets, now.Add(BotLeaseTTL).UnixMicro())
+	return err
+}
+
+// putBotLease updates the lease, and returns the stored progress if the edge has just acquired it.
+func putBotLease(ctx context.Context, tx *txn, p topology.Place, s BotSync, state botSyncState, now time.Time) (progress string, err error) {
+	expires := now.Add(BotLeaseTTL).UnixMicro()
+	if s.Sockets == 0 {
+		expires = min(state.leaseExpires, now.UnixMicro())
+	}
+	switch {
+	case state.grants(s, now) && !s.Holding:
+		err = tx.QueryRowContext(ctx, `INSERT INTO bot_leases (workspace, generation, bot, edge, expires, progress) VALUES ($1, $2, $3, $4, $5, '')
+			ON CONFLICT (workspace, generation, bot) DO UPDATE SET edge = excluded.edge, expires = excluded.expires,
+			progress = CASE WHEN bot_leases.expires > $6 THEN bot_leases.progress ELSE '' END RETURNING progress`,
+			p.Workspace, p.Generation, s.Bot, s.Edge, expires, now.Add(-s.KeepFor).UnixMicro()).Scan(&progress)
+	case state.holder == s.Edge:
+		_, err = tx.ExecContext(ctx, `UPDATE bot_leases SET expires = $4, progress = COALESCE(NULLIF($5, ''), progress)
+			WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, s.Bot, expires, s.Progress)
+	}
+	return progress, err
+}

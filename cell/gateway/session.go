@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -41,7 +42,9 @@ type session struct {
 	ready          bool                                // cursorsDone is closed
 	signedOutAt    int64                               // the user's SignedOut time (µs) when the session opened
 	revokedSignIns string                              // the user's Ended list when the session opened
-	live           bool                                // caught up: urev is valid and channel list changes are delivered
+	guest          bool                                // the user is a guest as of roleChanged
+	roleChanged    int64
+	live           bool // caught up: urev is valid and channel list changes are delivered
 	urev           topology.URev
 	subs           subscriptions                       // channels that are live or catching up
 	posts          map[topology.ChannelID][]frame.Post // queued posts; nil if there are none
@@ -326,6 +329,9 @@ func (s *session) catchUp(state helloState) error {
 	if err == nil {
 		err = s.catchUpConversations(state, members, cursors)
 	}
+	if err == nil && s.open.Rehomed {
+		err = s.addInterruptedJoins(gained, members, cursors)
+	}
 	if err != nil {
 		return err
 	}
@@ -352,6 +358,35 @@ func (s *session) catchUp(state helloState) error {
 	s.mu.Unlock()
 	s.g.presence.queueSnapshot(s)
 	return nil
+}
+
+// interruptedJoinAge is how long after a join a session that has changed gateways may still be without
+// the channel's first event.
+const interruptedJoinAge = 5 * time.Minute
+
+// addInterruptedJoins adds to gained the channels that the user has just joined and that have no
+// cursor. The session's previous gateway sent "gained" for them, but it failed, or the workspace
+// moved, before it sent the join event.
+func (s *session) addInterruptedJoins(gained map[topology.ChannelID]bool, members map[topology.ChannelID]directory.Membership, cursors map[topology.ChannelID]topology.Rev) error {
+	missing := false
+	for ch := range members {
+		_, ok := cursors[ch]
+		missing = missing || !ok && !gained[ch]
+	}
+	if !missing || gained == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
+	defer cancel()
+	urev := topology.URev(cursors[chat.UserCursor])
+	changes, err := s.g.deps.Directory.UserChanges(ctx, s.place, s.open.User, urev-min(urev, changesMax), changesMax)
+	since := s.g.deps.Now().Add(-interruptedJoinAge).UnixMicro()
+	for _, c := range changes {
+		if _, ok := members[c.Channel]; ok && c.Kind == directory.Gained && c.At > since {
+			gained[c.Channel] = true
+		}
+	}
+	return err
 }
 
 // finishCatchUp sends low-priority state after yielding to other sessions that are opening.

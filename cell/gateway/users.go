@@ -149,6 +149,20 @@ func (g *Gateway) handleNotice(u *user, n router.Notice) {
 		g.syncUser(u)
 	case router.NoticeReadState, router.NoticeThread, router.NoticeInbox:
 		g.wakeUser(u, func() { u.queueNotice(n) })
+	case router.NoticeEvent:
+		u.sendTransient([]byte(n.Event))
+	}
+}
+
+// sendTransient queues an event that is not stored for each of the user's sessions that has received
+// its hello.
+func (u *user) sendTransient(payload []byte) {
+	for _, s := range u.allSessions() {
+		s.mu.Lock()
+		if s.helloSent && !s.closed {
+			s.send(frame.SessionFrame{Payload: payload})
+		}
+		s.mu.Unlock()
 	}
 }
 

@@ -101,14 +101,16 @@ const (
 	NoticeReadState NoticeKind = 2 // the user's read state in Channel changed
 	NoticeThread    NoticeKind = 3 // the user's state in Thread changed
 	NoticeInbox     NoticeKind = 4 // the user's unread threads, mutes, saved messages or preferences changed
+	NoticeEvent     NoticeKind = 5 // the user's sessions should receive Event
 )
 
 // Notice prompts a user's gateways to reload some state. It carries no state itself, so losing one
-// only delays the update.
+// only delays the update. The exception is NoticeEvent, whose event is not stored anywhere.
 type Notice struct {
 	Kind    NoticeKind
 	Channel topology.ChannelID
 	Thread  topology.MessageID // the thread's root, for NoticeThread only
+	Event   string             // an encoded client event, for NoticeEvent only
 }
 
 // Encode returns the notice's wire encoding.
@@ -116,6 +118,9 @@ func (n Notice) Encode() []byte {
 	b := appendString([]byte{codecVersion, byte(n.Kind)}, []byte(n.Channel))
 	if n.Kind == NoticeThread {
 		b = appendString(b, []byte(n.Thread))
+	}
+	if n.Kind == NoticeEvent {
+		b = appendString(b, []byte(n.Event))
 	}
 	return b
 }
@@ -127,6 +132,9 @@ func DecodeNotice(b []byte) (Notice, error) {
 	n := Notice{Kind: NoticeKind(d.byte()), Channel: topology.ChannelID(d.bytes(idBytesMax))}
 	if n.Kind == NoticeThread {
 		n.Thread = topology.MessageID(d.bytes(idBytesMax))
+	}
+	if n.Kind == NoticeEvent {
+		n.Event = string(d.bytes(payloadBytesMax))
 	}
 	return n, d.finish("notice")
 }

@@ -5,8 +5,8 @@ import "parley/internal/topology"
 // Limits on slash commands.
 const (
 	CommandsMax         = 200  // commands in a workspace
-	CommandNameCharsMax = 32   // characters in a command's name, without the slash
-	CommandTextCharsMax = 4000 // characters after the command's name
+	CommandNameRunesMax = 32   // characters in a command's name, without the slash
+	CommandTextRunesMax = 4000 // characters after the command's name
 )
 
 // Event types of slash commands and ephemeral messages. These events have no rev, and a session

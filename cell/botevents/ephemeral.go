@@ -1,0 +1,44 @@
+package botevents
+
+import (
+	"context"
+	"unicode/utf8"
+
+	"parley/cell/router"
+	"parley/internal/mrkdwn"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+// SendEphemeral sends e to the connected sessions of a member of its channel, and returns it with its
+// type, time and text set. Delivery is best effort.
+func (s *Service) SendEphemeral(ctx context.Context, p topology.Place, to topology.UserID, e chat.EphemeralEvent) (chat.EphemeralEvent, error) {
+	if e.Rich != nil {
+		if err := mrkdwn.Validate(e.Rich); err != nil {
+			return e, err
+		}
+		e.Text = mrkdwn.Fallback(e.Rich)
+	}
+	switch {
+	case markup.IsBlank(e.Text) && !e.Replace:
+		return e, problem.Field("text", "must have at least one visible character")
+	case utf8.RuneCountInString(e.Text) > chat.TextRunesMax:
+		return e, problem.Field("text", "has too many characters; the maximum is %d", chat.TextRunesMax)
+	}
+	_, member, err := s.Directory.Member(ctx, p, e.ChannelID, to)
+	if err != nil {
+		return e, err
+	}
+	if !member {
+		return e, problem.Field("user_id", "is not a member of the channel")
+	}
+	e.Type, e.TS = chat.TypeEphemeral, chat.Timestamp(s.Now().UnixMicro())
+	s.publish(to, e)
+	return e, nil
+}
+
+func (s *Service) publish(to topology.UserID, event any) {
+	s.Bus.Publish(router.UserTopic(to), router.Notice{Kind: router.NoticeEvent, Event: string(chat.Encode(event))}.Encode())
+}
