@@ -35,6 +35,7 @@ func pkiIssueCommand() *cobra.Command {
 	f := cmd.Flags()
 	ca := f.String("ca", "", "CA directory (required)")
 	out := f.String("out", "", "output directory (required)")
+	ttl := f.Duration("ttl", pki.DefaultLifetime, "time until the certificate expires")
 	hosts := f.StringSlice("host", []string{"localhost", "127.0.0.1"}, "comma-separated DNS names and IP addresses of the node")
 	f.StringVar(&role, "role", "", "role of the node: control, gateway, cell, edge or etcd (required)")
 	f.StringVar(&id.Name, "name", "", "node name, matching the id in its configuration (required)")
@@ -45,6 +46,8 @@ func pkiIssueCommand() *cobra.Command {
 		switch {
 		case *ca == "" || *out == "" || id.Name == "":
 			return usage("--ca, --out and --name are required; see `%s --help`", cmd.CommandPath())
+		case *ttl <= 0:
+			return usage("--ttl: must be positive")
 		case !slices.Contains([]pki.Role{pki.RoleControl, pki.RoleGateway, pki.RoleCell, pki.RoleEdge, pki.RoleEtcd}, id.Role):
 			return usage("--role: must be control, gateway, cell, edge or etcd, not %q", role)
 		}
@@ -57,7 +60,7 @@ func pkiIssueCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		b, err := a.Issue(id, *hosts)
+		b, err := a.IssueFor(id, *hosts, *ttl)
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"parley/internal/disk"
 	"parley/internal/problem"
 )
 
@@ -30,13 +31,14 @@ const (
 
 // Certificate lifetimes. Certificates are backdated by an hour to tolerate clock skew.
 const (
-	caLifetime   = 10 * 365 * 24 * time.Hour
-	leafLifetime = 365 * 24 * time.Hour
-	backdate     = time.Hour
+	caLifetime = 10 * 365 * 24 * time.Hour
+	backdate   = time.Hour
 )
 
-// Authority is a certificate authority (CA) for development and tests. In production, operators use
-// their own CA.
+// DefaultLifetime is the lifetime of a role's certificate.
+const DefaultLifetime = 365 * 24 * time.Hour
+
+// Authority is a certificate authority (CA) whose key is in a directory.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
@@ -80,15 +82,28 @@ func makeAuthority(dir string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := template(caLifetime)
-	t.Subject = pkix.Name{CommonName: "Parley development CA"}
-	t.IsCA, t.BasicConstraintsValid = true, true
-	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
+	keyPEM, err := encodeKey(key)
 	if err != nil {
 		return nil, err
 	}
-	keyPEM, err := encodeKey(key)
+	t := template(caLifetime)
+	t.Subject = pkix.Name{CommonName: "Parley internal CA"}
+	t.IsCA, t.BasicConstraintsValid = true, true
+	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
+	a, err := selfSign(t, key)
+	if err != nil {
+		return nil, err
+	}
+	// Write the key first, because OpenAuthority assumes that the CA exists if its certificate
+	// does.
+	if err := writeFiles(dir, file{caKeyFile, keyPEM, 0o600}, file{caFile, a.pem, 0o644}); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+func selfSign(t *x509.Certificate, key crypto.Signer) (*Authority, error) {
+	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
 		return nil, err
 	}
@@ -96,13 +111,23 @@ func makeAuthority(dir string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Authority{cert: cert, key: key, pem: encodeCert(der)}
-	// Write the key first, because OpenAuthority assumes that the CA exists if its certificate
-	// does.
-	if err := writeFiles(dir, file{caKeyFile, keyPEM, 0o600}, file{caFile, a.pem, 0o644}); err != nil {
+	return &Authority{cert: cert, key: key, pem: encodeCert(der)}, nil
+}
+
+// OpenRenewedAuthority is like OpenAuthority, but extends a CA certificate that has less than five
+// years left. The key and name stay the same, so the old and the new CA certificate verify the same
+// certificates.
+func OpenRenewedAuthority(dir string) (*Authority, error) {
+	a, err := OpenAuthority(dir)
+	if err != nil || time.Until(a.cert.NotAfter) > caLifetime/2 {
+		return a, err
+	}
+	t, fresh := *a.cert, template(caLifetime)
+	t.SerialNumber, t.NotAfter = fresh.SerialNumber, fresh.NotAfter
+	if a, err = selfSign(&t, a.key); err != nil {
 		return nil, err
 	}
-	return a, nil
+	return a, writeFiles(dir, file{caFile, a.pem, 0o644})
 }
 
 // CAPool returns a pool that contains the CA certificate.
@@ -116,6 +141,11 @@ func (a *Authority) CAPool() *x509.CertPool {
 // names and IP addresses. Roles verify each other by identity, so only servers that browsers
 // connect to need hosts.
 func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
+	return a.IssueFor(id, hosts, DefaultLifetime)
+}
+
+// IssueFor is like Issue, with the given lifetime.
+func (a *Authority) IssueFor(id Identity, hosts []string, lifetime time.Duration) (*Bundle, error) {
 	uri, err := url.Parse(id.URI())
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "identity %q is not a valid URI", id.URI())
@@ -127,7 +157,7 @@ func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := template(leafLifetime)
+	t := template(lifetime)
 	t.Subject = pkix.Name{CommonName: string(id.Role) + " " + id.Name}
 	t.URIs = []*url.URL{uri}
 	t.KeyUsage = x509.KeyUsageDigitalSignature
@@ -148,6 +178,19 @@ func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
 		return nil, err
 	}
 	return newBundle(a.pem, encodeCert(der), keyPEM)
+}
+
+// Extend reissues b's certificate with a new lifetime and the same key. Writing the result over b's
+// files is safe while a process reads them, because the key matches both certificates.
+func (a *Authority) Extend(b *Bundle, lifetime time.Duration) (*Bundle, error) {
+	old := b.current.Load()
+	t, fresh := *old.keyPair.Leaf, template(lifetime)
+	t.SerialNumber, t.NotBefore, t.NotAfter = fresh.SerialNumber, fresh.NotBefore, fresh.NotAfter
+	der, err := x509.CreateCertificate(rand.Reader, &t, a.cert, t.PublicKey, a.key)
+	if err != nil {
+		return nil, err
+	}
+	return newBundle(a.pem, encodeCert(der), old.key)
 }
 
 func template(lifetime time.Duration) *x509.Certificate {
@@ -191,8 +234,8 @@ func writeFiles(dir string, files ...file) error {
 		return problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
 	}
 	for _, f := range files {
-		if err := os.WriteFile(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
-			return problem.Wrap(err, problem.Internal, "cannot write %s in %s", f.name, dir)
+		if err := disk.Replace(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
+			return problem.Wrap(err, problem.Internal, "cannot write %s in %s: %v", f.name, dir, err)
 		}
 	}
 	return nil

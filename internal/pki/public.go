@@ -49,6 +49,11 @@ func (s *PublicCert) Renew() (renewed bool, err error) {
 // Ends returns the certificate's expiry time.
 func (s *PublicCert) Ends() time.Time { return s.current.Load().Leaf.NotAfter }
 
+// VerifyHostname returns an error unless the certificate is for host.
+func (s *PublicCert) VerifyHostname(host string) error {
+	return s.current.Load().Leaf.VerifyHostname(host)
+}
+
 // Public returns a server config that presents the current certificate.
 func (s *PublicCert) Public() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current.Load(), nil }}
