@@ -2,20 +2,15 @@ package devcluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"parley/app/devcluster/distance"
+	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/internal/lifecycle"
 	"parley/internal/pki"
-	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -33,7 +28,6 @@ type cluster struct {
 	operator string
 	log      *slog.Logger
 	ready    func(Info)
-	stopping *atomic.Bool
 }
 
 // Run runs the cluster until ctx is done. It calls ready once all roles are serving and the demo
@@ -42,21 +36,17 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.Data, 0o700); err != nil {
-		return problem.Wrap(err, problem.Invalid, "--data: cannot create %s", c.Data)
-	}
-	unlock, err := lock(filepath.Join(c.Data, "lock"))
+	unlock, err := oneprocess.Lock(c.Data, "parley dev")
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	w := &cluster{Config: c, ready: ready, stopping: new(atomic.Bool), latency: distance.New(c.RoundTrip)}
-	w.log = slog.New(shutdownFilter{log.Handler(), w.stopping})
-	defer context.AfterFunc(ctx, func() { w.stopping.Store(true) })()
+	group := oneprocess.NewGroup(ctx, log)
+	w := &cluster{Config: c, ready: ready, log: group.Log, latency: distance.New(c.RoundTrip)}
 	if w.plan, err = newPlan(ctx, c, log); err != nil {
 		return err
 	}
-	if w.operator, err = operatorToken(w.operatorFile()); err != nil {
+	if w.operator, err = oneprocess.OperatorToken(c.Data); err != nil {
 		return err
 	}
 	if w.ca, err = pki.OpenAuthority(filepath.Join(c.Data, "ca")); err != nil {
@@ -68,53 +58,17 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 	}
 	defer release()
 	parts := []lifecycle.Part{
-		{Name: "etcd", Run: w.parallel(w.etcdParts()...)},
-		{Name: "control plane", Run: w.parallel(w.controlParts()...)},
-		{Name: "cells and edges", Run: w.parallel(append(w.cellParts(), w.edgeParts()...)...)},
-		{Name: "demo", Run: w.parallel(w.demo)},
+		{Name: "etcd", Run: group.Parallel(w.etcdParts()...)},
+		{Name: "control plane", Run: group.Parallel(w.controlParts()...)},
+		{Name: "cells and edges", Run: group.Parallel(append(w.cellParts(), w.edgeParts()...)...)},
+		{Name: "demo", Run: group.Parallel(w.demo)},
 	}
 	return lifecycle.Run(ctx, func() {}, drainTimeout, log, parts...)
 }
 
-func (w *cluster) operatorFile() string { return filepath.Join(w.Data, "operator-token") }
-
 // process returns the common settings for the named role.
 func (w *cluster) process(name, certs string, in topology.RegionID) roles.Process {
 	return roles.Process{Dir: filepath.Join(w.Data, name), CertDir: certs, DrainMax: drainTimeout, Admin: w.plan.admin[name], Net: w.latency.From(in)}
-}
-
-// runner is the Run function of a lifecycle.Part.
-type runner func(ctx context.Context, ready func()) error
-
-// parallel returns a runner that runs rs concurrently. It is ready when all are ready and returns
-// when all have returned. The first failure cancels the others.
-func (w *cluster) parallel(rs ...runner) runner {
-	return func(ctx context.Context, ready func()) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var starting sync.WaitGroup
-		starting.Add(len(rs))
-		errs := make([]error, len(rs))
-		var all sync.WaitGroup
-		for i, r := range rs {
-			all.Go(func() {
-				var once sync.Once
-				err := r(ctx, func() { once.Do(starting.Done) })
-				if err != nil && (ctx.Err() == nil || !errors.Is(err, context.Canceled)) { // ignore errors caused by the cancellation
-					errs[i] = err
-					w.stopping.Store(true)
-					cancel()
-				}
-				once.Do(starting.Done)
-			})
-		}
-		starting.Wait()
-		if ctx.Err() == nil {
-			ready()
-		}
-		all.Wait()
-		return errors.Join(errs...)
-	}
 }
 
 // minCertValidity is the remaining validity below which a certificate is reissued at startup.
@@ -158,8 +112,8 @@ func (w *cluster) lockEtcdDirs() (release func(), err error) {
 	return release, nil
 }
 
-func (w *cluster) etcdParts() []runner {
-	var out []runner
+func (w *cluster) etcdParts() []oneprocess.Runner {
+	var out []oneprocess.Runner
 	for _, r := range w.plan.regions {
 		out = append(out, func(ctx context.Context, ready func()) error {
 			dir, err := w.ensureCert("etcd-"+string(r.id), pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: "etcd-" + string(r.id)})
@@ -171,29 +125,18 @@ func (w *cluster) etcdParts() []runner {
 			}
 			conf := w.etcd(r)
 			conf.TLSDir = dir
-			e, err := regions.StartEtcd(ctx, conf)
-			if err != nil {
-				return err
-			}
-			defer e.Close()
-			ready()
-			select {
-			case err := <-e.Err():
-				return fmt.Errorf("etcd of %s: %w", r.id, err)
-			case <-ctx.Done():
-				return nil
-			}
+			return oneprocess.RunEtcd(ctx, ready, conf)
 		})
 	}
 	return out
 }
 
-func (w *cluster) controlParts() []runner {
+func (w *cluster) controlParts() []oneprocess.Runner {
 	var peers []roles.Peer
 	for _, n := range w.plan.control {
 		peers = append(peers, roles.Peer{ID: n.id, RaftAddr: n.raft, APIURL: "https://" + n.api})
 	}
-	var out []runner
+	var out []oneprocess.Runner
 	for _, n := range w.plan.control {
 		out = append(out, func(ctx context.Context, ready func()) error {
 			dir, err := w.ensureCert(n.id, pki.Identity{Role: pki.RoleControl, Name: n.id})
@@ -202,7 +145,7 @@ func (w *cluster) controlParts() []runner {
 			}
 			c := roles.DefaultControl()
 			c.Process = w.process(n.id, dir, n.region)
-			c.ID, c.RaftAddr, c.APIAddr, c.Peers, c.BootstrapTokenFile = n.id, n.raft, n.api, peers, w.operatorFile()
+			c.ID, c.RaftAddr, c.APIAddr, c.Peers, c.BootstrapTokenFile = n.id, n.raft, n.api, peers, oneprocess.OperatorTokenFile(w.Data)
 			c.OneProcess, c.PlainHTTP = true, true
 			return roles.RunControl(ctx, ready, c, w.log)
 		})
@@ -210,8 +153,8 @@ func (w *cluster) controlParts() []runner {
 	return out
 }
 
-func (w *cluster) cellParts() []runner {
-	var out []runner
+func (w *cluster) cellParts() []oneprocess.Runner {
+	var out []oneprocess.Runner
 	for _, r := range w.plan.regions {
 		for _, c := range r.cells {
 			out = append(out, func(ctx context.Context, ready func()) error {
@@ -222,6 +165,7 @@ func (w *cluster) cellParts() []runner {
 				cfg := roles.DefaultCell()
 				cfg.Process, cfg.WorkspacePostsPerS = w.process(string(c.id), dir, r.id), 0
 				cfg.ID, cfg.Region, cfg.Etcd, cfg.Servers = c.id, r.id, []string{r.etcdClient}, c.servers
+				cfg.SSO.AllowPrivate = true
 				w.configureNotifications(&cfg.Notifications)
 				for _, g := range c.gateways {
 					cfg.Gateways = append(cfg.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.link, APIAddr: g.api})
@@ -233,12 +177,12 @@ func (w *cluster) cellParts() []runner {
 	return out
 }
 
-func (w *cluster) edgeParts() []runner {
+func (w *cluster) edgeParts() []oneprocess.Runner {
 	scheme := "http"
 	if w.TLS {
 		scheme = "https"
 	}
-	var out []runner
+	var out []oneprocess.Runner
 	for _, r := range w.plan.regions {
 		for _, e := range r.edges {
 			out = append(out, func(ctx context.Context, ready func()) error {

@@ -1,19 +1,24 @@
 package devcluster
 
 import (
+	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
 
+	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-// Info is the content of dev.json: the cluster's addresses and credentials.
+// Info is the content of dev.json: the cluster's addresses and credentials. `parley serve` writes
+// the same format for operator commands.
 type Info struct {
 	Edges         []EdgeInfo      `json:"edges"`
 	Control       []string        `json:"control"`
@@ -31,6 +36,25 @@ type Info struct {
 type EdgeInfo struct {
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
+	// LocalAddr, if set, is a loopback address of the edge to connect to instead of the URL's host.
+	// For an https URL, it presents a certificate for localhost from the cluster's CA.
+	LocalAddr string `json:"local_addr,omitempty"`
+}
+
+// ClientConfig returns the configuration of a client of the edge.
+func (e EdgeInfo) ClientConfig(token string, trust *tls.Config) client.Config {
+	c := client.Config{URL: e.URL, Token: token, TLS: trust}
+	if e.LocalAddr == "" {
+		return c
+	}
+	c.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, e.LocalAddr)
+	}
+	if trust != nil {
+		c.TLS = trust.Clone()
+		c.TLS.ServerName = "localhost"
+	}
+	return c
 }
 
 // AdminInfo is the URL of a role's health and metrics server.
@@ -88,14 +112,6 @@ func LoadInfo(file string) (Info, error) {
 		return info, problem.Wrap(err, problem.Invalid, "%s is not a valid dev.json: %v", file, err)
 	}
 	return info, nil
-}
-
-func (i Info) write(file string) error {
-	b, err := json.MarshalIndent(i, "", "  ")
-	if err != nil {
-		return err
-	}
-	return writeFile(file, append(b, '\n'), 0o600)
 }
 
 // Print writes the cluster's addresses and suggested next commands to w. The commands use program

@@ -7,9 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -186,18 +184,6 @@ func planCell(c Config, id string, ports *ports) cellPlan {
 		cell.servers = append(cell.servers, topology.ServerID(fmt.Sprintf("%s-cs-%d", id, n+1)))
 	}
 	return cell
-}
-
-// writeFile replaces a file atomically.
-func writeFile(name string, b []byte, mode fs.FileMode) error {
-	tmp := name + ".new"
-	if err := os.WriteFile(tmp, b, mode); err != nil {
-		return problem.Wrap(err, problem.Internal, "cannot write %s: %v", name, err)
-	}
-	if err := os.Rename(tmp, name); err != nil {
-		return problem.Wrap(err, problem.Internal, "cannot replace %s", name)
-	}
-	return nil
 }
 
 // edgeURLs returns the URLs of all edges in region order.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/app/oneprocess"
 	"parley/internal/freeport"
 	"parley/internal/network"
 	"parley/internal/problem"
@@ -148,11 +149,7 @@ func (p *ports) save() error {
 		return err
 	}
 	p.taken[baseKey] = p.base
-	b, err := json.MarshalIndent(p.taken, "", "  ")
-	if err != nil {
-		return err
-	}
-	return writeFile(p.file(), b, 0o644)
+	return oneprocess.WriteJSON(p.file(), p.taken, 0o644)
 }
 
 // maxReportedPorts limits the number of conflicting ports listed in an error.
