@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -31,6 +32,7 @@ type checker interface {
 // role describes the command that runs one server role.
 type role[C config] struct {
 	use, short, example string
+	logLevel, logFormat string // defaults of the flags; empty selects info and json
 	defaults            C
 	run                 func(ctx context.Context, ready func(), c C, log *slog.Logger) error
 }
@@ -71,8 +73,8 @@ func (r role[C]) command() *cobra.Command {
 	f := cmd.Flags()
 	file := f.String("config", "", "path to the YAML configuration file ($PARLEY_CONFIG)")
 	check := f.Bool("check-config", false, "validate the configuration and the servers it refers to, report all errors, and exit")
-	level := f.String("log", "info", "log level: debug, info, warn or error")
-	format := f.String("log-format", "json", "log format: text or json")
+	level := f.String("log", cmp.Or(r.logLevel, "info"), "log level: debug, info, warn or error")
+	format := f.String("log-format", cmp.Or(r.logFormat, "json"), "log format: text or json")
 	settings.AddExpandFlag(f)
 	settings.AddFlags(f, &c)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -1,5 +1,67 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"strings"
 
-func serveCommands() []*cobra.Command { return nil }
+	"github.com/spf13/cobra"
+
+	"parley/app/serve"
+)
+
+func serveCommands() []*cobra.Command {
+	var cmd *cobra.Command
+	cmd = role[serve.Config]{
+		use: "serve", short: "Run a complete installation in one process", defaults: serve.Default(), logLevel: "warn", logFormat: "text",
+		example: "data: /var/lib/parley/serve\nurl: https://chat.example.com\nacme_email: ops@example.com\n" +
+			"smtp: mail.example.com:587\nsmtp_user: parley\nsmtp_password_file: /etc/parley/smtp-password",
+		run: func(ctx context.Context, ready func(), c serve.Config, log *slog.Logger) error {
+			return serve.Run(ctx, c, log, func(s serve.Started) {
+				ready()
+				printStarted(cmd.OutOrStdout(), programName(cmd), c.Data, s)
+			})
+		},
+	}.command()
+	cmd.Use = "serve --data DIR --url URL"
+	cmd.Long = "Run Parley for production on one machine: the control plane, etcd, one cell and an edge. The first\n" +
+		"start prints a link at which you create the workspace. For an https URL, Parley gets its certificate\n" +
+		"from Let's Encrypt, unless you set --public-cert-dir or --plain-http." + strings.TrimPrefix(cmd.Long, cmd.Short+".")
+	cmd.Example = `  # Try Parley on this machine
+  parley serve --data parley-data --url http://127.0.0.1:8080
+
+  # Serve ports 80 and 443 with a certificate from Let's Encrypt
+  parley serve --data /srv/parley --url https://chat.example.com
+
+  # Run behind a proxy that terminates TLS
+  parley serve --data /srv/parley --url https://chat.example.com --plain-http --listen 127.0.0.1:8080`
+	return []*cobra.Command{cmd}
+}
+
+// printStarted prints the banner in one write, so that log lines cannot split it.
+func printStarted(w io.Writer, program, data string, s serve.Started) {
+	var b strings.Builder
+	if s.SetupLink != "" {
+		fmt.Fprintf(&b, "Create your workspace with this one-time link:\n\n  %s\n\n", s.SetupLink)
+	}
+	if !s.Mail {
+		b.WriteString("No mail server is set (--smtp), so admins pass invitation links on themselves.\n")
+	}
+	flag := " --data " + shellWord(data)
+	if filepath.Clean(data) == serve.PackagedData {
+		flag = ""
+	}
+	fmt.Fprintf(&b, "To check the installation, run: %s status%s\nParley is up at %s\n", program, flag, s.URL)
+	fmt.Fprint(w, b.String())
+}
+
+// shellWord quotes s for a POSIX shell if necessary.
+func shellWord(s string) string {
+	if !strings.ContainsAny(s, " \t\n\"'\\$`&|;<>()*?[]#~!{}") {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 	"unicode"
@@ -15,8 +16,10 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"parley/app/devcluster"
+	"parley/app/serve"
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
@@ -26,6 +29,7 @@ import (
 
 // Names of environment variables.
 const (
+	envData    = "PARLEY_DATA"
 	envDev     = "PARLEY_DEV"
 	envControl = "PARLEY_CONTROL"
 	envToken   = "PARLEY_TOKEN" //nolint:gosec // the variable's name, not its value
@@ -37,6 +41,7 @@ const defaultDevFile = devcluster.InfoFileNormal
 
 func addSessionFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
+	f.String("data", "", "data directory of a local parley serve or parley dev, to read addresses and tokens from ($"+envData+"; default "+serve.PackagedData+" if it is readable)")
 	f.String("dev-file", "", "dev.json file to read addresses and tokens from ($"+envDev+"; default "+defaultDevFile+" if it exists)")
 	f.StringSlice("control", nil, "comma-separated control plane URLs ($"+envControl+")")
 	f.String("token", "", "operator token, @FILE to read it from a file, or - for standard input ($"+envToken+")")
@@ -54,15 +59,38 @@ type session struct {
 	purpose string      // command line to record in the audit log
 }
 
-// devFile returns the path of the dev.json to use, or "" if there is none.
-func devFile(cmd *cobra.Command) string {
-	if file := setting(cmd, "dev-file", envDev); file != "" {
-		return file
+// infoFile returns the path of the file with the cluster's addresses and operator token, or "" if
+// there is none.
+func infoFile(cmd *cobra.Command) (string, error) {
+	file := setting(cmd, "dev-file", envDev)
+	if dir := setting(cmd, "data", envData); dir != "" && (file == "" || cmd.Flags().Changed("data")) {
+		return infoFileIn(dir)
 	}
-	if _, err := os.Stat(defaultDevFile); err != nil {
-		return ""
+	if file != "" {
+		return file, nil
 	}
-	return defaultDevFile
+	if _, err := os.Stat(defaultDevFile); err == nil {
+		return defaultDevFile, nil
+	}
+	// The packaged installation's token must not be sent to another cluster.
+	packaged := filepath.Join(serve.PackagedData, serve.OperatorFile)
+	if setting(cmd, "control", envControl)+setting(cmd, "edge", envEdge) == "" && unix.Access(packaged, unix.R_OK) == nil {
+		return packaged, nil
+	}
+	return "", nil
+}
+
+// infoFileIn returns the file that `parley serve` or `parley dev` has written to its data directory.
+func infoFileIn(dir string) (string, error) {
+	for _, name := range []string{serve.OperatorFile, devcluster.InfoFile} {
+		switch file := filepath.Join(dir, name); unix.Access(file, unix.R_OK) {
+		case nil:
+			return file, nil
+		case unix.EACCES:
+			return "", problem.New(problem.Denied, "--data: permission denied to read %s; run the command as root or as the user that runs Parley", file)
+		}
+	}
+	return "", usage("--data: %s is not the data directory of `parley serve` or `parley dev`", dir)
 }
 
 // loadSession resolves the connection settings. Flags override the environment, which overrides
@@ -72,8 +100,11 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 	if _, err := asJSON(cmd); err != nil { // validate --output before making changes
 		return nil, err
 	}
-	if file := devFile(cmd); file != "" {
-		var err error
+	file, err := infoFile(cmd)
+	if err != nil {
+		return nil, err
+	}
+	if file != "" {
 		if s.info, err = devcluster.LoadInfo(file); err != nil {
 			return nil, err
 		}
@@ -87,7 +118,6 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 			s.info.Edges = append(s.info.Edges, devcluster.EdgeInfo{URL: u})
 		}
 	}
-	var err error
 	if s.token, err = readSecret(cmd, "token", setting(cmd, "token", envToken)); err != nil {
 		return nil, err
 	}
@@ -192,7 +222,7 @@ func setting(cmd *cobra.Command, flag, env string) string {
 //nolint:ireturn // the generated Connect client is an interface
 func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 	if len(s.info.Control) == 0 {
-		return nil, usage("no control plane configured: set --control or start `parley dev`")
+		return nil, usage("no control plane configured: set --control, set --data to the directory of `parley serve` (for the packaged service, use sudo), or start `parley dev`")
 	}
 	c, err := operator.New(operator.Config{URLs: s.info.Control, Token: s.token, TLS: s.tls})
 	if p, ok := errors.AsType[*problem.Error](err); ok {
@@ -205,7 +235,7 @@ func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 func (s *session) edgeClients(token, region string) ([]*client.Client, error) {
 	var first, rest []*client.Client
 	for _, e := range s.info.Edges {
-		c, err := client.New(client.Config{URL: e.URL, Token: token, TLS: s.edgeTLS})
+		c, err := client.New(e.ClientConfig(token, s.edgeTLS))
 		if err != nil {
 			return nil, err
 		}
@@ -221,7 +251,7 @@ func (s *session) edgeClients(token, region string) ([]*client.Client, error) {
 	if all := append(first, rest...); len(all) > 0 {
 		return all, nil
 	}
-	return nil, usage("no edge configured: set --edge or start `parley dev`")
+	return nil, usage("no edge configured: set --edge or --data, or start `parley dev`")
 }
 
 // adminTTL is the service token lifetime for long-running commands. It must cover the longest

@@ -26,15 +26,17 @@ type certificate struct {
 	setting string // config key of its directory
 	expiry  func() time.Time
 	reload  func() (renewed bool, err error)
+	// automatic means that this process renews the certificate and logs any failure to do so.
+	automatic bool
 }
 
 // certificatesOf returns the role certificate and the CA certificate of b.
 func certificatesOf(b *pki.Bundle) []certificate {
 	roleExpiry := func() time.Time { t, _ := b.Ends(); return t }
 	caExpiry := func() time.Time { _, t := b.Ends(); return t }
-	out := []certificate{{"role", "cert_dir", roleExpiry, b.Renew}}
+	out := []certificate{{kind: "role", setting: "cert_dir", expiry: roleExpiry, reload: b.Renew}}
 	if !caExpiry().IsZero() {
-		out = append(out, certificate{"authority", "cert_dir", caExpiry, nil}) // reloaded together with the role certificate
+		out = append(out, certificate{kind: "authority", setting: "cert_dir", expiry: caExpiry}) // reloaded together with the role certificate
 	}
 	return out
 }
@@ -57,24 +59,29 @@ func WithReload(ctx context.Context, signals <-chan os.Signal) context.Context {
 	return context.WithValue(ctx, reloadKey{}, signals)
 }
 
+// ReloadRequests returns the channel that was passed to WithReload, or nil.
+func ReloadRequests(ctx context.Context) <-chan os.Signal {
+	signals, _ := ctx.Value(reloadKey{}).(<-chan os.Signal)
+	return signals
+}
+
 // certReloader returns a component that reloads certificates when their files change and warns
 // before they expire. A reload affects only new connections.
 func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 	return lifecycle.Part{Name: "certificates", Run: func(ctx context.Context, ready func()) error {
 		ready()
-		reload, _ := ctx.Value(reloadKey{}).(<-chan os.Signal) // nil without WithReload
 		lastErrs, warned := make([]string, len(all)), make([]time.Time, len(all))
 		for t := time.NewTicker(certReloadInterval); ; {
 			for i, c := range all {
 				lastErrs[i] = c.tryReload(log, lastErrs[i])
-				if now := time.Now(); c.expiry().Sub(now) < expiryWarnPeriod && now.Sub(warned[i]) >= expiryWarnInterval {
+				if now := time.Now(); !c.automatic && c.expiry().Sub(now) < expiryWarnPeriod && now.Sub(warned[i]) >= expiryWarnInterval {
 					warned[i] = now
 					log.Warn("certificate expires soon; replace it or new connections to this process will fail", "certificate", c.kind, "setting", c.setting, "ends", c.expiry())
 				}
 			}
 			select {
 			case <-t.C:
-			case <-reload:
+			case <-ReloadRequests(ctx):
 				log.Info("checking certificate files on request")
 				clear(lastErrs) // repeat any error for the operator who asked
 			case <-ctx.Done():

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
+	"net"
+	"net/http"
 	"net/netip"
 	"strings"
 	"time"
@@ -37,6 +39,10 @@ type Edge struct {
 	SocketsMax        int               `yaml:"sockets_max" doc:"maximum concurrent client connections, 1 to 1000000; 0 selects the default"`
 	TraceOneIn        int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
 	ColdCells         []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
+
+	PublicCert PublicCert              `yaml:"-"` // a certificate that renews itself; replaces PublicCerts
+	Handlers   map[string]http.Handler `yaml:"-"` // see edge.Config
+	Listeners  []net.Listener          `yaml:"-"` // see edge.Config
 }
 
 // ColdCell holds a cell's static gateway addresses.
@@ -164,7 +170,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	cfg := edge.Config{
 		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL,
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
-		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom),
+		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom), Handlers: c.Handlers, Listeners: c.Listeners,
 	}
 	certs := certificatesOf(identity)
 	if !c.PlainHTTP {
@@ -173,7 +179,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 			return nil, nil, nil, nil, err
 		}
 		cfg.TLS = cert.Public()
-		certs = append(certs, certificate{"clients", "public_cert_dir", cert.Ends, cert.Renew})
+		certs = append(certs, certificate{kind: "clients", setting: "public_cert_dir", expiry: cert.Ends, reload: cert.Renew, automatic: c.PublicCert != nil})
 	}
 	for _, cell := range c.ColdCells {
 		cfg.ColdCells = append(cfg.ColdCells, edge.CellSeed(cell))
@@ -185,8 +191,8 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	return e, registry, metrics, certs, err
 }
 
-// publicCert is a certificate presented to clients.
-type publicCert interface {
+// PublicCert is a certificate presented to clients.
+type PublicCert interface {
 	Public() *tls.Config
 	Ends() time.Time
 	Renew() (renewed bool, err error)
@@ -194,7 +200,10 @@ type publicCert interface {
 
 // loadPublicCert returns the certificate in public_cert_dir, or the role certificate if that is not
 // set.
-func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolint:ireturn // returns one of two implementations
+func (c Edge) loadPublicCert(identity *pki.Bundle) (PublicCert, error) { //nolint:ireturn // returns one of several implementations
+	if c.PublicCert != nil {
+		return c.PublicCert, nil
+	}
 	if c.PublicCerts == "" {
 		return roleCert{identity}, nil
 	}
@@ -205,7 +214,7 @@ func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolin
 	return s, nil
 }
 
-// roleCert adapts the role certificate to publicCert.
+// roleCert adapts the role certificate to PublicCert.
 type roleCert struct{ *pki.Bundle }
 
 // Ends returns the expiry time of the role certificate.

@@ -51,6 +51,18 @@ func (c Cell) listeners() []listener {
 	return all
 }
 
+// Address is a listen address and the config key that sets it.
+type Address struct{ Setting, Protocol, Addr string }
+
+// CheckFree reports all addresses that this process cannot bind.
+func CheckFree(ctx context.Context, addrs ...Address) error {
+	all := make([]listener, len(addrs))
+	for i, a := range addrs {
+		all[i] = listener{a.Setting, a.Protocol, a.Addr}
+	}
+	return checkFree(ctx, all)
+}
+
 // checkFree reports all addresses that the role cannot bind. Without this check they would fail one
 // by one, after the role has opened its stores and registered. It briefly holds all addresses
 // together to detect duplicates.

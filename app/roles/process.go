@@ -31,6 +31,8 @@ type Process struct {
 	CoreDumps     bool          `yaml:"core_dumps" doc:"allow core dumps, and debuggers that run as the same user; a core dump contains private keys and messages"`
 	// Net is the network used to reach other roles. The zero value is the OS network.
 	Net network.Network `yaml:"-"`
+	// Monitor, if set, also receives the role's metrics and readiness check.
+	Monitor *Monitor `yaml:"-"`
 }
 
 const (
@@ -131,6 +133,7 @@ func (c Edge) Risks() []string {
 // serve starts the admin server and then runs the role's components.
 func (p Process) serve(ctx context.Context, ready func(), a *admin.Server, log *slog.Logger, parts []lifecycle.Part) error {
 	a.Addr, a.MetricsAddr = p.Admin, p.MetricsListen
+	p.Monitor.add(p.Dir, a)
 	stop := context.AfterFunc(ctx, a.MarkDraining)
 	defer stop()
 	all := append([]lifecycle.Part{{Name: "admin", Run: a.Run}}, parts...)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"parley/app/roles"
+	"parley/app/serve"
 )
 
 //go:embed intro.md
@@ -37,6 +38,7 @@ func generate() (string, error) {
 
 	var b strings.Builder
 	err := errors.Join(
+		writeRole(&b, "serve", serve.Default()),
 		writeRole(&b, "control", roles.DefaultControl()),
 		writeRole(&b, "cell", cell),
 		writeRole(&b, "edge", roles.DefaultEdge()),
@@ -66,6 +68,10 @@ func writeSection(b *strings.Builder, prefix string, v reflect.Value) error {
 				path, k.value = path+"[]", item
 			}
 		}
+		if k.see != "" {
+			fmt.Fprintf(&nested, "\n`%s`: %s See [`%[1]s`](#%[1]s) of `parley %[3]s`.\n", path, doc, k.see)
+			continue
+		}
 		if k.value.Kind() == reflect.Struct {
 			fmt.Fprintf(&nested, "\n### `%s`\n\n%s\n", path, doc)
 			errs = append(errs, writeSection(&nested, path+".", k.value))
@@ -79,6 +85,7 @@ func writeSection(b *strings.Builder, prefix string, v reflect.Value) error {
 
 type key struct {
 	name, doc string
+	see       string // the role under which the keys of this section are listed
 	value     reflect.Value
 }
 
@@ -93,7 +100,7 @@ func keys(v reflect.Value) (out []key) {
 		case options == "inline":
 			out = append(out, keys(indirect(value))...)
 		case f.IsExported() && name != "-":
-			out = append(out, key{name, strings.TrimSpace(f.Tag.Get("doc")), indirect(value)})
+			out = append(out, key{name, strings.TrimSpace(f.Tag.Get("doc")), f.Tag.Get("see"), indirect(value)})
 		}
 	}
 	return out

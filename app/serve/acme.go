@@ -1,0 +1,181 @@
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/caddyserver/certmagic"
+	"github.com/mholt/acmez/v3"
+	"github.com/mholt/acmez/v3/acme"
+	"go.uber.org/zap"
+
+	"parley/internal/problem"
+)
+
+const (
+	// acmeTimeout limits the wait for the first certificate.
+	acmeTimeout = 5 * time.Minute
+	// acmeCheckInterval is how often certmagic compares the certificate in memory with the clock. It
+	// is short enough for a private CA whose certificates last minutes.
+	acmeCheckInterval = 5 * time.Second
+)
+
+// acmeCert obtains and renews the public certificate. It implements roles.PublicCert.
+type acmeCert struct {
+	host, ca string
+	log      *slog.Logger
+	cache    *certmagic.Cache
+	magic    *certmagic.Config
+	issuer   *certmagic.ACMEIssuer
+	results  chan error // the result of the first attempt to load or obtain a certificate
+}
+
+func (c Config) acmeRoots() (*x509.CertPool, error) {
+	if c.ACMECAFile == "" {
+		return nil, nil
+	}
+	pem, err := os.ReadFile(c.ACMECAFile)
+	if err != nil {
+		return nil, problem.Field("acme_ca_file", "%v", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, problem.Field("acme_ca_file", "%s contains no PEM certificate", c.ACMECAFile)
+	}
+	return roots, nil
+}
+
+// newACMECert returns a certificate manager that makes no request before it runs. The caller must
+// stop its cache.
+func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
+	roots, err := c.acmeRoots()
+	if err != nil {
+		return nil, err
+	}
+	a := &acmeCert{host: c.origin().host, ca: c.ACMECA, log: log, results: make(chan error, 1)}
+	quiet := zap.NewNop() // onEvent logs what an operator needs
+	configured := make(chan struct{})
+	defer close(configured)
+	a.cache = certmagic.NewCache(certmagic.CacheOptions{
+		GetConfigForCert:   func(certmagic.Certificate) (*certmagic.Config, error) { <-configured; return a.magic, nil },
+		RenewCheckInterval: acmeCheckInterval, Logger: quiet,
+	})
+	a.magic = certmagic.New(a.cache, certmagic.Config{
+		Storage: &certmagic.FileStorage{Path: filepath.Join(c.Data, "acme")}, OnEvent: a.onEvent, Logger: quiet,
+		DefaultServerName: a.host, FallbackServerName: a.host,
+	})
+	// certmagic finds our listeners at these addresses, and then opens none of its own.
+	host, tlsPort := splitAddr(c.listen())
+	_, httpPort := splitAddr(c.httpListen())
+	template := certmagic.ACMEIssuer{
+		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, Logger: quiet,
+		ListenHost: host, AltTLSALPNPort: tlsPort, AltHTTPPort: httpPort, DisableHTTPChallenge: httpPort == 0,
+	}
+	if c.ACMECA == certmagic.LetsEncryptProductionCA {
+		template.TestCA = certmagic.LetsEncryptStagingCA // retries do not count against the rate limits
+	}
+	a.issuer = certmagic.NewACMEIssuer(a.magic, template)
+	a.magic.Issuers = []certmagic.Issuer{a.issuer}
+	return a, nil
+}
+
+func splitAddr(addr string) (host string, port int) {
+	host, text, _ := net.SplitHostPort(addr) // validated, or empty
+	port, _ = strconv.Atoi(text)
+	return host, port
+}
+
+// runACME is ready once there is a certificate, and renews it until ctx is done. Without a stored
+// certificate, the first failure ends the process. A failed renewal is logged and retried.
+func (s *server) runACME(ctx context.Context, ready func()) error {
+	if s.acme != nil {
+		if err := s.acme.start(ctx); err != nil {
+			return err
+		}
+	}
+	ready()
+	<-ctx.Done()
+	return nil
+}
+
+func (a *acmeCert) start(ctx context.Context) error {
+	// ManageSync would prompt for an email address on standard input.
+	if err := a.magic.ManageAsync(ctx, []string{a.host}); err != nil {
+		return a.explain(err)
+	}
+	timeout := time.NewTimer(acmeTimeout)
+	defer timeout.Stop()
+	select {
+	case err := <-a.results:
+		return err
+	case <-timeout.C:
+		return a.explain(fmt.Errorf("no result after %s", acmeTimeout))
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (a *acmeCert) onEvent(_ context.Context, event string, data map[string]any) error {
+	var result error
+	switch event {
+	case "cached_managed_cert":
+	case "cert_failed":
+		cause, _ := data["error"].(error)
+		if result = a.explain(cause); !a.Ends().IsZero() {
+			a.log.Error("failed to renew the public certificate; retrying", "ends", a.Ends(), "err", problem.Show(result))
+		}
+	case "cert_obtained":
+		a.log.Info("obtained the public certificate", "host", a.host)
+		return nil
+	default:
+		return nil
+	}
+	select {
+	case a.results <- result:
+	default: // only the first result is read
+	}
+	return nil
+}
+
+// explain adds the remedy to an ACME error. A refusal is a configuration error, after which systemd
+// does not restart the process, because repeated attempts would use up the CA's rate limit.
+func (a *acmeCert) explain(err error) error {
+	refusal, refused := errors.AsType[acme.Problem](err)
+	switch {
+	case !refused || refusal.Type == acme.ProblemTypeServerInternal:
+		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
+			"acme_ca: cannot get a certificate for %s from %s: %v. Check that this machine can reach the CA and trusts it (acme_ca_file), or set public_cert_dir", a.host, a.ca, err)}
+	case refusal.Type == acme.ProblemTypeRateLimited:
+		return problem.Field("url", "the CA's rate limit for %s is reached: %s. Try again later, or set public_cert_dir", a.host, refusal.Detail)
+	default:
+		return problem.Field("url", "the CA refused a certificate for %s: %s. Check that the DNS records of %[1]s point to this machine, and that ports 80 and 443 "+
+			"are open to the internet. If a proxy terminates TLS, set plain_http; to use a certificate of your own, set public_cert_dir", a.host, refusal.Detail)
+	}
+}
+
+// Public returns a server configuration that also answers TLS-ALPN challenges.
+func (a *acmeCert) Public() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.magic.GetCertificate, NextProtos: []string{acmez.ACMETLS1Protocol}}
+}
+
+// Ends returns the certificate's expiry time, or zero if there is none yet.
+func (a *acmeCert) Ends() (expiry time.Time) {
+	for _, c := range a.cache.AllMatchingCertificates(a.host) {
+		if c.Leaf.NotAfter.After(expiry) {
+			expiry = c.Leaf.NotAfter
+		}
+	}
+	return expiry
+}
+
+// Renew does nothing, because certmagic renews the certificate.
+func (*acmeCert) Renew() (renewed bool, err error) { return false, nil }

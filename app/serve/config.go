@@ -1,0 +1,254 @@
+package serve
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/mail"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/caddyserver/certmagic"
+	"golang.org/x/net/idna"
+
+	"parley/app/roles"
+	"parley/internal/pki"
+	"parley/internal/problem"
+)
+
+// Config configures an installation.
+type Config struct {
+	Data        string `yaml:"data" doc:"data directory (required)"`
+	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial (required)"`
+	PreviousURL string `yaml:"previous_url" doc:"the former url, to confirm a change; links and webhook URLs that contain it stop working"`
+	Listen      string `yaml:"listen" doc:"listen address (host:port) for clients; defaults to the port of url on all addresses, or on the loopback address if url names it"`
+	HTTPListen  string `yaml:"http_listen" doc:"listen address (host:port) that redirects HTTP to HTTPS and answers ACME challenges, or off; defaults to :80 if Parley serves HTTPS on port 443"`
+
+	ACMEEmail   string `yaml:"acme_email" doc:"contact address for the ACME account"`
+	ACMECA      string `yaml:"acme_ca" doc:"directory URL of the ACME certificate authority; using it accepts its terms of service"`
+	ACMECAFile  string `yaml:"acme_ca_file" doc:"PEM file with the CAs to trust when connecting to acme_ca; empty selects the system's"`
+	PublicCerts string `yaml:"public_cert_dir" doc:"directory with fullchain.pem and privkey.pem, cert.pem and key.pem, or tls.crt and tls.key, to use instead of ACME; reloaded when the files change"`
+
+	PlainHTTP bool     `yaml:"plain_http" doc:"serve an https url without TLS, behind a proxy that terminates it; requires listen"`
+	Proxies   []string `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of proxies whose X-Forwarded-For header is trusted; defaults to the loopback addresses if plain_http is set"`
+
+	SMTP             string `yaml:"smtp" doc:"host:port of the mail server, short for notifications.email.smtp.address; without one, admins pass invitation and reset links on themselves"`
+	SMTPSecurity     string `yaml:"smtp_security" doc:"starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
+	SMTPUser         string `yaml:"smtp_user" doc:"user name for the mail server"`
+	SMTPPasswordFile string `yaml:"smtp_password_file" doc:"file containing the password for the mail server"`
+	MailFrom         string `yaml:"mail_from" doc:"sender of email; defaults to Parley <parley@HOST>, with the host of url"`
+
+	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which cells and edges on other machines reach it; if empty, all internal ports are on the loopback address"`
+	ClusterPort  int           `yaml:"cluster_port" doc:"first of the three ports on the advertise address: etcd (TCP), then the cell's links and its API (UDP)"`
+	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
+
+	Admin         string `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
+	MetricsListen string `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`
+	TraceEndpoint string `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318"`
+
+	Files         roles.Files         `yaml:"files" doc:"storage and limits of uploaded files" see:"cell"`
+	Notifications roles.Notifications `yaml:"notifications" doc:"push and email notifications; public_url defaults to url" see:"cell"`
+	SSO           roles.SSO           `yaml:"sso" doc:"single sign-on; allow_private defaults to true, because the workspace's owner is the operator" see:"cell"`
+}
+
+// Default returns the default configuration. The caller must set Data and URL.
+func Default() Config {
+	cell := roles.DefaultCell()
+	cell.SSO.AllowPrivate = true
+	return Config{
+		ACMECA: certmagic.LetsEncryptProductionCA, ClusterPort: 8410, CertLifetime: pki.DefaultLifetime,
+		Files: cell.Files, Notifications: cell.Notifications, SSO: cell.SSO,
+	}
+}
+
+const (
+	minCertLifetime = 4 * time.Second
+	maxPort         = 65535
+	off             = "off"
+)
+
+// origin is the public URL in the form that browsers send in the Origin header.
+type origin struct {
+	secure     bool
+	host, port string
+}
+
+// parseOrigin accepts a URL with any letter case, a default port, a trailing slash or an
+// internationalized name.
+func parseOrigin(s string) (origin, error) {
+	u, err := url.Parse(strings.TrimSpace(s))
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil:
+		return origin{}, errors.New("must be a URL such as https://chat.example.com, or http://127.0.0.1:8080 for a trial")
+	case strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "":
+		return origin{}, errors.New("must not have a path; give Parley a host name of its own")
+	}
+	o := origin{secure: u.Scheme == "https", host: u.Hostname()}
+	port, err := strconv.Atoi(cmp.Or(u.Port(), o.defaultPort()))
+	if err != nil || port < 1 || port > maxPort {
+		return o, errors.New("must have a port between 1 and 65535")
+	}
+	o.port = strconv.Itoa(port)
+	if ip, err := netip.ParseAddr(o.host); err == nil {
+		if o.host = ip.String(); ip.IsUnspecified() {
+			return o, errors.New("must have the address that users open in a browser; use listen to choose the listen address")
+		}
+		return o, nil
+	}
+	if o.host, err = idna.Lookup.ToASCII(o.host); err != nil {
+		return o, errors.New("must have a valid host name")
+	}
+	return o, nil
+}
+
+func (o origin) defaultPort() string {
+	if o.secure {
+		return "443"
+	}
+	return "80"
+}
+
+func (o origin) String() string {
+	host := strings.TrimSuffix(net.JoinHostPort(o.host, o.port), ":"+o.defaultPort())
+	if o.secure {
+		return "https://" + host
+	}
+	return "http://" + host
+}
+
+func isLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
+
+// origin returns the public URL of a valid configuration.
+func (c Config) origin() origin {
+	o, _ := parseOrigin(c.URL) // Validate reports the error
+	return o
+}
+
+func (c Config) servesTLS() bool { return c.origin().secure && !c.PlainHTTP }
+func (c Config) usesACME() bool  { return c.servesTLS() && c.PublicCerts == "" }
+
+func (c Config) listen() string {
+	o := c.origin()
+	if isLoopback(o.host) {
+		return cmp.Or(c.Listen, net.JoinHostPort(o.host, o.port))
+	}
+	return cmp.Or(c.Listen, ":"+o.port)
+}
+
+// httpListen returns the address of the redirecting listener, or "" if there is none.
+func (c Config) httpListen() string {
+	host, port, _ := net.SplitHostPort(c.listen())
+	switch {
+	case c.HTTPListen == off || !c.servesTLS():
+		return ""
+	case c.HTTPListen == "" && port == "443":
+		return net.JoinHostPort(host, "80")
+	default:
+		return c.HTTPListen
+	}
+}
+
+func (c Config) proxies() []string {
+	if c.PlainHTTP && len(c.Proxies) == 0 {
+		return []string{"127.0.0.0/8", "::1"}
+	}
+	return c.Proxies
+}
+
+// notifications returns the cell's notification settings with the short keys applied.
+func (c Config) notifications() roles.Notifications {
+	n := c.Notifications
+	n.PublicURL = cmp.Or(n.PublicURL, c.origin().String())
+	n.Email.From = cmp.Or(c.MailFrom, n.Email.From, "Parley <parley@"+c.origin().host+">")
+	smtp := &n.Email.SMTP
+	smtp.Address, smtp.Security = cmp.Or(c.SMTP, smtp.Address), cmp.Or(c.SMTPSecurity, smtp.Security)
+	smtp.Username, smtp.PasswordFile = cmp.Or(c.SMTPUser, smtp.Username), cmp.Or(c.SMTPPasswordFile, smtp.PasswordFile)
+	return n
+}
+
+// checker collects configuration errors so that they can be reported together.
+type checker struct{ errs []error }
+
+func (v *checker) check(ok bool, field, format string, args ...any) {
+	if !ok {
+		v.errs = append(v.errs, problem.Field(field, format, args...))
+	}
+}
+
+func (v *checker) optionalAddr(field, addr string) {
+	_, port, _ := net.SplitHostPort(addr)
+	n, err := strconv.Atoi(port)
+	v.check(addr == "" || err == nil && n >= 1 && n <= maxPort, field, "%q must be host:port, such as 127.0.0.1:8080 or :8080", addr)
+}
+
+// Validate returns all configuration errors, joined.
+func (c Config) Validate() error {
+	var v checker
+	v.check(c.Data != "", "data", "is required; name the directory in which Parley keeps its data")
+	_, err := parseOrigin(c.URL)
+	if v.check(err == nil, "url", "%v", err); err == nil {
+		c.validateTLS(&v)
+	}
+	_, err = parseOrigin(c.PreviousURL)
+	v.check(c.PreviousURL == "" || err == nil, "previous_url", "%v", err)
+	v.optionalAddr("listen", c.Listen)
+	v.optionalAddr("admin", c.Admin)
+	v.optionalAddr("metrics_listen", c.MetricsListen)
+	v.optionalAddr("smtp", c.SMTP)
+	if c.HTTPListen != off {
+		v.optionalAddr("http_listen", c.HTTPListen)
+	}
+	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
+	ip, err := netip.ParseAddr(c.Advertise)
+	v.check(c.Advertise == "" || err == nil && !ip.IsUnspecified(), "advertise", "%q must be an IP address of this machine, without a port", c.Advertise)
+	v.check(c.ClusterPort >= 1 && c.ClusterPort <= maxPort-2, "cluster_port", "must be between 1 and %d", maxPort-2)
+	v.check(c.CertLifetime >= minCertLifetime && c.CertLifetime <= pki.DefaultLifetime, "internal_cert_lifetime", "must be between 4s and 8760h")
+	if len(v.errs) > 0 { // the roles would repeat these errors under other names
+		return errors.Join(v.errs...)
+	}
+	if err := c.cell(placeholderAddresses()).Validate(); err != nil {
+		return err
+	}
+	return c.edge(placeholderAddresses()).Validate()
+}
+
+func (c Config) validateTLS(v *checker) {
+	v.check(!c.PlainHTTP || c.Listen != "", "listen", "is required with plain_http; set it to the address that the proxy forwards to, such as 127.0.0.1:8080")
+	v.check(c.servesTLS() || c.PublicCerts == "", "public_cert_dir", "requires an https url without plain_http")
+	v.check(c.servesTLS() || c.HTTPListen == "" || c.HTTPListen == off, "http_listen", "requires an https url without plain_http")
+	if !c.usesACME() {
+		return
+	}
+	host := c.origin().host
+	public := certmagic.SubjectQualifiesForPublicCert(host) && !certmagic.SubjectIsIP(host) && strings.Contains(host, ".")
+	v.check(public || c.ACMECA != certmagic.LetsEncryptProductionCA, "url",
+		"%s is not a public DNS name, so Let's Encrypt cannot issue its certificate; set public_cert_dir or acme_ca, or use http://127.0.0.1:8080 for a trial", host)
+	u, err := url.Parse(c.ACMECA)
+	v.check(err == nil && u.Scheme == "https" && u.Host != "", "acme_ca", "must be the https URL of an ACME directory")
+	a, err := mail.ParseAddress(c.ACMEEmail)
+	v.check(c.ACMEEmail == "" || err == nil && a.Address == c.ACMEEmail, "acme_email", "must be an address such as ops@example.com")
+}
+
+// Risks returns the configuration warnings shown at startup and by --check-config.
+func (c Config) Risks() (out []string) {
+	local := func(addr string) bool { host, _, _ := net.SplitHostPort(addr); return isLoopback(host) }
+	switch {
+	case !c.origin().secure && !isLoopback(c.origin().host):
+		out = append(out, "url: passwords and messages are sent unencrypted; use an https URL")
+	case !c.servesTLS() && !local(c.listen()):
+		out = append(out, "listen: passwords and messages are sent unencrypted to "+c.listen()+"; restrict access to the proxy")
+	}
+	if c.Admin != "" && !local(c.Admin) {
+		out = append(out, "admin: "+c.Admin+" is reachable from other machines, and any client can read the memory of this process; bind it to 127.0.0.1 and use metrics_listen for monitoring")
+	}
+	return out
+}
+
+// AllowsCoreDumps reports false, because a core dump would contain the CA's key.
+func (Config) AllowsCoreDumps() bool { return false }

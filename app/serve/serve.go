@@ -1,0 +1,276 @@
+// Package serve runs a production installation in one process: a one-node control plane, an
+// embedded etcd, one cell on embedded stores and an edge. These are the ordinary roles, which
+// communicate over mutual TLS, so cells on other machines can join them.
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/app/devcluster"
+	"parley/app/oneprocess"
+	"parley/app/roles"
+	"parley/internal/admin"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/lifecycle"
+	"parley/internal/pki"
+	"parley/internal/problem"
+)
+
+// startTimeout limits each wait for the roles of this process.
+const startTimeout = 2 * time.Minute
+
+// Started describes a running installation.
+type Started struct {
+	URL       string
+	SetupLink string // empty once the workspace has an owner
+	Mail      bool   // email is configured
+}
+
+// server holds what the roles of an installation share.
+type server struct {
+	Config
+	state    state
+	log      *slog.Logger
+	certs    *issuer
+	operator devcluster.Info
+	trust    *tls.Config // for clients of the control plane and of the edge's operator listener
+	client   *oneprocess.Control
+	setup    *setup
+	acme     *acmeCert // nil unless the public certificate comes from ACME
+	monitor  roles.Monitor
+}
+
+// Run runs the installation until ctx is done. It calls ready once users can connect.
+func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	if err := checkDataDir(c.Data); err != nil {
+		return err
+	}
+	unlock, err := oneprocess.Lock(c.Data, "parley serve")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := c.Check(ctx); err != nil {
+		return err
+	}
+	group := oneprocess.NewGroup(ctx, log)
+	s := &server{Config: c, log: group.Log}
+	if err := s.prepare(ctx); err != nil {
+		return err
+	}
+	defer s.close()
+	health := &admin.Server{Addr: c.Admin, MetricsAddr: c.MetricsListen, Metrics: &s.monitor, Check: s.monitor.Ready}
+	defer context.AfterFunc(ctx, health.MarkDraining)()
+	part := func(name string, run oneprocess.Runner) lifecycle.Part {
+		return lifecycle.Part{Name: name, Run: group.Parallel(run)}
+	}
+	err = lifecycle.Run(ctx, func() {
+		health.MarkReady()
+		ready(Started{URL: c.origin().String(), SetupLink: s.setup.link(), Mail: c.mailConfigured()})
+	}, drainTimeout, log,
+		part("admin", health.Run),
+		part("internal certificates", s.certs.run),
+		part("etcd", s.runEtcd),
+		part("control plane", s.certs.reloading(s.runControl)),
+		part("registration", step(s.register)),
+		part("cell", s.certs.reloading(s.runCell)),
+		part("edge", s.certs.reloading(s.runEdge)),
+		part("redirect", s.runRedirect),
+		part("public certificate", s.runACME),
+		part("setup", step(s.finishStartup)),
+	)
+	if p, ok := errors.AsType[*problem.Error](err); ok && p.Field != "" {
+		return p // it names the setting, which says more than the name of the part
+	}
+	return err
+}
+
+// Check verifies the files that the configuration names, without changing anything.
+func (c Config) Check(context.Context) error {
+	_, err := c.acmeRoots()
+	errs := []error{checkDataDir(c.Data), err}
+	if c.PublicCerts != "" {
+		errs = append(errs, c.checkPublicCert())
+	}
+	return errors.Join(errs...)
+}
+
+func (c Config) checkPublicCert() error {
+	cert, err := pki.LoadPublicCert(c.PublicCerts)
+	if err != nil {
+		return problem.Field("public_cert_dir", "%s", problem.Show(err))
+	}
+	if err := cert.VerifyHostname(c.origin().host); err != nil {
+		return problem.Field("public_cert_dir", "the certificate in %s does not match url: %v", c.PublicCerts, err)
+	}
+	return nil
+}
+
+func (c Config) mailConfigured() bool {
+	email := c.notifications().Email
+	return email.SMTP.Address+email.Folder != ""
+}
+
+// prepare assigns the ports and creates the credentials.
+func (s *server) prepare(ctx context.Context) (err error) {
+	if err := s.readJSON(stateFile, &s.state); err != nil {
+		return err
+	}
+	if s.state.Addresses, err = s.assignAddresses(ctx, s.state.Addresses); err != nil {
+		return err
+	}
+	if err := s.writeJSON(stateFile, s.state); err != nil {
+		return err
+	}
+	if s.certs, err = newIssuer(s.Config, s.log); err != nil {
+		return err
+	}
+	s.operator = devcluster.Info{
+		Control: []string{"https://" + s.state.Addresses.Control}, PlainHTTP: true,
+		Edges: []devcluster.EdgeInfo{{Region: region, URL: s.origin().String(), LocalAddr: s.state.Addresses.Operator}},
+	}
+	if s.operator.CA, err = filepath.Abs(filepath.Join(s.caDir(), "ca.pem")); err != nil {
+		return err
+	}
+	if s.operator.OperatorToken, err = oneprocess.OperatorToken(s.Data); err != nil {
+		return err
+	}
+	if s.usesACME() {
+		if s.acme, err = newACMECert(s.Config, s.log); err != nil {
+			return err
+		}
+	}
+	s.trust = &tls.Config{RootCAs: s.certs.bundles[controlID].CAPool(), MinVersion: tls.VersionTLS12}
+	s.client = oneprocess.NewControl(s.operator.Control[0], s.operator.OperatorToken, s.trust)
+	s.setup = newSetup(s)
+	return s.writeJSON(OperatorFile, s.operator)
+}
+
+func (s *server) close() {
+	s.client.Close()
+	if s.acme != nil {
+		s.acme.cache.Stop()
+	}
+}
+
+// step returns a runner that is ready once do has succeeded.
+func step(do func(context.Context) error) oneprocess.Runner {
+	return func(ctx context.Context, ready func()) error {
+		limited, cancel := context.WithTimeout(ctx, startTimeout)
+		defer cancel()
+		if err := do(limited); err != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		ready()
+		<-ctx.Done()
+		return nil
+	}
+}
+
+func (s *server) runEtcd(ctx context.Context, ready func()) error {
+	c := s.etcd(s.state.Addresses)
+	c.Log = s.log
+	return oneprocess.RunEtcd(ctx, ready, c)
+}
+
+func (s *server) runControl(ctx context.Context, ready func()) error {
+	c := s.control(s.state.Addresses)
+	c.Monitor = &s.monitor
+	return roles.RunControl(ctx, ready, c, s.log)
+}
+
+func (s *server) runCell(ctx context.Context, ready func()) error {
+	c := s.cell(s.state.Addresses)
+	c.Monitor = &s.monitor
+	return roles.RunCell(ctx, ready, c, s.log)
+}
+
+func (s *server) runEdge(ctx context.Context, ready func()) error {
+	c := s.edge(s.state.Addresses)
+	c.Monitor, c.Handlers = &s.monitor, s.setup.handlers()
+	if s.acme != nil {
+		c.PublicCert = s.acme
+	}
+	// Operator commands use this listener, so that they need neither DNS, nor the proxy, nor the
+	// public certificate.
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.state.Addresses.Operator)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = l.Close() }() // the edge has closed it, unless it failed to start
+	if s.origin().secure {
+		l = tls.NewListener(l, s.certs.bundles[string(edgeID)].Public())
+	}
+	c.Listeners = []net.Listener{l}
+	return roles.RunEdge(ctx, ready, c, s.log)
+}
+
+// register creates the region and the cell, and records changes of the etcd address and the URL.
+func (s *server) register(ctx context.Context) error {
+	if err := s.recordURL(ctx); err != nil {
+		return err
+	}
+	if err := s.client.Register(ctx, region, s.state.Addresses.Etcd, cellID); err != nil {
+		return err
+	}
+	return oneprocess.Retry(ctx, func(ctx context.Context) error {
+		want := []string{s.state.Addresses.Etcd}
+		r, err := s.client.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: string(region)}))
+		if err != nil || slices.Equal(r.Msg.GetRegion().GetEtcdEndpoints(), want) {
+			return err
+		}
+		_, err = s.client.UpdateRegion(ctx, connect.NewRequest(&controlv1.UpdateRegionRequest{Id: string(region), EtcdEndpoints: want}))
+		return err
+	})
+}
+
+// recordURL saves the URL. Once a workspace exists, the operator must confirm a change.
+func (s *server) recordURL(ctx context.Context) error {
+	was, now := s.state.URL, s.origin().String()
+	if was == now {
+		return nil
+	}
+	if confirmed, err := parseOrigin(s.PreviousURL); was != "" && (err != nil || confirmed.String() != was) {
+		inUse, err := s.hasWorkspaces(ctx)
+		if err != nil {
+			return err
+		}
+		if inUse {
+			return problem.Field("url", "this installation is at %s, not %s. After a change, users must sign in again, and webhook URLs, "+
+				"bots and the redirect URL of single sign-on need the new address. To confirm the change, add --previous-url %[1]s", was, now)
+		}
+	}
+	s.state.URL = now
+	return s.writeJSON(stateFile, s.state)
+}
+
+func (s *server) hasWorkspaces(ctx context.Context) (found bool, err error) {
+	err = oneprocess.Retry(ctx, func(ctx context.Context) error {
+		r, err := s.client.ListWorkspaces(ctx, connect.NewRequest(&controlv1.ListWorkspacesRequest{}))
+		found = err == nil && len(r.Msg.GetWorkspaces()) > 0
+		return err
+	})
+	return found, err
+}
+
+func (s *server) finishStartup(ctx context.Context) error {
+	if err := s.client.WaitForCells(ctx, cellID); err != nil {
+		return err
+	}
+	if err := oneprocess.Retry(ctx, func(context.Context) error { return s.monitor.Ready() }); err != nil {
+		return err
+	}
+	return s.setup.start(ctx)
+}

@@ -1,0 +1,57 @@
+package serve
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"parley/app/devcluster"
+	"parley/app/oneprocess"
+	"parley/internal/problem"
+)
+
+// Files in the data directory.
+const (
+	stateFile = "serve.json"
+	setupFile = "setup.json"
+	// OperatorFile holds the addresses and the token for operator commands, as a devcluster.Info.
+	OperatorFile = "operator.json"
+)
+
+// PackagedData is the data directory of the packaged systemd unit.
+const PackagedData = "/var/lib/parley/serve"
+
+// state is what an installation remembers from its previous run.
+type state struct {
+	URL       string    `json:"url"`
+	Addresses addresses `json:"addresses"`
+}
+
+// checkDataDir refuses a directory that belongs to another kind of Parley process.
+func checkDataDir(dir string) error {
+	for file, user := range map[string]string{devcluster.InfoFile: "`parley dev`", "owner": "a single role"} {
+		if _, err := os.Stat(filepath.Join(dir, file)); err == nil {
+			return problem.Field("data", "%s is the data directory of %s; use an empty directory", dir, user)
+		}
+	}
+	return nil
+}
+
+// readJSON decodes a file of the data directory into v. It leaves v unchanged if there is no file.
+func (c Config) readJSON(name string, v any) error {
+	file := filepath.Join(c.Data, name)
+	b, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(b, v)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return problem.Wrap(err, problem.Invalid, "cannot read %s: %v; check its owner, or delete it to have it created again", file, err)
+	}
+	return nil
+}
+
+func (c Config) writeJSON(name string, v any) error {
+	return oneprocess.WriteJSON(filepath.Join(c.Data, name), v, 0o600)
+}
