@@ -54,7 +54,7 @@ hierarchy=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET ||
 cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/parley-check-$RANDOM
 if [ -z "$hierarchy" ] || ! mkdir "$cgroup"; then
   echo "SKIPPED: cannot create a cgroup for systemd, so the units are only verified, not run" >&2
-  exec chroot "$root" systemd-analyze verify --man=no parley-{control,cell,edge}.service
+  exec chroot "$root" systemd-analyze verify --man=no parley-{serve,control,cell,edge}.service
 fi
 (
   echo 0 >"$cgroup/cgroup.procs"
@@ -74,7 +74,16 @@ find_systemd() { systemd=$(tr -d ' ' <"/proc/$outer/task/$outer/children") && [ 
 await find_systemd
 await is basic.target ActiveState active
 
-for spec in control:9400 cell:9410 edge:9420; do
+# parley serve binds ports 80 and 443, and operator commands need no flags.
+booted systemctl start parley-serve
+await logged "Parley is up"
+logged "https://localhost/#setup="
+await booted parley status
+booted curl -fsS --cacert /etc/parley/certs/serve/ca.pem https://localhost/readyz || fail "parley-serve does not serve HTTPS"
+[ "$(booted curl -s -o /dev/null -w '%{redirect_url}' http://localhost/w)" = https://localhost/w ] || fail "parley-serve does not redirect HTTP"
+booted systemctl stop parley-serve
+
+for spec in serve:9431 control:9400 cell:9410 edge:9420; do
   unit=parley-${spec%:*} alive=(booted curl -fs "127.0.0.1:${spec#*:}/healthz")
   booted systemctl start "$unit"
   await "${alive[@]}"

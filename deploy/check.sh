@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Smoke-tests the Debian package in bin/package. Installs it into a clean debootstrap chroot, then
-# runs `parley dev` and the commands of the three systemd units with the example configurations.
+# runs `parley dev` and the commands of the roles' systemd units with the example configurations.
 # Finally it boots the chroot's own systemd, and checks which failures restart a role.
 # Requires root. Uses separate namespaces, so no process outlives the script.
 # The chroot in bin/debian is kept for the next run.
@@ -51,7 +51,7 @@ cp bin/package/parley_*.deb "$root/tmp/parley.deb"
 in_root dpkg --install /tmp/parley.deb
 in_root parley version
 for file in usr/share/man/man1/parley-cell-drain.1.gz usr/share/bash-completion/completions/parley usr/lib/sysctl.d/50-parley.conf \
-  usr/share/doc/parley/{operations/{install,membership,etcd,lost-cell,kubernetes}.md,runbooks/no-leader.md} \
+  usr/share/doc/parley/{operations/{serve,install,membership,etcd,lost-cell,kubernetes}.md,runbooks/no-leader.md} \
   usr/share/parley/helm/parley/{Chart,values}.yaml \
   usr/share/parley/terraform/modules/cell/local/main.tf usr/share/terraform/plugins/parley.internal/parley/parley/*/linux_*/terraform-provider-parley_v*; do
   compgen -G "$root/$file" >/dev/null || fail "the package did not install /$file"
@@ -74,6 +74,9 @@ certificate() { in_root parley pki issue --ca /var/lib/parley/dev/ca --out "/etc
 for n in 1 2 3; do certificate "control-$n" --role control --host "127.10.0.$n"; done
 certificate eu-9 --role gateway --region eu --cell eu-9 --host 127.10.2.1
 certificate eu-edge-9 --role edge --region eu --host 127.10.3.1
+certificate serve --role edge --host localhost
+sed 's,^url: .*,url: https://localhost,; s,^# public_cert_dir: .*,public_cert_dir: /etc/parley/certs/serve,' \
+  "$root/usr/share/doc/parley/examples/serve.yaml" >"$root/etc/parley/serve.yaml"
 echo "pot_for-the-first-start-only" >"$root/etc/parley/operator-token"
 in_root chown -R root:parley /etc/parley
 in_root chmod -R g+rX /etc/parley

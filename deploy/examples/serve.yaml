@@ -1,0 +1,24 @@
+# A complete installation on one machine: /etc/parley/serve.yaml.
+# See /usr/share/doc/parley/operations/serve.md.
+
+# Operator commands find this directory without flags.
+data: /var/lib/parley/serve
+# Parley listens on ports 80 and 443 and gets a certificate from Let's Encrypt.
+url: https://chat.example.com
+# acme_email: ops@example.com
+
+# To use a certificate of your own:
+# public_cert_dir: /etc/parley/certs/public
+
+# To run behind a proxy on this machine that terminates TLS:
+# plain_http: true
+# listen: 127.0.0.1:8080
+
+# To send invitations, password resets and notifications by email:
+# smtp: smtp.example.com:587
+# smtp_user: parley
+# smtp_password_file: /etc/parley/smtp-password
+# mail_from: Parley <parley@example.com>
+
+# Health checks and metrics.
+metrics_listen: 127.0.0.1:9431
