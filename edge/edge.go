@@ -31,6 +31,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/edge/slackapi"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/throttle"
@@ -77,6 +78,7 @@ type Edge struct {
 	sockets           *sockets
 	transfers         *transfers
 	local             *localListener
+	slack             *slackapi.Adapter
 	tickets           token.Tickets
 	signIns           signInCache
 	edgeOrigins       sync.Map                           // origins of all edges that are or have been registered
@@ -120,6 +122,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
+	e.slack = e.newSlackAdapter(deps.Metrics)
 	return e, nil
 }
 
@@ -182,6 +185,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 const shutdownTimeout = 3 * time.Second
 
 func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
+	e.slack.Close()
 	e.sockets.closeAll(closeGoingAway, "the edge is shutting down", writeTimeout)
 	ctx, done := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer done()
@@ -198,6 +202,7 @@ func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
 // fails as soon as Drain starts, but requests and existing sockets are still served.
 func (e *Edge) Drain(ctx context.Context) error {
 	e.draining.Store(true)
+	e.slack.Drain(ctx)
 	return e.sockets.drain(ctx, e.cfg.DrainSpread)
 }
 

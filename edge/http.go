@@ -66,7 +66,7 @@ func (e *Edge) handler() http.Handler {
 	e.routeFiles(mux)
 	e.routeAuth(mux)
 	e.routeSSO(mux)
-	e.routeSlack(mux)
+	e.slack.Route(mux)
 	e.routeExport(mux)
 	for pattern, h := range e.cfg.Handlers {
 		mux.Handle(pattern, h)
@@ -119,7 +119,7 @@ func (e *Edge) withMetricsAndRecovery(next http.Handler) http.Handler {
 				if v == http.ErrAbortHandler { //nolint:errorlint // net/http documents this exact panic value
 					panic(v) //nolint:forbidigo // net/http must see it to abort the response
 				}
-				e.log.Error("request panicked", "path", r.URL.Path, "err", v)
+				e.log.Error("request panicked", "route", r.Pattern, "err", v) // some paths contain secrets
 				problem.Write(w, problem.New(problem.Internal, "internal error"))
 			}
 			e.metrics.requests.WithLabelValues(strconv.Itoa(c.code)).Inc()
@@ -402,6 +402,9 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 	}
 	header := forwardedHeaders(r.Header)
 	maps.Copy(header, identityHeaders(c))
+	if _, local := localClaims(r); !local {
+		header.Set(cellapi.HeaderAddress, e.clientIP(r))
+	}
 	id := rand.Text()
 	header.Set(cellapi.HeaderRequestID, id)
 	req := cellRequest{

@@ -27,7 +27,6 @@ type metrics struct {
 	pauses     *pauseTracker
 
 	proxyHeaderErrors prometheus.Counter
-	registerer        prometheus.Registerer // for the metrics of other packages; may be nil
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -55,7 +54,6 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),
 			[]string{"outcome"}),
 		pauses:            newPauseTracker(),
-		registerer:        r,
 		proxyHeaderErrors: counter("proxy_header_errors_total", "Total load balancer connections closed because their PROXY protocol header was missing or invalid."),
 	}
 	for _, k := range []problem.Kind{problem.Unavailable, problem.Unknown, problem.Internal, problem.Full} {

@@ -25,8 +25,6 @@ const (
 	botClaimsTTL = 365 * 24 * time.Hour
 )
 
-func (e *Edge) routeSlack(mux *http.ServeMux) { e.newSlackAdapter(e.metrics.registerer).Route(mux) }
-
 func (e *Edge) newSlackAdapter(registerer prometheus.Registerer) *slackapi.Adapter {
 	s := &slackEdge{edge: e, limiter: newRateLimiter[string](botRequestsPerS, botRequestsBurst)}
 	return slackapi.New(s, registerer, e.log)

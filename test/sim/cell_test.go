@@ -194,7 +194,7 @@ func (c *cell) startGateway(i int) {
 	serve := &h3.Server{
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{
-			Cell: c.id, Directory: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread, Inbox: c.inbox,
+			Cell: c.id, Directory: c.cached, Roles: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread, Inbox: c.inbox,
 			Marks: c.readers, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Presence: c.presence,
 		}),
 	}
