@@ -52,7 +52,7 @@ test: ## Run all unit and conformance tests, a short simulation, the end-to-end 
 .PHONY: test-all
 test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
 test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-test-all: test-tools unit sim walk test-operations e2e-short e2e-upgrade terraform kubernetes test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, Kubernetes, browsers and real engines
+test-all: test-tools unit sim walk test-operations test-adoption e2e-short e2e-upgrade terraform kubernetes test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, Kubernetes, browsers and real engines
 
 .PHONY: test-tools
 test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
@@ -90,6 +90,10 @@ walk: build ## Run the end-to-end tests: import, posts through both edges, termi
 test-operations: build ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/operations
+
+.PHONY: test-adoption
+test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
+	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/adoption
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
@@ -277,6 +281,7 @@ lint: ## Lint the Go code
 	$(LINT) run --build-tags failpoints,e2e,engines ./...
 	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog # these have files that the failpoints tag excludes
 	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
+	cd examples/dicebot && $(GO) tool -modfile=../../tools/go.mod golangci-lint run ./...
 
 .PHONY: format
 format: ## Format the Go code
@@ -284,10 +289,11 @@ format: ## Format the Go code
 	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint fmt ./...
 
 .PHONY: generate
-generate: ## Generate the control API's code from proto/
+generate: ## Generate the control API's code from proto/, and the Go client's type aliases
 	$(GO) build -modfile=$(BUF_MOD) -o bin/tools/ github.com/bufbuild/buf/cmd/buf google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
 	PATH="$(CURDIR)/bin/tools:$$PATH" bin/tools/buf generate
 	$(GO) run ./proto/typescript > web/src/console/api/types.ts
+	$(GO) run ./client/aliases > bin/types.go && mv bin/types.go client/types.go
 
 .PHONY: config-docs
 config-docs: ## Generate docs/operations/configuration.md from the config structs
