@@ -17,14 +17,16 @@ type profileJSON struct {
 }
 
 type userJSON struct {
-	ID       string      `json:"id"`
-	TeamID   string      `json:"team_id"`
-	Name     string      `json:"name"`
-	RealName string      `json:"real_name"`
-	Email    string      `json:"email"`
-	Deleted  bool        `json:"deleted"`
-	IsBot    bool        `json:"is_bot"`
-	Profile  profileJSON `json:"profile"`
+	ID                   string      `json:"id"`
+	TeamID               string      `json:"team_id"`
+	Name                 string      `json:"name"`
+	RealName             string      `json:"real_name"`
+	Email                string      `json:"email"`
+	Deleted              bool        `json:"deleted"`
+	IsBot                bool        `json:"is_bot"`
+	IsGuest              bool        `json:"is_restricted"`
+	IsSingleChannelGuest bool        `json:"is_ultra_restricted"`
+	Profile              profileJSON `json:"profile"`
 }
 
 type valueJSON struct {

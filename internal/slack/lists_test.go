@@ -49,7 +49,7 @@ func TestPeople_Lists(t *testing.T) {
 				{ID: "5", Team: "T1", Name: "7", DisplayName: "7", Bot: true},
 				{ID: "U6", Team: "T1", Name: strings.Repeat("é", 79) + "…", DisplayName: strings.Repeat("é", 79) + "…"},
 			},
-			counts{"listed-twice": 1, "closed-account": 1, "no-entry": 2, "user-name": 3},
+			counts{"listed-twice": 1, "no-entry": 2, "user-name": 3},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -31,7 +31,7 @@ import (
 // User is a Slack user or bot.
 type User struct {
 	ID, Team, Name, DisplayName, Email string // Name is valid in Parley but may not be unique
-	Bot, Left                          bool   // Left means deactivated in Slack
+	Bot, Guest, Left                   bool   // Left means deactivated in Slack
 	File                               string // File and Line locate the user's first appearance
 	Line                               int
 }

@@ -74,13 +74,10 @@ func (p *userTable) addListed(u userJSON, at position) {
 	name := firstNonBlank(u.Name, u.Profile.Name, u.RealName, u.Profile.RealName, u.Profile.DisplayName)
 	i := p.add(User{
 		ID: id, Team: cleanID(firstNonBlank(u.TeamID, u.Profile.Team)), Name: name, DisplayName: shown, Email: firstNonBlank(u.Profile.Email, u.Email),
-		Bot: u.IsBot || id == slackbot, Left: u.Deleted, File: at.file, Line: at.line,
+		Bot: u.IsBot || id == slackbot, Guest: u.IsGuest || u.IsSingleChannelGuest, Left: u.Deleted, File: at.file, Line: at.line,
 	})
 	if got := p.all[i].Name; got != u.Name {
 		p.warnings.add("user-name", 1, at, got)
-	}
-	if u.Deleted && !u.IsBot {
-		p.warnings.add("closed-account", 1, at, p.all[i].DisplayName)
 	}
 	if u.Profile.BotID != "" {
 		p.bots[u.Profile.BotID] = i

@@ -60,7 +60,6 @@ var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant tabl
 	"purpose":        {true, "channel purposes too long to append to the topic"},
 	"topic-cut":      {true, "overlong channel topics, truncated"},
 
-	"closed-account":   {false, "deactivated users, imported as active accounts"},
 	"channel-name":     {false, "channels renamed to follow Parley's naming rules"},
 	"channel-created":  {false, "channels without a valid creation date, dated by their first message"},
 	"same-folder":      {false, "channels that share a name and folder; the messages go to the private channel"},
