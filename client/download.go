@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"parley/internal/problem"
@@ -15,18 +16,18 @@ import (
 // Download writes a file's content to w and returns the number of bytes written. After a connection
 // or edge failure it requests only the remaining range, so w receives each byte once.
 func (c *Client) Download(ctx context.Context, id topology.FileID, w io.Writer, t Transfer) (int64, error) {
-	return c.download(ctx, filePath(id)+"/content", w, t)
+	return c.download(ctx, filePath(id)+"/content", nil, w, t)
 }
 
 // DownloadThumbnail is like Download for the preview of an image.
 func (c *Client) DownloadThumbnail(ctx context.Context, id topology.FileID, w io.Writer, t Transfer) (int64, error) {
-	return c.download(ctx, filePath(id)+"/thumbnail", w, t)
+	return c.download(ctx, filePath(id)+"/thumbnail", nil, w, t)
 }
 
-func (c *Client) download(ctx context.Context, path string, w io.Writer, t Transfer) (int64, error) {
+func (c *Client) download(ctx context.Context, path string, query url.Values, w io.Writer, t Transfer) (int64, error) {
 	d := &download{w: w, options: t}
 	err := t.retry(ctx, c, func(edge *Client) (int64, error) {
-		r := call{method: http.MethodGet, path: path, header: http.Header{"Accept-Encoding": {"identity"}}}
+		r := call{method: http.MethodGet, path: path, query: query, header: http.Header{"Accept-Encoding": {"identity"}}}
 		if d.written > 0 {
 			r.header.Set("Range", fmt.Sprintf("bytes=%d-", d.written))
 		}

@@ -85,7 +85,7 @@ func newRoot() *cobra.Command {
 		}
 	}
 	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand(), kubernetesCommand())
-	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
+	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand(), exportCommand())
 	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), retentionCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
 	addToGroup("run", serveCommands()...)
 	addToGroup("talk", loginCommands()...)

@@ -15,6 +15,7 @@ import (
 	"parley/cell/api"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/export"
 	"parley/cell/files"
 	"parley/cell/gateway"
 	"parley/cell/inbox"
@@ -370,6 +371,7 @@ func (w *cell) wireServices() error {
 	deps := api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
+		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Now: time.Now},
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
 	}

@@ -19,6 +19,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/dnd"
+	"parley/cell/export"
 	"parley/cell/files"
 	"parley/cell/inbox"
 	"parley/cell/notify"
@@ -77,10 +78,12 @@ type Deps struct {
 	Files     *files.Service // nil disables files
 	Notify    *notify.Service
 	Retention Retention
+	Roles     *directory.Cache // roles, guest visibility and the audit log
 	Accounts  *accounts.Service
 	SSO       *sso.Service
 	Bots      *bots.Service
 	BotEvents *botevents.Service
+	Exports   *export.Service
 	Marks     readstate.Store
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
@@ -104,10 +107,12 @@ type API struct {
 	files     *files.Service
 	notify    *notify.Service
 	retention Retention
+	roles     *directory.Cache
 	accounts  *accounts.Service
 	sso       *sso.Service
 	bots      *bots.Service
 	botEvents *botevents.Service
+	exports   *export.Service
 	marks     readstate.Store
 	search    Search
 	rebuild   Rebuild
@@ -129,7 +134,7 @@ func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
 		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
-		files: d.Files, notify: d.Notify, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, bots: d.Bots, botEvents: d.BotEvents,
+		files: d.Files, notify: d.Notify, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, bots: d.Bots, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {
@@ -141,6 +146,7 @@ func Handler(d Deps) http.Handler {
 	cfg.Formats = jsonOnly()
 	cfg.CreateHooks = nil // keep undocumented fields such as $schema out of bodies
 	doc := humago.New(public, cfg)
+	doc.UseMiddleware(a.restrictGuests)
 	doc.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
 	a.registerMessages(doc)
 	a.registerReadState(doc)
@@ -162,7 +168,7 @@ func Handler(d Deps) http.Handler {
 	a.registerSSO(doc, root)
 	a.registerBots(doc, root)
 	a.registerBotEvents(doc, root)
-	a.registerExport(doc, root)
+	a.registerExport(doc)
 	documentEdge(doc)
 
 	root.Handle("/api/v1/", a.identify(withProblemErrors(public)))

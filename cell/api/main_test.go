@@ -135,7 +135,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	counter := unread.New(cached, servers, db.ReadState(), bus)
 	c.inbox = &inbox.Service{Directory: cached, Channels: servers, Store: db.ReadState(), Unread: counter, Bus: bus, Now: time.Now}
 	deps := api.Deps{
-		Cell: "eu-1", Directory: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
+		Cell: "eu-1", Directory: cached, Roles: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
 		Channels: servers, Unread: counter, Inbox: c.inbox, Marks: db.ReadState(), Now: time.Now, Log: log,
 		Search:   finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
 		Presence: c.online,

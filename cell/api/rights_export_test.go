@@ -1,7 +1,27 @@
 package api_test
 
-import "parley/cell/api"
+import (
+	"time"
 
-func (c *cell) addExport(*api.Deps) {}
+	"parley/cell/api"
+	"parley/cell/export"
+)
 
-func exportRights() rights { return rights{} }
+func (c *cell) addExport(d *api.Deps) {
+	d.Exports = &export.Service{Directory: c.cached, Channels: d.Channels, Now: func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) }}
+}
+
+// No caller has started the export in these paths. TestExport_Permissions covers one that exists.
+func exportRights() rights {
+	const one = "GET /api/v1/admin/exports/{export_id}"
+	refused := [5]int{403, 403, 403, 403, 401}
+	return rights{
+		"POST /api/v1/admin/exports":            {"{}", [5]int{403, 403, 201, 201, 401}},
+		one:                                     {nil, refused},
+		one + "/users":                          {nil, refused},
+		one + "/channels":                       {nil, refused},
+		one + "/channels/{channel_id}/members":  {nil, refused},
+		one + "/channels/{channel_id}/messages": {nil, refused},
+		one + "/download":                       {nil, [5]int{edges, edges, edges, edges, edges}},
+	}
+}

@@ -1,0 +1,71 @@
+package exporter
+
+import (
+	"archive/zip"
+	"context"
+	"io"
+	"strings"
+	"unicode"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+type fileJSON struct {
+	ID        topology.FileID `json:"id"`
+	Name      string          `json:"name"`
+	Title     string          `json:"title"`
+	MediaType string          `json:"mimetype"`
+	Size      int64           `json:"size"`
+	Mode      string          `json:"mode"`
+}
+
+// writeFile adds a file's content without compressing it, since large files usually are compressed.
+func (w *writer) writeFile(ctx context.Context, f chat.File) error {
+	entry := &fileEntry{w: w, name: "__uploads/" + string(f.ID) + "/" + safeName(f.Name)}
+	n, err := w.source.Download(ctx, f.ID, entry)
+	if n == 0 && problem.Is(err, problem.NotFound) {
+		w.totals.Removed++
+		return nil
+	}
+	if err == nil && n == 0 {
+		_, err = entry.Write(nil)
+	}
+	w.totals.Files++
+	w.totals.FileBytes += n
+	return err
+}
+
+// fileEntry creates its ZIP entry at the first write, so that a deleted file leaves none.
+type fileEntry struct {
+	w    *writer
+	name string
+	out  io.Writer
+}
+
+func (e *fileEntry) Write(p []byte) (n int, err error) {
+	if e.out == nil {
+		if e.out, err = e.w.create(e.name, zip.Store); err != nil {
+			return 0, err
+		}
+	}
+	n, err = e.out.Write(p)
+	e.w.progress.FileBytes.Add(int64(n))
+	return n, err
+}
+
+// safeName returns a name that extracts into the file's own folder on every system, and that the
+// import does not take for an operating system's metadata. The message has the original name.
+func safeName(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || strings.ContainsRune(`/\:*?"<>|`, r) {
+			return '_'
+		}
+		return r
+	}, name)
+	if lower := strings.ToLower(name); strings.HasPrefix(name, ".") || lower == "" || lower == "thumbs.db" || lower == "desktop.ini" {
+		return "_" + name
+	}
+	return name
+}
