@@ -98,12 +98,15 @@ type digest struct {
 
 func digestOf(ch *change.Change) digest {
 	body := history.HashBody(ch.Root, string(ch.Author)+"\x00"+ch.ClientMsgID)
-	d := digest{body: body, text: history.HashBody("", ch.Text), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
+	d := digest{body: body, text: hashContent(ch), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
 	if len(ch.Files) > 0 {
 		d.files = history.HashBody("", string(change.Change{Files: ch.Files}.Append(nil)))
 	}
 	return d
 }
+
+// hashContent hashes the text and the rich content of a post or an edit.
+func hashContent(ch *change.Change) [16]byte { return history.HashBody("", ch.Text+ch.Rich) }
 
 func storedDigest(m *history.Message) digest {
 	d := digestOf(&m.Change)

@@ -42,7 +42,7 @@ func (l *logSummary) amend(ch *change.Change) {
 	}
 	switch ch.Kind {
 	case change.Edited:
-		a.edited, a.text, a.editHasText = ch.Rev, history.HashBody("", ch.Text), a.editHasText || ch.Text != ""
+		a.edited, a.text, a.editHasText = ch.Rev, hashContent(ch), a.editHasText || ch.Text != "" || ch.Rich != ""
 	case change.MessageDeleted:
 		if a.editHasText {
 			l.report.add(InLog, l.ref.Channel, "an edit of the deleted message %s still has its text", ch.Target.ID)
@@ -129,7 +129,7 @@ func (a *amendedMessage) matches(m *history.Message, complete bool) bool {
 		}
 	}
 	return m.IsDeleted() == a.deleted && sameSet(reactions, a.reactions, complete) &&
-		(a.edited == 0 || m.EditedRev == a.edited && history.HashBody("", m.Text) == a.text) &&
+		(a.edited == 0 || m.EditedRev == a.edited && hashContent(&m.Change) == a.text) &&
 		(m.PinnedBy == a.pinnedBy || !a.pinChanged && !complete)
 }
 

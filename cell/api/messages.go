@@ -31,7 +31,7 @@ type historyIn struct {
 type repliesIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	Message topology.MessageID `path:"message_id"`
-	After   topology.MessageID `query:"after" doc:"return replies after this message ID"`
+	After   topology.MessageID `query:"after" doc:"return replies after this message ID, or starting at this date or time"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
@@ -52,8 +52,12 @@ func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) 
 	if in.Body.ClientMsgID != "" && in.Key != "" && in.Body.ClientMsgID != in.Key {
 		return nil, problem.Field("client_msg_id", "differs from the Idempotency-Key header; send one of them")
 	}
+	text, rich, err := postedContent(c, in.Body.Text, in.Body.Rich)
+	if err != nil {
+		return nil, err
+	}
 	p := channel.Post{
-		Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, Author: c.User, Text: in.Body.Text,
+		Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, Author: c.User, Text: text, Rich: rich,
 		Key: in.Body.ClientMsgID, Broadcast: in.Body.Broadcast,
 	}
 	if p.Key == "" {
@@ -130,14 +134,14 @@ func (a *API) resolveCursor(ctx context.Context, field string, id topology.Messa
 
 func (a *API) message(ctx context.Context, in *struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	Message topology.MessageID `path:"message_id"`
+	Message topology.MessageID `path:"message_id" doc:"a message ID, or the exact ts of a message or reply"`
 },
 ) (*body[chat.Message], error) {
 	c := callerOf(ctx)
 	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
-	m, err := a.channels.Get(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.Message)
+	m, err := a.findMessage(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.Message)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +175,10 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePag
 // replyCursor returns the seq of a reply within its thread. A reply's ID encodes its rev, not its
 // seq, so the reply has to be looked up.
 func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row directory.Channel, root history.Message, id topology.MessageID) (topology.Seq, error) {
-	bad := problem.Field("after", "must be the message_id of a reply in this thread")
+	if at, ok := parseTime(string(id)); ok {
+		return a.lastReplyBefore(ctx, ref, root, at)
+	}
+	bad := problem.Field("after", "must be the message_id of a reply in this thread, or a time")
 	p, err := change.ParseID(id)
 	if err != nil || p.ReplyRev == 0 || p.Number != row.Number {
 		return 0, bad

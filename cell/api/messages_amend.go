@@ -44,7 +44,11 @@ func (a *API) registerAmendments(doc huma.API) {
 }
 
 func (a *API) editMessage(ctx context.Context, in *editIn) (*body[chat.Amended], error) {
-	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: in.Body.Text, Version: in.Body.Version})
+	text, rich, err := postedContent(callerOf(ctx), in.Body.Text, in.Body.Rich)
+	if err != nil {
+		return nil, err
+	}
+	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: text, Rich: rich, Version: in.Body.Version})
 }
 
 func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*body[chat.Amended], error) {

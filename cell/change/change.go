@@ -19,7 +19,7 @@ const (
 	// dropped when the workspace moved. Only its rev is known.
 	Forgotten Kind = 7
 
-	Edited         Kind = 8  // Author replaced the Text and Mentions of Target
+	Edited         Kind = 8  // Author replaced the Text, Rich and Mentions of Target
 	MessageDeleted Kind = 9  // Author deleted Target
 	Reacted        Kind = 10 // Author added the reaction Emoji to Target
 	Unreacted      Kind = 11 // Author removed their reaction Emoji from Target
@@ -42,8 +42,8 @@ type Flags uint8
 
 // Change flags.
 const (
-	// Redacted marks a Message, Reply or Edited change whose Text, Mentions and Files were erased
-	// because the message was deleted or has expired.
+	// Redacted marks a Message, Reply or Edited change whose Text, Rich, Mentions and Files were
+	// erased because the message was deleted or has expired.
 	Redacted Flags = 1 << iota
 	// Broadcast marks a Reply that was also sent to the channel, and the top-level Message at the
 	// next rev that shows it there. That message's Target is the reply.
@@ -96,6 +96,9 @@ type Change struct {
 	// Files lists the attachments of a Message or Reply. An edit keeps them and does not repeat them.
 	// For MessageDeleted, it lists the removed files, with only their IDs set.
 	Files []File
+	// Rich holds the Slack content of a Message, Reply or Edited change as the JSON of a chat.Rich, and
+	// Text then holds its plain form. It is empty for a plain message.
+	Rich string
 	// Expiry is set for Expired, and for an imported Reply to an expired root, where Threads holds
 	// the reply itself. It is shared between copies, so never modified.
 	Expiry *Expiry
@@ -119,9 +122,12 @@ func (c Change) TextOf() topology.Rev {
 	}
 }
 
+// ContentBytes returns the approximate size of c's text, rich content and file descriptions.
+func (c Change) ContentBytes() int { return len(c.Text) + len(c.Rich) + FilesBytes(c.Files) }
+
 // WithoutText returns the form that a post or an edit has after its message was deleted or expired.
 func (c Change) WithoutText() Change {
-	c.Text, c.Mentions, c.Files = "", nil, nil
+	c.Text, c.Rich, c.Mentions, c.Files = "", "", nil, nil
 	c.Flags |= Redacted
 	return c
 }

@@ -24,7 +24,7 @@ const (
 // change can be decoded, but low enough that a corrupt length cannot cause a large allocation.
 const (
 	idMax    = 255      // bytes in an ID or name
-	textMax  = 1 << 20  // bytes in Text
+	textMax  = 1 << 20  // bytes in Text, and in Rich
 	namesMax = 100_000  // entries in Mentions and Subjects
 	sizeMax  = 16 << 20 // bytes in an encoded change
 )
@@ -57,13 +57,13 @@ func (c Change) Check() error {
 			return problem.New(problem.TooLarge, "an ID in the change is %d bytes long; the limit is %d", len(s), idMax)
 		}
 	}
-	if len(c.Text) > textMax {
-		return problem.New(problem.TooLarge, "the text is %d bytes long; the limit is %d", len(c.Text), textMax)
+	if n := max(len(c.Text), len(c.Rich)); n > textMax {
+		return problem.New(problem.TooLarge, "the text is %d bytes long; the limit is %d", n, textMax)
 	}
 	if n := len(c.Mentions) + len(c.Subjects); n > namesMax {
 		return problem.New(problem.TooLarge, "the change refers to %d users; the limit is %d", n, namesMax)
 	}
-	size := len(c.Text) + FilesBytes(c.Files)
+	size := c.ContentBytes()
 	for _, names := range [][]topology.UserID{c.Mentions, c.Subjects} {
 		for _, n := range names {
 			if size += len(n) + 2; len(n) > idMax || size > sizeMax-4096 {

@@ -17,8 +17,9 @@ const (
 	tagCount  = 4
 	tagFiles  = 5
 	tagExpiry = 6
+	tagRich   = 7
 
-	lastTag = tagExpiry
+	lastTag = tagRich
 )
 
 // IsTagged reports whether c needs encoding version 2, which earlier releases cannot read.
@@ -26,7 +27,7 @@ func (c Change) IsTagged() bool { return c.version() == versionTagged }
 
 // version returns the lowest encoding version that can represent c.
 func (c Change) version() byte {
-	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil {
+	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil || c.Rich != "" {
 		return versionTagged
 	}
 	return versionFixed
@@ -55,6 +56,9 @@ func (c Change) appendOptional(b []byte) []byte {
 	}
 	if c.Expiry != nil {
 		b = c.Expiry.appendTo(append(b, tagExpiry))
+	}
+	if c.Rich != "" {
+		b = appendText(append(b, tagRich), c.Rich)
 	}
 	return b
 }
@@ -89,6 +93,8 @@ func (r *reader) optional(c *Change) error {
 			c.Files = r.files()
 		case tagExpiry:
 			c.Expiry = r.expiry()
+		case tagRich:
+			c.Rich = r.text(textMax)
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ type amendOp struct {
 }
 
 func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
-	if err := cmp.Or(a.normalize(), checkKey(a.Key), s.checkLevel(LevelAmendments)); err != nil {
+	if err := cmp.Or(a.normalize(), checkKey(a.Key), s.checkLevel(a.level())); err != nil {
 		return Amended{}, err
 	}
 	sh, err := s.ownedShard(a.Channel)
@@ -77,16 +77,16 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 // normalize validates the request, clears the fields that do not apply to its kind, and resolves
 // emoji aliases.
 func (a *Amendment) normalize() error {
-	text, name := a.Text, a.Emoji
-	a.Text, a.Emoji, a.Admin = "", "", a.Admin && a.Kind == change.MessageDeleted
+	text, rich, name := a.Text, a.Rich, a.Emoji
+	a.Text, a.Rich, a.Emoji, a.Admin = "", "", "", a.Admin && a.Kind == change.MessageDeleted
 	switch {
 	case !a.Kind.Amends():
 		return problem.New(problem.Internal, "change kind %d is not an amendment", a.Kind)
 	case a.User == "" && !a.Admin:
 		return problem.New(problem.Denied, "cannot edit, react or pin with a service token; use a user's token")
 	case a.Kind == change.Edited:
-		a.Text = text
-		return checkCaption("text", text) // prepareTextChange rejects blank text for a message without files
+		a.Text, a.Rich = text, rich
+		return cmp.Or(checkCaption("text", text), checkRich(rich)) // prepareTextChange rejects blank text for a message without files
 	case a.Kind == change.Reacted || a.Kind == change.Unreacted:
 		var ok bool
 		if a.Emoji, ok = emoji.Canonical(name); !ok {
@@ -134,12 +134,12 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 	if err != nil {
 		return res, op.channel.sh.notOwnerIfClosed(err)
 	}
-	return op.channel.sh.submit(ctx, newRequest(op.channel, op.shutCount, 1, len(op.Text), op.stage))
+	return op.channel.sh.submit(ctx, newRequest(op.channel, op.shutCount, 1, len(op.Text)+len(op.Rich), op.stage))
 }
 
 // checkDuplicate returns the original change for a retry, or Conflict if the requests differ.
 func (op *amendOp) checkDuplicate(c *change.Change) (result, error) {
-	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || c.Flags&change.Redacted == 0 && c.Text != op.Text {
+	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || c.Flags&change.Redacted == 0 && (c.Text != op.Text || c.Rich != op.Rich) {
 		return result{}, problem.New(problem.Conflict, "the Idempotency-Key was already used for a different request; use a new key for each request")
 	}
 	return result{change: *c}, nil

@@ -71,7 +71,7 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 func (op *amendOp) changes(m *messageState) bool {
 	switch op.Kind {
 	case change.Edited:
-		return !m.deleted && m.text != op.Text
+		return !m.deleted && (m.text != op.Text || m.rich != op.Rich)
 	case change.Reacted, change.Unreacted:
 		set, _ := m.reaction(reactionKey{op.Emoji, op.User})
 		return set != (op.Kind == change.Reacted)
@@ -119,7 +119,7 @@ func (op *amendOp) checkPinLimit(ctx context.Context, d *draft) error {
 
 // add appends the request's change of m to the draft.
 func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
-	c := change.Change{Kind: op.Kind, Author: op.User, ClientMsgID: key, Target: m.target, Text: op.Text, Emoji: op.Emoji}
+	c := change.Change{Kind: op.Kind, Author: op.User, ClientMsgID: key, Target: m.target, Text: op.Text, Rich: op.Rich, Emoji: op.Emoji}
 	switch op.Kind {
 	case change.Edited:
 		if m.copyOf == nil { // the reply carries the mentions of a broadcast

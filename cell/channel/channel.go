@@ -27,6 +27,7 @@ type Post struct {
 
 	Broadcast bool          // also show the reply in the channel
 	Files     []change.File // attachments that the caller has authorized; Text may then be empty
+	Rich      string        // see change.Change.Rich; the caller has validated it
 }
 
 // Amendment is a request to edit, delete, react to or pin a message or reply.
@@ -39,6 +40,7 @@ type Amendment struct {
 	// the admin may read the channel.
 	Admin   bool
 	Text    string       // Edited; may be empty if the message has files
+	Rich    string       // Edited: replaces the rich content; empty removes it
 	Version topology.Rev // Edited: the expected version (Conflict on mismatch); 0 skips the check
 	Emoji   string       // Reacted, Unreacted: a name or an alias
 	Key     string       // idempotency key; may be empty

@@ -29,7 +29,7 @@ type messageState struct {
 	copyOf *change.Target // the reply, if this is the top-level copy of a broadcast
 	files  []change.File  // only their IDs
 
-	text           string
+	text, rich     string
 	mentions       []topology.UserID
 	version        topology.Rev
 	edits          int
@@ -46,7 +46,7 @@ type messageState struct {
 func newMessageState(m *history.Message) *messageState {
 	s := &messageState{
 		target: m.AsTarget(), copyOf: m.Target, files: change.OnlyIDs(m.Files),
-		text: m.Text, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
+		text: m.Text, rich: m.Rich, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
 		deleted: m.IsDeleted(), pinned: m.PinnedBy != "", deletedReplies: m.DeletedReplies,
 		counts: map[string]uint64{}, reactions: map[reactionKey]bool{},
 	}
@@ -78,10 +78,10 @@ func (s *messageState) apply(c *change.Change) {
 	}
 	switch c.Kind {
 	case change.Edited:
-		s.text, s.mentions, s.version = c.Text, c.Mentions, c.Rev
+		s.text, s.rich, s.mentions, s.version = c.Text, c.Rich, c.Mentions, c.Rev
 		s.edits++
 	case change.MessageDeleted:
-		s.text, s.mentions, s.deleted, s.pinned = "", nil, true, false
+		s.text, s.rich, s.mentions, s.deleted, s.pinned = "", "", nil, true, false
 	case change.Pinned, change.Unpinned:
 		s.pinned = c.Kind == change.Pinned
 	case change.Reacted, change.Unreacted:
@@ -127,7 +127,7 @@ func (s *cachedState) bytes() int {
 	if s.state == nil {
 		return 0
 	}
-	return entryBytes + len(s.state.text) + reactionBytes*s.state.pairs
+	return entryBytes + len(s.state.text) + len(s.state.rich) + reactionBytes*s.state.pairs
 }
 
 // updateStates applies a confirmed amendment to the cached states.

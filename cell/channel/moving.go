@@ -80,7 +80,7 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 	defer sh.release(r)
 	bytes := 0
 	for i := range c.Changes {
-		bytes += len(c.Changes[i].Text) + change.FilesBytes(c.Changes[i].Files)
+		bytes += c.Changes[i].ContentBytes()
 	}
 	op := &adoptOp{Copied: c}
 	if _, err := sh.submit(ctx, newRequest(r, shutCount, len(c.Changes), bytes, op.stage)); err != nil {

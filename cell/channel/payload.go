@@ -56,6 +56,7 @@ func memberPayload(ch topology.ChannelID, c *change.Change, what string) []byte 
 
 func amendmentPayload(ch topology.ChannelID, c *change.Change, eventType string) []byte {
 	e := chat.AmendmentEvent{Type: eventType, ChannelID: ch, Rev: c.Rev, By: c.Author, TS: chat.Timestamp(c.TS), Text: c.Text, Name: c.Emoji}
+	e.Rich = history.RichToWire(c.Rich)
 	if t := c.Target; t != nil {
 		e.MessageID, e.ThreadRoot, e.Seq = t.ID, t.Root, t.Seq
 	}

@@ -79,7 +79,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 			return change.Change{}, problem.Field("thread_root", "the message and its thread have expired; post a new message instead")
 		}
 	}
-	q := newRequest(c, shutCount, 1, len(p.Text)+change.FilesBytes(p.Files), op.stage)
+	q := newRequest(c, shutCount, 1, len(p.Text)+len(p.Rich)+change.FilesBytes(p.Files), op.stage)
 	if p.Trace != nil {
 		q.trace = &commitTrace{span: p.Trace, began: time.Now()}
 	}
@@ -89,7 +89,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 
 // checkPost runs the validations that do not depend on the channel's state.
 func (s *Server) checkPost(p Post) error {
-	if err := cmp.Or(checkMessageText(p.Text, p.Files), checkKey(p.Key), checkFiles("file_ids", p.Files)); err != nil {
+	if err := cmp.Or(checkMessageText(p.Text, p.Files), checkKey(p.Key), checkFiles("file_ids", p.Files), checkRich(p.Rich)); err != nil {
 		return err
 	}
 	if p.Broadcast && p.Root == "" {
@@ -122,6 +122,14 @@ func checkText(field, text string) error {
 	}
 	if n := utf8.RuneCountInString(text); n > chat.TextRunesMax {
 		return problem.Field(field, "has more than 40,000 characters; split the message")
+	}
+	return nil
+}
+
+// checkRich limits the size of encoded rich content. The caller of the channel server validates its structure.
+func checkRich(rich string) error {
+	if len(rich) > chat.RichBytesMax {
+		return problem.Field("rich", "has more than %d bytes; split the message", chat.RichBytesMax)
 	}
 	return nil
 }
@@ -203,7 +211,7 @@ type threadRoot struct {
 // checkDuplicate returns the original change c for a retried post, or Conflict if the bodies
 // differ. A deleted message has no text or files to compare, so it matches any.
 func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
-	same := c.Text == op.Text && slices.Equal(change.FileIDs(c.Files), change.FileIDs(op.Files))
+	same := c.Text == op.Text && c.Rich == op.Rich && slices.Equal(change.FileIDs(c.Files), change.FileIDs(op.Files))
 	if !c.Kind.IsPost() || c.Root != op.Root || c.Flags&change.Redacted == 0 && !same {
 		return change.Change{}, errKeyReused()
 	}
@@ -233,7 +241,7 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if err := d.channel.sh.checkStillMember(op.Channel, op.info, op.Author, op.removals); err != nil {
 		return result{}, false, err
 	}
-	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Mentions: op.mentions, Files: op.Files}
+	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Rich: op.Rich, Mentions: op.mentions, Files: op.Files}
 	var n topology.Seq
 	if op.Root != "" {
 		if op.root.seq <= d.head.Expired.Seq && op.root.bound != d.head.Expired {
@@ -268,7 +276,7 @@ func (d *draft) completeBroadcast(reply *change.Change, number uint64) bool {
 	}
 	d.add(change.Change{
 		Kind: change.Message, Flags: change.Broadcast, Author: reply.Author, ClientMsgID: "broadcast:" + string(reply.ID),
-		Text: reply.Text, Files: reply.Files, Target: reply.AsTarget(),
+		Text: reply.Text, Rich: reply.Rich, Files: reply.Files, Target: reply.AsTarget(),
 	}, 0, number, 0, 0)
 	return true
 }

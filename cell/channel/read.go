@@ -211,7 +211,7 @@ func (sh *shard) readLog(ctx context.Context, ch topology.ChannelRef, from, to t
 func limitBytes(es []entry) []entry {
 	bytes := 0
 	for i := range es {
-		if bytes += len(es[i].Text) + change.FilesBytes(es[i].Files) + 32*len(es[i].Subjects); bytes > maxChangesBytes && i > 0 {
+		if bytes += es[i].ContentBytes() + 32*len(es[i].Subjects); bytes > maxChangesBytes && i > 0 {
 			return es[:i]
 		}
 	}
@@ -232,9 +232,16 @@ func toEvents(ch topology.ChannelID, es []entry) []Event {
 
 // Page returns a page of top-level messages, including those not yet applied to the history store.
 func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
-	_, v, err := s.readView(ctx, ch)
+	sh, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return nil, err
+	}
+	if q.At != 0 {
+		m, err := sh.findAt(ctx, &v, ch, q.At)
+		if err != nil {
+			return nil, err
+		}
+		return []history.Message{m}, nil
 	}
 	if q.Limit = min(q.Limit, maxPageSize); q.Limit <= 0 {
 		return nil, nil

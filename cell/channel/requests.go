@@ -25,7 +25,7 @@ func (c *Cluster) Post(ctx context.Context, p Post) (change.Change, error) {
 
 // Amend implements Servers. An amendment sets a state, so it is safe to retry even without a key.
 func (c *Cluster) Amend(ctx context.Context, a Amendment) (Amended, error) {
-	if err := c.CheckUpgraded(); err != nil {
+	if err := c.CheckLevel(a.level()); err != nil {
 		return Amended{}, err
 	}
 	return callOwner(ctx, c, a.Channel, true, func(ctx context.Context, s Peer) (Amended, error) { return s.Amend(ctx, a) })
@@ -142,6 +142,11 @@ func (c *Cluster) Changes(ctx context.Context, ch topology.ChannelRef, after top
 
 // Page implements Servers.
 func (c *Cluster) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
+	if q.At != 0 { // an outdated owner would ignore the field
+		if err := c.CheckLevel(LevelRich); err != nil {
+			return nil, err
+		}
+	}
 	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) { return s.Page(ctx, ch, q) })
 }
 

@@ -30,7 +30,7 @@ type entry struct {
 }
 
 func (e *entry) bytes() int {
-	return entryBytes + e.erased + len(e.Text) + change.FilesBytes(e.Files) + len(e.payload) + 32*(len(e.Subjects)+len(e.Mentions))
+	return entryBytes + e.erased + e.ContentBytes() + len(e.payload) + 32*(len(e.Subjects)+len(e.Mentions))
 }
 
 // keyID is an idempotency key, scoped to its author.

@@ -14,18 +14,21 @@ type Level uint32
 const (
 	LevelAmendments Level = 1 // edits, deletions, reactions, pins, broadcasts and channel settings
 	LevelFiles      Level = 2 // attachments and retention
+	LevelRich       Level = 3 // rich content, and lookup by timestamp
 
-	LevelCurrent = LevelFiles
+	LevelCurrent = LevelRich
 )
 
 // levelOf returns the lowest feature level that can read all of cs.
 func levelOf(cs []change.Change) (level Level) {
 	for i := range cs {
 		switch c := &cs[i]; {
+		case c.Rich != "":
+			return LevelRich
 		case len(c.Files) > 0 || c.Expiry != nil:
-			return LevelFiles
+			level = LevelFiles
 		case c.IsTagged():
-			level = LevelAmendments
+			level = max(level, LevelAmendments)
 		}
 	}
 	return level
@@ -78,6 +81,8 @@ func (s *Server) checkLevel(level Level) error {
 // level returns the feature level that the post needs. An outdated owner would ignore its new fields.
 func (p *Post) level() Level {
 	switch {
+	case p.Rich != "":
+		return LevelRich
 	case len(p.Files) > 0:
 		return LevelFiles
 	case p.Broadcast:
@@ -97,4 +102,12 @@ func (im *Import) level() (level Level) {
 		}
 	}
 	return level
+}
+
+// level is like Post.level.
+func (a *Amendment) level() Level {
+	if a.Rich != "" {
+		return LevelRich
+	}
+	return LevelAmendments
 }

@@ -15,7 +15,7 @@ import (
 func (s *peer) Amend(ctx context.Context, in channel.Amendment) (channel.Amended, error) {
 	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Amend{Amend: &cellv1.Amend{
 		Channel: encodeRef(in.Channel), Kind: uint32(in.Kind), Message: []byte(in.Message), User: []byte(in.User), Admin: in.Admin,
-		Text: []byte(in.Text), Version: uint64(in.Version), Emoji: []byte(in.Emoji), Key: []byte(in.Key),
+		Text: []byte(in.Text), Rich: []byte(in.Rich), Version: uint64(in.Version), Emoji: []byte(in.Emoji), Key: []byte(in.Key),
 	}}}, false, true)
 	return channel.Amended{Rev: topology.Rev(a.GetRev()), Changed: a.GetAmended()}, err
 }
@@ -28,7 +28,7 @@ func (v *serverStream) amend(ctx context.Context, s *channel.Server, m *cellv1.A
 	out, err := s.Amend(ctx, channel.Amendment{ // Amend checks the workspace, kind and user
 		Channel: ref, Kind: change.Kind(min(m.GetKind(), math.MaxUint8)), Message: topology.MessageID(m.GetMessage()),
 		User: topology.UserID(m.GetUser()), Admin: m.GetAdmin(),
-		Text: string(m.GetText()), Version: topology.Rev(m.GetVersion()), Emoji: string(m.GetEmoji()), Key: string(m.GetKey()),
+		Text: string(m.GetText()), Rich: string(m.GetRich()), Version: topology.Rev(m.GetVersion()), Emoji: string(m.GetEmoji()), Key: string(m.GetKey()),
 	})
 	return &cellv1.Answer{Rev: uint64(out.Rev), Amended: out.Changed}, err
 }

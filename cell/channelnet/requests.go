@@ -51,7 +51,7 @@ func encodeRefs(refs []topology.ChannelRef) []*cellv1.Channel {
 func postRequest(p channel.Post) *cellv1.Call {
 	return &cellv1.Call{Ask: &cellv1.Call_Post{Post: &cellv1.Post{
 		Channel: encodeRef(p.Channel), Author: []byte(p.Author), Root: []byte(p.Root), Text: []byte(p.Text), Key: []byte(p.Key),
-		Trace: []byte(p.Trace.Parent()), Broadcast: p.Broadcast, Files: encodeFiles(p.Files),
+		Trace: []byte(p.Trace.Parent()), Broadcast: p.Broadcast, Files: encodeFiles(p.Files), Rich: []byte(p.Rich),
 	}}}
 }
 
@@ -59,7 +59,7 @@ func decodePost(p *cellv1.Post) (channel.Post, error) {
 	ref, err := decodeRef(p.GetChannel())
 	return channel.Post{
 		Channel: ref, Author: topology.UserID(p.GetAuthor()), Root: topology.MessageID(p.GetRoot()), Text: string(p.GetText()), Key: string(p.GetKey()),
-		Broadcast: p.GetBroadcast(), Files: decodeFiles(p.GetFiles()),
+		Broadcast: p.GetBroadcast(), Files: decodeFiles(p.GetFiles()), Rich: string(p.GetRich()),
 	}, err
 }
 
@@ -171,13 +171,13 @@ func decodeAdopt(m *cellv1.Adopt) (channel.Copied, error) {
 
 func pageRequest(ref topology.ChannelRef, q history.PageQuery) *cellv1.Call {
 	return &cellv1.Call{Ask: &cellv1.Call_Page{Page: &cellv1.Page{
-		Channel: encodeRef(ref), Before: uint64(q.Before), Forward: q.Forward, After: uint64(q.After), Limit: encodeLimit(q.Limit), WithExpired: q.WithExpired,
+		Channel: encodeRef(ref), Before: uint64(q.Before), Forward: q.Forward, After: uint64(q.After), Limit: encodeLimit(q.Limit), WithExpired: q.WithExpired, At: q.At,
 	}}}
 }
 
 func decodePageQuery(p *cellv1.Page) history.PageQuery {
 	return history.PageQuery{
-		Before: topology.Seq(p.GetBefore()), Forward: p.GetForward(), After: topology.Seq(p.GetAfter()), Limit: int(p.GetLimit()), WithExpired: p.GetWithExpired(),
+		Before: topology.Seq(p.GetBefore()), Forward: p.GetForward(), After: topology.Seq(p.GetAfter()), Limit: int(p.GetLimit()), WithExpired: p.GetWithExpired(), At: p.GetAt(),
 	}
 }
 

@@ -138,7 +138,7 @@ func (m *Message) apply(a *Amendment) {
 			m.DeletedReplies++
 		}
 	case a.Kind == change.Edited:
-		m.Text, m.Mentions, m.EditedRev, m.EditedTS = a.Text, a.Mentions, a.Rev, a.TS
+		m.Text, m.Rich, m.Mentions, m.EditedRev, m.EditedTS = a.Text, a.Rich, a.Mentions, a.Rev, a.TS
 		m.Flags |= a.Flags & change.Redacted
 	case a.Kind == change.MessageDeleted:
 		m.DeletedRev = a.Rev

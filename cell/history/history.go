@@ -23,7 +23,7 @@ type Checkpoint struct {
 }
 
 // Message is the current state of a message. Change is the Message or Reply that created it, with
-// the Text and Mentions of the latest edit. Both, and Files, are empty if the message was deleted.
+// the Text, Rich and Mentions of the latest edit. They and Files are empty if the message was deleted.
 type Message struct {
 	change.Change
 	ReplyCount  uint64 // top-level only
@@ -105,4 +105,7 @@ type PageQuery struct {
 	// WithExpired makes a channel server return a tombstone for every expired message, so that the
 	// seqs have no gaps. A Store always does.
 	WithExpired bool
+	// At makes a channel server return only the message or reply with this timestamp (Unix µs), or
+	// NotFound, and ignore the other fields. A Store does not support it.
+	At int64
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"encoding/json"
 	"slices"
 
 	"parley/cell/change"
@@ -19,7 +20,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
 		Rev: m.AmendedRev, Version: m.Version(), Deleted: m.IsDeleted(), PinnedBy: m.PinnedBy, DeletedReplyCount: m.DeletedReplies,
-		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0, Files: FilesToWire(m.Files),
+		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0, Files: FilesToWire(m.Files), Rich: RichToWire(m.Rich),
 	}
 	if m.Root != "" {
 		root := m.Root
@@ -53,4 +54,17 @@ func FilesToWire(files []change.File) (out []chat.File) {
 		out = append(out, chat.File(f))
 	}
 	return out
+}
+
+// RichToWire decodes Change.Rich. It returns nil for a plain message. It also returns nil if the JSON is
+// corrupt, so that clients show the message's text.
+func RichToWire(encoded string) *chat.Rich {
+	if encoded == "" {
+		return nil
+	}
+	var r chat.Rich
+	if json.Unmarshal([]byte(encoded), &r) != nil {
+		return nil
+	}
+	return &r
 }

@@ -154,7 +154,7 @@ func encode(batches []Batch, time uint64) []Write {
 
 // estimateSize returns the approximate encoded size of a change, assuming 27-byte IDs.
 func estimateSize(c *change.Change) int {
-	return 128 + len(c.Text) + len(c.ClientMsgID) + 28*(len(c.Mentions)+len(c.Subjects))
+	return 128 + len(c.Text) + len(c.Rich) + len(c.ClientMsgID) + 28*(len(c.Mentions)+len(c.Subjects))
 }
 
 // contiguousPrefix returns the leading rows whose revs are consecutive, starting at from.

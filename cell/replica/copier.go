@@ -496,7 +496,7 @@ func (c *copier) commit(ctx context.Context, r changeChunk) error {
 			for len(cs) > 0 {
 				n, bytes := 0, 0
 				for n < min(len(cs), limit) && (n == 0 || bytes < adoptBytes) {
-					bytes += len(cs[n].Text)
+					bytes += cs[n].ContentBytes()
 					n++
 				}
 				if err := c.adopt(ctx, r.ranges[i].Channel, cs[:n]); err != nil {

@@ -164,7 +164,7 @@ func (d *spanDigest) add(m *history.Message) bool {
 	post := m.Change
 	post.Confirmed, post.Flags = 0, post.Flags&^change.Redacted // storage details, not content
 	if rewritten || m.IsDeleted() {
-		post.Text, post.Mentions, post.Files = "", nil, nil
+		post.Text, post.Rich, post.Mentions, post.Files = "", "", nil, nil
 	}
 	d.buf = post.Append(d.buf[:0])
 	switch {

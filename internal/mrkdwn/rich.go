@@ -3,7 +3,6 @@ package mrkdwn
 import (
 	"bytes"
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"parley/internal/wire/chat"
@@ -134,70 +133,3 @@ func shorten(text string) string {
 }
 
 const codeFence = "```"
-
-// MapIDs returns a copy of r in which the IDs of mentioned users and channels are replaced by the
-// results of user and channel. An empty result leaves the ID unchanged.
-func MapIDs(r *chat.Rich, user, channel func(id string) string) *chat.Rich {
-	if r == nil {
-		return nil
-	}
-	m, out := idMapper{user, channel}, *r
-	out.Text, out.Blocks, out.Attachments = m.text(r.Text), m.json(r.Blocks), m.json(r.Attachments)
-	return &out
-}
-
-type idMapper struct{ user, channel func(id string) string }
-
-var referencePattern = regexp.MustCompile(`<[@#][^|<>\s]+[|>]`)
-
-func (m idMapper) text(s string) string {
-	return referencePattern.ReplaceAllStringFunc(s, func(ref string) string {
-		lookup := m.user
-		if ref[1] == '#' {
-			lookup = m.channel
-		}
-		return ref[:2] + mapID(lookup, ref[2:len(ref)-1]) + ref[len(ref)-1:]
-	})
-}
-
-func (m idMapper) json(raw json.RawMessage) json.RawMessage {
-	v, err := parse(raw)
-	if err != nil {
-		return raw // Validate reports it
-	}
-	out, err := json.Marshal(m.value("", v))
-	if err != nil {
-		return raw
-	}
-	return out
-}
-
-// value maps the IDs in v, which is the value of key.
-func (m idMapper) value(key string, v any) any {
-	switch v := v.(type) {
-	case map[string]any:
-		for k := range v {
-			v[k] = m.value(k, v[k])
-		}
-	case []any:
-		for i := range v {
-			v[i] = m.value(key, v[i])
-		}
-	case string:
-		switch key {
-		case "user_id":
-			return mapID(m.user, v)
-		case "channel_id":
-			return mapID(m.channel, v)
-		}
-		return m.text(v)
-	}
-	return v
-}
-
-func mapID(lookup func(string) string, id string) string {
-	if mapped := lookup(id); mapped != "" {
-		return mapped
-	}
-	return id
-}

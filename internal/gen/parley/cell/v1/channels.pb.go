@@ -968,6 +968,7 @@ type Post struct {
 	Trace         []byte  `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
 	Broadcast     bool    `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
 	Files         []*File `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
+	Rich          []byte  `protobuf:"bytes,9,opt,name=rich,proto3" json:"rich,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1054,6 +1055,13 @@ func (x *Post) GetBroadcast() bool {
 func (x *Post) GetFiles() []*File {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *Post) GetRich() []byte {
+	if x != nil {
+		return x.Rich
 	}
 	return nil
 }
@@ -1344,6 +1352,7 @@ type Amend struct {
 	Version       uint64                 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	Emoji         []byte                 `protobuf:"bytes,8,opt,name=emoji,proto3" json:"emoji,omitempty"`
 	Key           []byte                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`
+	Rich          []byte                 `protobuf:"bytes,10,opt,name=rich,proto3" json:"rich,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1437,6 +1446,13 @@ func (x *Amend) GetEmoji() []byte {
 func (x *Amend) GetKey() []byte {
 	if x != nil {
 		return x.Key
+	}
+	return nil
+}
+
+func (x *Amend) GetRich() []byte {
+	if x != nil {
+		return x.Rich
 	}
 	return nil
 }
@@ -2131,13 +2147,15 @@ func (x *Changes) GetLimit() uint32 {
 }
 
 type Page struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Channel       *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
-	Before        uint64                 `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
-	Forward       bool                   `protobuf:"varint,3,opt,name=forward,proto3" json:"forward,omitempty"`
-	After         uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
-	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
-	WithExpired   bool                   `protobuf:"varint,6,opt,name=with_expired,json=withExpired,proto3" json:"with_expired,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Channel     *Channel               `protobuf:"bytes,1,opt,name=channel,proto3" json:"channel,omitempty"`
+	Before      uint64                 `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
+	Forward     bool                   `protobuf:"varint,3,opt,name=forward,proto3" json:"forward,omitempty"`
+	After       uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	Limit       uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	WithExpired bool                   `protobuf:"varint,6,opt,name=with_expired,json=withExpired,proto3" json:"with_expired,omitempty"`
+	// A timestamp in Unix microseconds. If set, it selects one message or reply.
+	At            int64 `protobuf:"varint,7,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2212,6 +2230,13 @@ func (x *Page) GetWithExpired() bool {
 		return x.WithExpired
 	}
 	return false
+}
+
+func (x *Page) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
 }
 
 type Thread struct {
@@ -2953,7 +2978,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
-	"\achannel\x18\x03 \x01(\fR\achannel\"\xeb\x01\n" +
+	"\achannel\x18\x03 \x01(\fR\achannel\"\xff\x01\n" +
 	"\x04Post\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\fR\x06author\x12\x12\n" +
@@ -2962,7 +2987,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x14\n" +
 	"\x05trace\x18\x06 \x01(\fR\x05trace\x12\x1c\n" +
 	"\tbroadcast\x18\a \x01(\bR\tbroadcast\x12*\n" +
-	"\x05files\x18\b \x03(\v2\x14.parley.cell.v1.FileR\x05files\"\x9e\x01\n" +
+	"\x05files\x18\b \x03(\v2\x14.parley.cell.v1.FileR\x05files\x12\x12\n" +
+	"\x04rich\x18\t \x01(\fR\x04rich\"\x9e\x01\n" +
 	"\x04File\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x12\n" +
@@ -2982,7 +3008,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05Bound\x12\x10\n" +
 	"\x03rev\x18\x01 \x01(\x04R\x03rev\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x0e\n" +
-	"\x02ts\x18\x03 \x01(\x03R\x02ts\"\xe8\x01\n" +
+	"\x02ts\x18\x03 \x01(\x03R\x02ts\"\xfc\x01\n" +
 	"\x05Amend\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -2992,7 +3018,9 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04text\x18\x06 \x01(\fR\x04text\x12\x18\n" +
 	"\aversion\x18\a \x01(\x04R\aversion\x12\x14\n" +
 	"\x05emoji\x18\b \x01(\fR\x05emoji\x12\x10\n" +
-	"\x03key\x18\t \x01(\fR\x03key\"l\n" +
+	"\x03key\x18\t \x01(\fR\x03key\x12\x12\n" +
+	"\x04rich\x18\n" +
+	" \x01(\fR\x04rich\"l\n" +
 	"\vDeletedSeqs\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
@@ -3045,14 +3073,15 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\aChanges\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xba\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xca\x01\n" +
 	"\x04Page\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x12\x18\n" +
 	"\aforward\x18\x03 \x01(\bR\aforward\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\x12!\n" +
-	"\fwith_expired\x18\x06 \x01(\bR\vwithExpired\"{\n" +
+	"\fwith_expired\x18\x06 \x01(\bR\vwithExpired\x12\x0e\n" +
+	"\x02at\x18\a \x01(\x03R\x02at\"{\n" +
 	"\x06Thread\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\fR\x04root\x12\x14\n" +
