@@ -42,6 +42,7 @@ func (a *API) registerMessages(doc huma.API) {
 	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a message or a reply", http.StatusOK, 0, a.message)
 	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
 	a.registerAmendments(doc)
+	documentRich(doc.OpenAPI().Components.Schemas)
 }
 
 func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) {

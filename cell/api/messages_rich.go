@@ -1,6 +1,10 @@
 package api
 
 import (
+	"reflect"
+
+	"github.com/danielgtaylor/huma/v2"
+
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
@@ -14,7 +18,7 @@ func postedContent(c caller, text string, rich *chat.Rich) (plain, encoded strin
 		return text, "", nil
 	}
 	if !c.Bot {
-		return "", "", &problem.Error{Kind: problem.Denied, Field: "rich", Msg: "only a bot can send rich content; send text, or create a bot or a webhook"}
+		return "", "", &problem.Error{Kind: problem.Denied, Field: "rich", Msg: "rich: only a bot can send it; send text, or create a bot or a webhook"}
 	}
 	if err := mrkdwn.Validate(rich); err != nil {
 		return "", "", err
@@ -26,4 +30,14 @@ func postedContent(c caller, text string, rich *chat.Rich) (plain, encoded strin
 		return postedContent(c, "", &withText)
 	}
 	return plain, string(chat.Encode(rich)), nil
+}
+
+// documentRich declares blocks and attachments as arrays of objects, which their Go type does not show.
+func documentRich(schemas huma.Registry) {
+	for name, s := range schemas.Schema(reflect.TypeFor[chat.Rich](), false, "").Properties {
+		if name == "blocks" || name == "attachments" {
+			s.Type, s.Nullable, s.Items = huma.TypeArray, true, &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{}}
+			s.PrecomputeMessages()
+		}
+	}
 }

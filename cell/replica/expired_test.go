@@ -24,6 +24,9 @@ func (c *cell) amendRandomly(ch topology.ChannelRef, ids []topology.MessageID) [
 	random := rand.New(rand.NewPCG(1, uint64(len(ids))))
 	for i := range 30 {
 		p := channel.Post{Channel: ch, Author: "ann", Text: "original", Key: fmt.Sprint("k", len(ids))}
+		if i%4 < 2 {
+			p.Rich = `{"username":"original"}`
+		}
 		if i%2 == 1 {
 			p.Root, p.Broadcast = ids[random.IntN(len(ids))&^1], i%3 == 0
 		}
@@ -34,6 +37,9 @@ func (c *cell) amendRandomly(ch topology.ChannelRef, ids []topology.MessageID) [
 	kinds := []change.Kind{change.Edited, change.Reacted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned}
 	for i := range 200 {
 		a := channel.Amendment{Channel: ch, Kind: kinds[random.IntN(len(kinds))], Message: ids[random.IntN(len(ids))], User: "ann", Text: fmt.Sprint("edit ", i), Emoji: "tada"}
+		if i%3 == 0 {
+			a.Rich = fmt.Sprintf(`{"username":"edit %d"}`, i)
+		}
 		if i%25 == 24 {
 			a.Kind = change.MessageDeleted
 		} else if a.Kind != change.Edited && i%2 == 0 {
@@ -54,6 +60,11 @@ func (c *cell) visibleState(ch topology.ChannelRef, ids []topology.MessageID) []
 	for _, id := range ids {
 		m, err := c.servers.Get(c.t.Context(), ch, id)
 		c.must(err)
+		at, err := c.servers.Page(c.t.Context(), ch, history.PageQuery{At: m.TS})
+		c.must(err)
+		if at[0].ID != id {
+			c.t.Errorf("the timestamp of %s finds %s", id, at[0].ID)
+		}
 		ms = append(ms, m)
 	}
 	wire := make([]chat.Message, len(ms))

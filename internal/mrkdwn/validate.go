@@ -42,7 +42,7 @@ func Validate(r *chat.Rich) error {
 func errTooLarge(n int) error {
 	return &problem.Error{
 		Kind: problem.TooLarge, Field: "rich",
-		Msg: fmt.Sprintf("the text, blocks and attachments take %d bytes as JSON, and the limit is %d; split the message", n, chat.RichBytesMax),
+		Msg: fmt.Sprintf("rich: the text, blocks and attachments take %d bytes as JSON, and the limit is %d; split the message", n, chat.RichBytesMax),
 	}
 }
 

@@ -40,6 +40,23 @@ func files(t *testing.T, in Instance) {
 	}
 }
 
+func richContent(t *testing.T, in Instance) {
+	t.Helper()
+	s, l := in.Store(), newLog(general(), 7)
+	m := l.add(change.Change{Kind: change.Message, Text: "text", Rich: "secret post"})
+	for _, rich := range []string{"", "secret edit"} {
+		l.add(change.Change{Kind: change.Edited, Target: m.AsTarget(), Text: "text", Rich: rich})
+		apply(t, s, l.all())
+		if got := mustGetAt(t, s, history.Position{Seq: 1}); got.Rich != rich {
+			t.Errorf("after an edit to %q: %+v", rich, got)
+		}
+	}
+	applyErasing(t, s, l, l.add(change.Change{Kind: change.MessageDeleted, Target: m.AsTarget()}).Rev)
+	if got := mustGetAt(t, s, history.Position{Seq: 1}); strings.Contains(fmt.Sprint(got), "secret") {
+		t.Errorf("after the deletion: %+v", got)
+	}
+}
+
 // expiry removes a thread in two steps: first its root and first reply, and then its second reply.
 func expiry(t *testing.T, in Instance) {
 	t.Helper()

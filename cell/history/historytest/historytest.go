@@ -56,6 +56,7 @@ func Run(t *testing.T, h Harness) {
 		{"C8_C9_AmendmentsAndIndexes", amendments},
 		{"C10_TombstonesReplaceBodies", tombstones},
 		{"C8_FilesAreKeptUntilDeletion", files},
+		{"C8_RichContentFollowsTheText", richContent},
 		{"C10_C11_ExpiryErasesTextAndKeepsItsBound", expiry},
 		{"NoLeakBetweenPartitions", partitionsAreIsolated},
 	} {

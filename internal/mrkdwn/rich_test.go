@@ -1,0 +1,123 @@
+package mrkdwn_test
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"parley/internal/mrkdwn"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+func compose(t *testing.T, payload string) (string, *chat.Rich, error) {
+	t.Helper()
+	var in chat.Rich
+	if err := json.Unmarshal([]byte(payload), &in); err != nil {
+		t.Fatal(err)
+	}
+	return mrkdwn.Compose(in, mrkdwn.Options{LinkNames: in.LinkNames})
+}
+
+func sample(tb testing.TB, name string) string {
+	tb.Helper()
+	b, err := os.ReadFile("testdata/" + name + ".json")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return string(b)
+}
+
+func TestCompose_KeepsAllText(t *testing.T) {
+	for name, parts := range map[string][]string{
+		"alertmanager": {"receiver=parley&silenced=false|[FIRING:2] HighLatency", "p99 latency > 250 ms", "Severity: critical", "|Silence :no_bell:>"},
+		"grafana":      {"<!here>\n", "grafana_folder = Storage", "abc.png", "Grafana v12.1.0"},
+		"blocks": {
+			"Deployment 812 finished", "_production_ & 1 < 2", "1.4.2", "<https://ci.example.com/812|Logs>", "1. Faster search", "```make deploy```",
+			"*Next:* read the <https://ci.example.com/notes|notes>", "eu-1 | 12 ms", "|Latency chart>", "Demo", "4 min", "All 214 checks passed",
+		},
+	} {
+		text, rich, err := compose(t, sample(t, name))
+		if err != nil || rich == nil {
+			t.Fatalf("%s: %v, %v", name, rich, err)
+		}
+		for _, part := range parts {
+			if strings.Count(text, part) != 1 {
+				t.Errorf("%s: want %q once in:\n%s", name, part, text)
+			}
+		}
+	}
+}
+
+func TestCompose_Text(t *testing.T) {
+	long := strings.Repeat("word ", 9000)
+	for _, c := range []struct {
+		payload, suffix string
+		rich            bool
+	}{
+		{`{"text":"a &amp; b","blocks":[],"attachments":null}`, "a & b", false},
+		{`{"text":"@here"}`, "@" + joiner + "here", true},
+		{`{"blocks":"[{\"type\":\"header\",\"text\":\"in a string\"}]"}`, "in a string", true},
+		{`{"blocks":[{"type":"divider"}]}`, "Open it in the web client.", true},
+		{`{"blocks":[{"type":"section","text":{"type":"mrkdwn","text":"@here"}}]}`, "<!here>", true},
+		{`{"blocks":[{"type":"section","text":{"type":"plain_text","text":"<!here>"}}]}`, "<" + joiner + "!here>", true},
+		{`{"text":"click here","attachments":[{"pretext":"<!here>"}]}`, "click here\n<!here>", true},
+		{`{"link_names":true,"attachments":[{"text":"@ann","fields":[{"title":"n","value":0.5}]}]}`, "@ann\nn: 0.5", true},
+		{`{"attachments":[{"fallback":"only this","color":7}]}`, "only this", true},
+		{`{"attachments":[{"text":"` + long + `<@U1>"}]}`, "… <@U1>", true},
+	} {
+		text, rich, err := compose(t, c.payload)
+		if err != nil || !strings.HasSuffix(text, c.suffix) || (rich != nil) != c.rich || utf8.RuneCountInString(text) > chat.TextRunesMax {
+			t.Errorf("%.100s: got %.100q, rich %t, %v", c.payload, text, rich != nil, err)
+		}
+	}
+}
+
+func TestCompose_NamesTheInvalidElement(t *testing.T) {
+	for payload, field := range map[string]string{
+		`{"blocks":{}}`:                                                "blocks",
+		`{"blocks":"[{"}`:                                              "blocks",
+		`{"blocks":[{"type":"divider"},7]}`:                            "blocks[1]",
+		`{"blocks":[{}]}`:                                              "blocks[0].type",
+		`{"blocks":[{"type":"section"}]}`:                              "blocks[0].text",
+		`{"username":"two\nlines"}`:                                    "username",
+		`{"attachments":[{"fields":{}}]}`:                              "attachments[0].fields",
+		`{"attachments":[{"title":["a"]}]}`:                            "attachments[0].title",
+		`{"blocks":[{"type":"table","rows":[[{"type":"raw_text"}]]}]}`: "blocks[0].rows[0][0].text",
+		`{"attachments":[{"blocks":[{"type":"section","fields":[{"text":1}]}]}]}`:           "attachments[0].blocks[0].fields[0].text",
+		`{"blocks":[` + strings.Repeat(`{"type":"divider"},`, 50) + `{}]}`:                  "blocks",
+		`{"attachments":[{"a":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + `}]}`: "attachments",
+		`{"attachments":[{"text":"` + strings.Repeat("a", chat.RichBytesMax) + `"}]}`:       "rich",
+	} {
+		_, _, err := compose(t, payload)
+		if e, ok := errors.AsType[*problem.Error](err); !ok || e.Field != field {
+			t.Errorf("%.100s: got %v, want an error about %s", payload, err, field)
+		}
+	}
+}
+
+// Content that Compose accepts must have the same text after it has been stored.
+func FuzzCompose(f *testing.F) {
+	for _, name := range []string{"alertmanager", "grafana", "blocks"} {
+		f.Add(sample(f, name))
+	}
+	f.Fuzz(func(t *testing.T, payload string) {
+		var in, stored chat.Rich
+		if json.Unmarshal([]byte(payload), &in) != nil {
+			return
+		}
+		text, rich, err := mrkdwn.Compose(in, mrkdwn.Options{Literal: in.Literal, LinkNames: in.LinkNames})
+		if err != nil || rich == nil {
+			return
+		}
+		if err := errors.Join(json.Unmarshal(chat.Encode(rich), &stored), mrkdwn.Validate(&stored)); err != nil {
+			t.Fatal(err)
+		}
+		if again := mrkdwn.Fallback(&stored); again != text || !utf8.ValidString(text) {
+			t.Fatalf("the text changed from %q to %q", text, again)
+		}
+	})
+}
