@@ -40,6 +40,8 @@ const (
 
 // signInCache caches validated sign-ins, keyed by a hash of the credential.
 type signInCache struct {
+	slugs slugCache
+
 	mu         sync.Mutex
 	young, old map[[sha256.Size]byte]cachedSignIn
 }

@@ -73,7 +73,7 @@ func (a *API) createLink(ctx context.Context, in *linkIn) (*body[chat.LinkRespon
 		return nil, err
 	}
 	secret, until := rand.Text(), a.now().Add(ttl).UnixMicro()
-	if err := a.directory.PutLink(ctx, c.Place, secret, directory.Link{Person: c.User, Until: until}); err != nil {
+	if err := a.directory.PutLink(ctx, c.Place, secret, directory.Link{Person: c.User, Until: until, From: c.Session}); err != nil {
 		return nil, err
 	}
 	a.log.Info("sign-in link created", "workspace", c.Place.Workspace, "user", c.User)
@@ -211,7 +211,7 @@ func (a *API) describeSession(ctx context.Context, p topology.Place, row directo
 	}
 	return chat.Session{
 		ID: row.ID, Workspace: chat.SessionWorkspace{ID: ws.ID, Slug: ws.Slug, Name: ws.Name},
-		User:   chat.SessionUser{ID: u.ID, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin},
+		User:   sessionUser(u),
 		Device: row.Device, CreatedTS: chat.Timestamp(row.Since), SeenTS: chat.Timestamp(row.Seen), ExpiresTS: chat.Timestamp(row.Until),
 	}, nil
 }

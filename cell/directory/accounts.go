@@ -1,3 +1,255 @@
 package directory
 
-func accountTables() []table { return nil }
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+func accountTables() []table {
+	return []table{
+		{name: "auth_attempts", key: "subject, address"},
+		{name: "auth_tokens", key: "hash"},
+		{name: "invitations", key: "id"},
+		{name: "accounts", key: "person"},
+	}
+}
+
+// Account is a user with the credentials that the user signs in with.
+type Account struct {
+	User
+
+	Email       string // the first address in byte order; read-only
+	HasSSO      bool   // the user is linked to an identity provider; read-only
+	HasSessions bool   // the user has a current or recent session; read-only
+
+	Password        string   // hash in PHC string format; empty if the user has no password
+	TOTPSecret      string   // empty if the user has no second factor
+	TOTPPending     string   // a secret that the user has not confirmed yet
+	TOTPStep        int64    // time step of the last accepted code
+	RecoveryCodes   []string // hashes of the unused codes
+	UnverifiedEmail string   // an address that the user entered and has not proved to own
+}
+
+// AccountReader reads the accounts, invitations and sign-in state of one workspace generation.
+type AccountReader struct {
+	db querier
+	p  topology.Place
+}
+
+// AccountTx is a transaction on that data. It excludes all other writers of the workspace.
+type AccountTx struct {
+	AccountReader
+
+	d       *Directory
+	tx      *txn
+	changed Invalidation
+	created bool // a user was created
+}
+
+// ReadAccounts calls read, possibly more than once. Its queries do not share a snapshot.
+func (d *Directory) ReadAccounts(ctx context.Context, p topology.Place, read func(context.Context, *AccountReader) error) error {
+	return d.call(ctx, func(ctx context.Context) error { return read(ctx, &AccountReader{d.queries, p}) })
+}
+
+// UpdateAccounts runs update in a transaction, which commits if update returns nil. It may retry, so
+// update must reset its state on each run.
+func (d *Directory) UpdateAccounts(ctx context.Context, p topology.Place, update func(*AccountTx) error) error {
+	return d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		return update(&AccountTx{AccountReader: AccountReader{tx, p}, d: d, tx: tx})
+	})
+}
+
+// UpdateAccounts runs update in a transaction and invalidates the users and memberships that it
+// changed.
+func (c *Cache) UpdateAccounts(ctx context.Context, p topology.Place, update func(*AccountTx) error) error {
+	last := &AccountTx{}
+	err := c.Directory.UpdateAccounts(ctx, p, func(t *AccountTx) error {
+		last = t
+		return update(t)
+	})
+	if last.created {
+		c.invalidateNames(err)
+	}
+	if len(last.changed.Users)+len(last.changed.Members) > 0 {
+		c.invalidateAfter(err, last.changed)
+	}
+	return err
+}
+
+// args returns the workspace and generation, followed by more.
+func (r *AccountReader) args(more ...any) []any {
+	return append([]any{r.p.Workspace, r.p.Generation}, more...)
+}
+
+// exec runs a statement whose $1 and $2 are the workspace and generation.
+func (t *AccountTx) exec(ctx context.Context, statement string, args ...any) error {
+	_, err := t.tx.ExecContext(ctx, statement, t.args(args...)...)
+	return err
+}
+
+// ofUser joins a table to the users row of the enclosing query.
+const ofUser = ` o WHERE o.workspace = users.workspace AND o.generation = users.generation AND o.person = users.id`
+
+const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT MIN(address) FROM addresses` + ofUser + `), ''),
+	EXISTS (SELECT 1 FROM sso_identities` + ofUser + `), EXISTS (SELECT 1 FROM signins` + ofUser + `),
+	COALESCE(password, ''), COALESCE(totp_secret, ''), COALESCE(totp_pending, ''), COALESCE(totp_step, 0), COALESCE(recovery_codes, ''), COALESCE(unverified_email, '')
+	FROM users LEFT JOIN accounts a ON a.workspace = users.workspace AND a.generation = users.generation AND a.person = users.id
+	WHERE users.workspace = $1 AND users.generation = $2 AND `
+
+func scanAccount(s scanner) (a Account, err error) {
+	var codes string
+	a.User, err = scanUser(extraScanner{s, []any{&a.Email, &a.HasSSO, &a.HasSessions, &a.Password, &a.TOTPSecret, &a.TOTPPending, &a.TOTPStep, &codes, &a.UnverifiedEmail}})
+	a.RecoveryCodes = strings.Fields(codes)
+	return a, err
+}
+
+// accountsWhere returns the accounts that meet a condition on $3 and later arguments.
+func (r *AccountReader) accountsWhere(ctx context.Context, condition string, args ...any) ([]Account, error) {
+	if unstorable(args) {
+		return nil, nil
+	}
+	return queryRows(ctx, r.db, scanAccount, accountQuery+condition, r.args(args...)...)
+}
+
+// Account returns a user's account, or NotFound.
+func (r *AccountReader) Account(ctx context.Context, u topology.UserID) (Account, error) {
+	rows, err := r.accountsWhere(ctx, `users.id = $3`, u)
+	if err == nil && len(rows) == 0 {
+		err = problem.New(problem.NotFound, "no such user")
+	}
+	if err != nil {
+		return Account{}, err
+	}
+	return rows[0], nil
+}
+
+// Accounts returns a page of accounts, sorted by user ID. It omits bots.
+func (r *AccountReader) Accounts(ctx context.Context, after topology.UserID, limit int) ([]Account, error) {
+	return r.accountsWhere(ctx, `users.id > $3 AND bot = 0 ORDER BY users.id LIMIT $4`, after, clampLimit(limit))
+}
+
+// maxSharedLogin limits the users that are returned for one address or name.
+const maxSharedLogin = 20
+
+// AccountsByEmail returns the accounts that have an address, in any letter case, sorted by user ID.
+// It omits bots.
+func (r *AccountReader) AccountsByEmail(ctx context.Context, email string) ([]Account, error) {
+	return r.accountsOf(ctx, `SELECT person FROM addresses WHERE workspace = $1 AND generation = $2 AND address = $3`, email)
+}
+
+// AccountsByName is like AccountsByEmail, for a user name.
+func (r *AccountReader) AccountsByName(ctx context.Context, name string) ([]Account, error) {
+	return r.accountsOf(ctx, `SELECT id FROM users WHERE workspace = $1 AND generation = $2 AND folded = $3`, name)
+}
+
+// accountsOf loads the users whose IDs query selects. It does not join the tables, because a
+// database without statistics may then scan the workspace.
+func (r *AccountReader) accountsOf(ctx context.Context, query, login string) (out []Account, err error) {
+	if !storable(login) {
+		return nil, nil
+	}
+	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
+	us, err := queryRows(ctx, r.db, scan, query, r.args(normalizeEmail(login))...)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(us)
+	for _, u := range us[:min(len(us), maxSharedLogin)] {
+		rows, err := r.accountsWhere(ctx, `users.id = $3 AND bot = 0`, u)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, rows...)
+	}
+	return out, nil
+}
+
+// PutAccount stores the credentials of an existing user.
+func (t *AccountTx) PutAccount(ctx context.Context, a Account) error {
+	return t.exec(ctx, `INSERT INTO accounts (workspace, generation, person, password, totp_secret, totp_pending, totp_step, recovery_codes, unverified_email)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (workspace, generation, person) DO UPDATE SET password = excluded.password,
+		totp_secret = excluded.totp_secret, totp_pending = excluded.totp_pending, totp_step = excluded.totp_step,
+		recovery_codes = excluded.recovery_codes, unverified_email = excluded.unverified_email`,
+		a.ID, a.Password, a.TOTPSecret, a.TOTPPending, a.TOTPStep, strings.Join(a.RecoveryCodes, " "), a.UnverifiedEmail)
+}
+
+// CreateUser creates a user with an email address, and adds the user to the default channels. If the
+// name is taken, it adds a numeric suffix if rename is set, and otherwise returns Conflict.
+func (t *AccountTx) CreateUser(ctx context.Context, u User, email string, rename bool) (User, error) {
+	t.created = true
+	return t.d.createUser(ctx, t.tx, t.p, newUser{User: u, Email: email, Rename: rename})
+}
+
+// Join adds a user to channels. It skips those that can no longer be joined.
+func (t *AccountTx) Join(ctx context.Context, u topology.UserID, channels []topology.ChannelID, by topology.UserID) error {
+	for _, ch := range channels {
+		t.changed.Members = append(t.changed.Members, membersChanged(t.p, ch, []topology.UserID{u}).Members...)
+	}
+	return joinChannels(ctx, t.tx, t.p, u, channels, by)
+}
+
+// Audit adds entries to the audit log.
+func (t *AccountTx) Audit(ctx context.Context, entries ...AuditEntry) error {
+	return insertAudit(ctx, t.tx, t.p, entries...)
+}
+
+// PutLink stores a sign-in link. sso marks its session as authenticated by the identity provider.
+func (t *AccountTx) PutLink(ctx context.Context, secret string, l Link, sso bool) error {
+	return putLink(ctx, t.tx, t.p, secret, l, sso)
+}
+
+// EndSessions revokes a user's sessions other than keep, and deletes the user's sign-in links,
+// password reset links and unfinished sign-ins.
+func (t *AccountTx) EndSessions(ctx context.Context, u topology.UserID, keep string, now time.Time) error {
+	sessions, err := queryRows(ctx, t.tx, scanSessionRef, `SELECT id, person FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 AND id <> $4`,
+		t.args(u, keep)...)
+	if err != nil {
+		return err
+	}
+	for _, table := range []string{"links", "auth_tokens"} {
+		if err := t.exec(ctx, `DELETE FROM `+table+` WHERE workspace = $1 AND generation = $2 AND person = $3`, u); err != nil {
+			return err
+		}
+	}
+	return t.RevokeSessions(ctx, sessions, now)
+}
+
+// SessionRef identifies a session and its user.
+type SessionRef struct {
+	ID   string
+	User topology.UserID
+}
+
+func scanSessionRef(s scanner) (r SessionRef, err error) { err = s.Scan(&r.ID, &r.User); return r, err }
+
+// RevokeSessions revokes the given sessions.
+func (t *AccountTx) RevokeSessions(ctx context.Context, sessions []SessionRef, now time.Time) error {
+	for _, s := range sessions {
+		t.changed.Users = append(t.changed.Users, UserRef{t.p, s.User})
+		if err := revokeSignIn(ctx, t.tx, t.p, s.User, s.ID, now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WorkspacesBySlug returns up to limit workspaces that this cell serves or is receiving. An empty
+// slug matches all of them.
+func (d *Directory) WorkspacesBySlug(ctx context.Context, slug string, limit int) ([]Workspace, error) {
+	const query = `SELECT ` + workspaceColumns + ` FROM workspaces WHERE state NOT IN ('moved', 'deleted')`
+	switch {
+	case slug == "":
+		return queryAll(ctx, d, scanWorkspace, query+` LIMIT $1`, clampLimit(limit))
+	case !storable(slug):
+		return nil, nil
+	}
+	return queryAll(ctx, d, scanWorkspace, query+` AND slug = $2 LIMIT $1`, clampLimit(limit), slug)
+}

@@ -28,6 +28,9 @@ type SignIn struct {
 type Link struct {
 	Person topology.UserID
 	Until  int64 // µs
+	// From is the session that creates the link, if any. If single sign-on authenticated it, the new
+	// session counts as such too. Reads do not return it.
+	From string
 }
 
 const (
@@ -69,28 +72,45 @@ func (d *Directory) PutLink(ctx context.Context, p topology.Place, secret string
 		if err := checkUsersExist(ctx, tx, p, []topology.UserID{l.Person}); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until) VALUES ($1, $2, $3, $4, '', $5)`,
-			p.Workspace, p.Generation, hashSecret(secret), l.Person, l.Until)
+		sso, err := isSSOSession(ctx, tx, p, l.From)
 		if err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `DELETE FROM links WHERE workspace = $1 AND generation = $2 AND hash IN
-			(SELECT hash FROM links WHERE workspace = $1 AND generation = $2 AND person = $3 ORDER BY until DESC, hash LIMIT 1000 OFFSET $4)`,
-			p.Workspace, p.Generation, l.Person, maxLinks)
-		return err
+		return putLink(ctx, tx, p, secret, l, sso)
 	})
 }
 
-const linkQuery = `SELECT person, until, signin FROM links WHERE workspace = $1 AND generation = $2 AND hash = $3 AND until > $4`
+func isSSOSession(ctx context.Context, tx *txn, p topology.Place, id string) (bool, error) {
+	if id == "" || !storable(id) {
+		return false, nil
+	}
+	return exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND sso = 1`, p.Workspace, p.Generation, id)
+}
+
+func putLink(ctx context.Context, tx *txn, p topology.Place, secret string, l Link, sso bool) error {
+	// Making room first keeps a short-lived link from being the one that is removed.
+	_, err := tx.ExecContext(ctx, `DELETE FROM links WHERE workspace = $1 AND generation = $2 AND hash IN
+		(SELECT hash FROM links WHERE workspace = $1 AND generation = $2 AND person = $3 ORDER BY until DESC, hash LIMIT 1000 OFFSET $4)`,
+		p.Workspace, p.Generation, l.Person, maxLinks-1)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until, sso) VALUES ($1, $2, $3, $4, '', $5, $6)`,
+		p.Workspace, p.Generation, hashSecret(secret), l.Person, l.Until, boolToInt(sso))
+	return err
+}
+
+const linkQuery = `SELECT person, until, signin, sso FROM links WHERE workspace = $1 AND generation = $2 AND hash = $3 AND until > $4`
 
 type storedLink struct {
 	Link
 
 	signIn string // empty until the link is redeemed
+	sso    bool
 }
 
 func scanLink(s scanner) (l storedLink, err error) {
-	err = s.Scan(&l.Person, &l.Until, &l.signIn)
+	err = s.Scan(&l.Person, &l.Until, &l.signIn, &l.sso)
 	return l, err
 }
 
@@ -136,8 +156,8 @@ func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, sec
 		if err := revokeOldest(ctx, tx, p, signIn.Person, now); err != nil {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, `INSERT INTO signins (workspace, generation, id, person, hash, device, since, seen, until) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-			p.Workspace, p.Generation, signIn.ID, signIn.Person, hashSecret(secret), signIn.Device, signIn.Since, signIn.Seen, signIn.Until); err != nil {
+		if _, err := tx.ExecContext(ctx, `INSERT INTO signins (workspace, generation, id, person, hash, device, since, seen, until, sso) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+			p.Workspace, p.Generation, signIn.ID, signIn.Person, hashSecret(secret), signIn.Device, signIn.Since, signIn.Seen, signIn.Until, boolToInt(l.sso)); err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE links SET signin = $4, until = $5 WHERE workspace = $1 AND generation = $2 AND hash = $3`,
@@ -324,9 +344,11 @@ func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.Us
 	return nil
 }
 
-// ForgetOver deletes a batch of expired links, sign-ins and keys.
+// ForgetOver deletes a batch of expired links, sign-ins, keys, tokens, rate limit counters and
+// invitations.
 func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) error {
-	for _, t := range slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name != "links" && t.name != "signin_keys" && t.name != "signins" }) {
+	expiring := []string{"links", "signin_keys", "signins", "auth_tokens", "auth_attempts", "invitations"}
+	for _, t := range slices.DeleteFunc(workspaceTables(), func(t table) bool { return !slices.Contains(expiring, t.name) }) {
 		scan := func(s scanner) (p topology.Place, err error) {
 			err = s.Scan(&p.Workspace, &p.Generation)
 			return p, err

@@ -21,6 +21,7 @@ const (
 	Fresh  Kind = iota // indexing of new messages, which users may search for soon
 	Import             // writing imported or copied messages to the log and the history store
 	Old                // indexing of a backlog from an import or a rebuild
+	Hash               // password hashing, which a user waits for but which must not delay posts
 	numKinds
 )
 
@@ -29,10 +30,14 @@ const (
 // cost of CPU contention is spread over the edge, link and gateway, and none of them sees the
 // total.
 func (k Kind) delay(took, busy time.Duration) time.Duration {
-	if k == Fresh {
+	switch k {
+	case Fresh:
 		return 0
+	case Hash:
+		return took
+	default:
+		return max(took, delayFactor*busy)
 	}
-	return max(took, delayFactor*busy)
 }
 
 const (

@@ -13,13 +13,14 @@ type Kind byte
 
 // ID prefixes.
 const (
-	Workspace Kind = 'W'
-	Channel   Kind = 'C'
-	User      Kind = 'U'
-	Audit     Kind = 'A'
-	Operator  Kind = 'O'
-	SignIn    Kind = 'S'
-	File      Kind = 'F'
+	Workspace  Kind = 'W'
+	Channel    Kind = 'C'
+	User       Kind = 'U'
+	Audit      Kind = 'A'
+	Operator   Kind = 'O'
+	SignIn     Kind = 'S'
+	File       Kind = 'F'
+	Invitation Kind = 'I'
 )
 
 // Len is the length of an id: the letter and 26 characters.

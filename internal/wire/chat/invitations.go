@@ -45,7 +45,7 @@ const (
 //	DELETE /api/v1/admin/invitations/{invitation_id}         → 204
 type InvitationRequest struct {
 	Emails     string               `json:"emails,omitempty" doc:"up to 500 addresses as pasted: separated by commas, semicolons, spaces or lines, with or without names"`
-	Role       string               `json:"role,omitempty" enum:"owner,admin,member,guest" doc:"defaults to member"`
+	Role       Role                 `json:"role,omitempty" enum:"owner,admin,member,guest" doc:"defaults to member"`
 	ChannelIDs []topology.ChannelID `json:"channel_ids,omitempty" maxItems:"100" doc:"channels that the user joins; a guest needs at least one"`
 	Reusable   bool                 `json:"reusable,omitempty" doc:"any number of users can join with the link until it expires; only for members and guests"`
 	TTLSeconds int64                `json:"ttl_s,omitempty" doc:"seconds until expiry; defaults to 7 days, at most 30 days"`
@@ -56,7 +56,7 @@ type Invitation struct {
 	ID         string               `json:"id"`
 	State      string               `json:"state" enum:"pending,used,expired,revoked"`
 	Email      string               `json:"email,omitempty" doc:"empty for a link that anyone can use"`
-	Role       string               `json:"role" enum:"owner,admin,member,guest"`
+	Role       Role                 `json:"role" enum:"owner,admin,member,guest"`
 	ChannelIDs []topology.ChannelID `json:"channel_ids,omitempty"`
 	Reusable   bool                 `json:"reusable"`
 	Uses       int                  `json:"uses"`
@@ -93,7 +93,7 @@ type InvitationPreview struct {
 	Workspace   SessionWorkspace `json:"workspace"`
 	State       string           `json:"state" enum:"pending,used,expired,revoked"`
 	Email       string           `json:"email,omitempty" doc:"if empty, the user enters an address"`
-	Role        string           `json:"role,omitempty"`
+	Role        Role             `json:"role,omitempty"`
 	InvitedBy   string           `json:"invited_by,omitempty" doc:"display name"`
 	Name        string           `json:"name,omitempty" doc:"set if the invitation claims an existing account, which keeps its names"`
 	DisplayName string           `json:"display_name,omitempty"`

@@ -1,0 +1,146 @@
+package accounts
+
+import (
+	"context"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+func describeAccount(a directory.Account) chat.Account {
+	return chat.Account{UserID: a.ID, Email: a.Email, HasPassword: a.Password != "", SecondFactor: a.TOTPSecret != "", RecoveryCodesLeft: len(a.RecoveryCodes)}
+}
+
+// OwnAccount returns the caller's account.
+func (s *Service) OwnAccount(ctx context.Context, c Caller) (out chat.OwnAccount, err error) {
+	err = s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) error {
+		a, err := r.Account(ctx, c.User)
+		if err == nil {
+			out.Account = describeAccount(a)
+			out.Policy, err = r.Policy(ctx)
+		}
+		return err
+	})
+	return out, err
+}
+
+// Accounts returns a page of accounts, sorted by user ID.
+func (s *Service) Accounts(ctx context.Context, p topology.Place, after topology.UserID, limit int) (chat.AccountPage, error) {
+	var rows []directory.Account
+	err := s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) (err error) {
+		rows, err = r.Accounts(ctx, after, limit+1)
+		return err
+	})
+	out := chat.AccountPage{Accounts: []chat.Account{}}
+	if len(rows) > limit {
+		rows, out.Next = rows[:limit], string(rows[limit-1].ID)
+	}
+	for _, a := range rows {
+		out.Accounts = append(out.Accounts, describeAccount(a))
+	}
+	return out, err
+}
+
+// AccountsByID returns the accounts of the given users. It omits unknown users and bots.
+func (s *Service) AccountsByID(ctx context.Context, p topology.Place, us []topology.UserID) (out chat.AccountPage, err error) {
+	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) error {
+		out.Accounts = []chat.Account{}
+		for _, u := range us {
+			switch a, err := r.Account(ctx, u); {
+			case problem.Is(err, problem.NotFound):
+			case err != nil:
+				return err
+			case !a.Bot:
+				out.Accounts = append(out.Accounts, describeAccount(a))
+			}
+		}
+		return nil
+	})
+	return out, err
+}
+
+// ChangePassword sets the caller's password and ends the caller's other sessions. A user who has no
+// password yet needs no current one.
+func (s *Service) ChangePassword(ctx context.Context, c Caller, in chat.ChangePassword) error {
+	ws, err := s.workspace(ctx, c.Place)
+	if err != nil {
+		return err
+	}
+	var hash string
+	prepare := func(slot hashSlot, a directory.Account) (err error) {
+		if err = checkPassword(in.Password, knownNames(ws, a)...); err == nil {
+			hash, err = slot.hash(ctx, in.Password)
+		}
+		return err
+	}
+	return s.withCurrentPassword(ctx, c, in.CurrentPassword, prepare, func(t *directory.AccountTx, a directory.Account) error {
+		if _, err := checkPasswordAllowed(ctx, &t.AccountReader, a.User); err != nil {
+			return err
+		}
+		if err := s.setPassword(ctx, t, &a, hash, c.Session); err != nil {
+			return err
+		}
+		return audit(ctx, t, a.ID, "password.change", a.ID, "")
+	})
+}
+
+// knownNames returns the words that a user's password must not consist of.
+func knownNames(ws chat.SessionWorkspace, a directory.Account) []string {
+	return []string{a.Email, a.DisplayName, a.Name, ws.Name, ws.Slug}
+}
+
+// setPassword stores a with a new password hash, ends the user's sessions other than keep, and lifts a
+// lockout that earlier wrong passwords caused.
+func (s *Service) setPassword(ctx context.Context, t *directory.AccountTx, a *directory.Account, hash, keep string) error {
+	a.Password, a.TOTPPending = hash, ""
+	if err := t.PutAccount(ctx, *a); err != nil {
+		return err
+	}
+	for _, login := range []string{a.Email, a.Name} {
+		if err := t.ClearAttempts(ctx, directory.AttemptKey{Subject: loginSubject(login)}); err != nil {
+			return err
+		}
+	}
+	return t.EndSessions(ctx, a.ID, keep, s.now())
+}
+
+// withCurrentPassword calls prepare with a hash slot. It then calls change in a transaction, if password
+// is the caller's or the caller has none.
+func (s *Service) withCurrentPassword(ctx context.Context, c Caller, password string,
+	prepare func(hashSlot, directory.Account) error, change func(*directory.AccountTx, directory.Account) error,
+) error {
+	limits := currentPasswordLimits(c.User)
+	var checked directory.Account
+	matches := true
+	err := s.hasher.withSlot(ctx, func(slot hashSlot) error {
+		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
+			if err = limits.check(ctx, r, s.now()); err == nil {
+				checked, err = r.Account(ctx, c.User)
+			}
+			return err
+		})
+		if err == nil {
+			err = prepare(slot, checked)
+		}
+		if err == nil && checked.Password != "" {
+			matches, err = slot.verify(ctx, checked.Password, password)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, c.Place, func(t *directory.AccountTx) error {
+		a, err := t.Account(ctx, c.User)
+		if err != nil {
+			return err
+		}
+		wrong := problem.Field("current_password", "is wrong; enter it again, or sign out and reset your password")
+		if err := limits.judge(ctx, t, s.now(), func() bool { return matches && a.Password == checked.Password }, wrong); err != nil {
+			return err
+		}
+		return change(t, a)
+	})
+}

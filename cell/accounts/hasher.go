@@ -1,0 +1,133 @@
+package accounts
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/base64"
+	"fmt"
+	mathrand "math/rand/v2"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/argon2"
+
+	"parley/cell/pace"
+	"parley/internal/problem"
+)
+
+// HashCost holds the Argon2id parameters. Parallelism is always 1.
+type HashCost struct{ MemoryKiB, Passes uint32 }
+
+const (
+	// The default cost is OWASP's minimum for Argon2id.
+	defaultMemoryKiB, defaultPasses = 19 << 10, 2
+	// A stored hash with a higher cost is rejected, which keeps the memory bound.
+	maxMemoryKiB, maxPasses = 64 << 10, 10
+	saltBytes, keyBytes     = 16, 32
+
+	// maxHashSlots limits the concurrent hashes of a process to 8 × 19 MiB.
+	maxHashSlots = 8
+	// hashQueueSize limits the requests that wait for a slot.
+	hashQueueSize = 512
+	// hashQueueTimeout leaves 3 s of the edge's 10 s timeout for the hash and the transaction.
+	hashQueueTimeout = 7 * time.Second
+
+	hashPrefix = "$argon2id$v=19$m=%d,t=%d,p=1"
+)
+
+// hasher bounds the CPU time and memory of password hashing. At most half of the cores hash at a
+// time, and the pacer inserts delays while users are posting.
+type hasher struct {
+	cost    HashCost
+	slots   chan struct{} // semaphore; waiters are served in order
+	waiting atomic.Int64
+	pacer   *pace.Pacer
+	metrics *metrics
+}
+
+func newHasher(cost HashCost, pacer *pace.Pacer, m *metrics) *hasher {
+	if cost == (HashCost{}) {
+		cost = HashCost{defaultMemoryKiB, defaultPasses}
+	}
+	return &hasher{cost: cost, slots: make(chan struct{}, min(max(1, runtime.GOMAXPROCS(0)/2), maxHashSlots)), pacer: pacer, metrics: m}
+}
+
+// hashSlot is the permission to hash passwords.
+type hashSlot struct{ *hasher }
+
+// withSlot waits for a slot and calls do. do should also make the queries that precede its hash, so
+// that a burst of requests does not run all of them at once.
+func (h *hasher) withSlot(ctx context.Context, do func(hashSlot) error) error {
+	if err := h.acquire(ctx); err != nil {
+		return err
+	}
+	defer func() { <-h.slots }()
+	return do(hashSlot{h})
+}
+
+func (h *hasher) acquire(ctx context.Context) error {
+	h.metrics.hashQueue.Inc()
+	defer h.metrics.hashQueue.Dec()
+	defer h.waiting.Add(-1)
+	if h.waiting.Add(1) <= hashQueueSize {
+		// The jitter keeps the requests of one burst from timing out and retrying together.
+		timeout := time.NewTimer(hashQueueTimeout - mathrand.N(hashQueueTimeout/2))
+		defer timeout.Stop()
+		select {
+		case h.slots <- struct{}{}:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-timeout.C:
+		}
+	}
+	h.metrics.hashRejections.Inc()
+	return &problem.Error{Kind: problem.Unavailable, Msg: "too many users are signing in at the same time; try again in a few seconds", RetryAfter: time.Second + mathrand.N(2*time.Second)}
+}
+
+// hash returns the stored form of a password, in PHC string format.
+func (s hashSlot) hash(ctx context.Context, password string) (string, error) {
+	salt := make([]byte, saltBytes)
+	_, _ = rand.Read(salt) // never fails
+	key, err := s.derive(ctx, password, salt, s.cost)
+	if err != nil {
+		return "", err
+	}
+	encode := base64.RawStdEncoding.EncodeToString
+	return fmt.Sprintf(hashPrefix+"$%s$%s", s.cost.MemoryKiB, s.cost.Passes, encode(salt), encode(key)), nil
+}
+
+// verify reports whether a password matches a stored hash. It takes as long if there is none (A2).
+func (s hashSlot) verify(ctx context.Context, stored, password string) (bool, error) {
+	cost, salt, want, ok := parseHash(stored)
+	if !ok {
+		cost, salt = s.cost, make([]byte, saltBytes)
+	}
+	got, err := s.derive(ctx, password, salt, cost)
+	return ok && subtle.ConstantTimeCompare(got, want) == 1, err
+}
+
+func (s hashSlot) derive(ctx context.Context, password string, salt []byte, cost HashCost) ([]byte, error) {
+	done, err := s.pacer.Acquire(ctx, pace.Hash)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	defer func(began time.Time) { s.metrics.hashSeconds.Observe(time.Since(began).Seconds()) }(time.Now())
+	return argon2.IDKey([]byte(normalizePassword(password)), salt, cost.Passes, cost.MemoryKiB, 1, keyBytes), nil
+}
+
+func parseHash(stored string) (cost HashCost, salt, key []byte, ok bool) {
+	parts := strings.Split(stored, "$")
+	if len(parts) != 6 {
+		return cost, nil, nil, false
+	}
+	_, costErr := fmt.Sscanf(stored, hashPrefix+"$", &cost.MemoryKiB, &cost.Passes)
+	salt, saltErr := base64.RawStdEncoding.DecodeString(parts[4])
+	key, keyErr := base64.RawStdEncoding.DecodeString(parts[5])
+	ok = costErr == nil && saltErr == nil && keyErr == nil && len(key) == keyBytes
+	return cost, salt, key, ok && cost.MemoryKiB <= maxMemoryKiB && cost.Passes >= 1 && cost.Passes <= maxPasses
+}

@@ -1,0 +1,115 @@
+package directory
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// invitationRetention is how long an invitation is kept after its expiry, so that its link can still
+// report what happened to it.
+const invitationRetention = 90 * 24 * time.Hour
+
+// Invitation allows its holder to join a workspace.
+type Invitation struct {
+	ID       string
+	Email    string // empty for a link that anyone can use
+	Role     chat.Role
+	Channels []topology.ChannelID
+	Reusable bool
+	Uses     int
+	Person   topology.UserID // the existing user who had Email when the invitation was created
+	Revoked  bool
+	Mail     string // delivery state of the email; empty if none is sent
+	Issuer   Issuer
+	Expires  int64 // µs
+}
+
+func scanInvitation(s scanner) (v Invitation, err error) {
+	var channels string
+	err = s.Scan(&v.ID, &v.Email, &v.Role, &channels, &v.Reusable, &v.Uses, &v.Person, &v.Revoked, &v.Mail, &v.Issuer.User, &v.Issuer.Owner, &v.Issuer.Created, &v.Expires)
+	for ch := range strings.FieldsSeq(channels) {
+		v.Channels = append(v.Channels, topology.ChannelID(ch))
+	}
+	return v, err
+}
+
+const invitationColumns = `id, email, role, channels, reusable, uses, person, revoked, mail, created_by, by_owner, created, expires`
+
+func (r *AccountReader) invitationsWhere(ctx context.Context, condition string, args ...any) ([]Invitation, error) {
+	if unstorable(args) {
+		return nil, nil
+	}
+	return queryRows(ctx, r.db, scanInvitation, `SELECT `+invitationColumns+` FROM invitations WHERE workspace = $1 AND generation = $2 AND `+condition, r.args(args...)...)
+}
+
+func (r *AccountReader) invitationWhere(ctx context.Context, condition string, arg string) (Invitation, error) {
+	rows, err := r.invitationsWhere(ctx, condition, arg)
+	if err == nil && len(rows) == 0 {
+		err = problem.New(problem.NotFound, "no such invitation")
+	}
+	if err != nil {
+		return Invitation{}, err
+	}
+	return rows[0], nil
+}
+
+// Invitation returns an invitation in any state, or NotFound.
+func (r *AccountReader) Invitation(ctx context.Context, id string) (Invitation, error) {
+	return r.invitationWhere(ctx, `id = $3`, id)
+}
+
+// InvitationBySecret is like Invitation, for the secret in its link.
+func (r *AccountReader) InvitationBySecret(ctx context.Context, secret string) (Invitation, error) {
+	return r.invitationWhere(ctx, `hash = $3`, hashSecret(secret))
+}
+
+// InvitationByEmail returns the newest invitation for an address in any letter case, or NotFound.
+func (r *AccountReader) InvitationByEmail(ctx context.Context, email string) (Invitation, error) {
+	return r.invitationWhere(ctx, `email = $3 ORDER BY id DESC LIMIT 1`, normalizeEmail(email))
+}
+
+// Invitations returns a page of invitations in descending ID order, with IDs below before unless it
+// is empty. If pendingAt is not zero, it omits those that are revoked, used or expired at that time.
+func (r *AccountReader) Invitations(ctx context.Context, before string, pendingAt time.Time, limit int) ([]Invitation, error) {
+	condition, args := `id < $4`, []any{clampLimit(limit), cmp.Or(before, "~")} // "~" sorts after every ID
+	if !pendingAt.IsZero() {
+		condition, args = condition+` AND revoked = 0 AND (uses = 0 OR reusable = 1) AND expires > $5`, append(args, pendingAt.UnixMicro())
+	}
+	return r.invitationsWhere(ctx, condition+` ORDER BY id DESC LIMIT $3`, args...)
+}
+
+// PutInvitation creates or replaces an invitation, and makes secret its only valid secret. It revokes
+// other unused invitations for the same address.
+func (t *AccountTx) PutInvitation(ctx context.Context, secret string, v Invitation) error {
+	if err := validateKey("email", v.Email); err != nil {
+		return err
+	}
+	if v.Email = normalizeEmail(v.Email); v.Email != "" {
+		if err := t.exec(ctx, `UPDATE invitations SET revoked = 1 WHERE workspace = $1 AND generation = $2 AND email = $3 AND uses = 0 AND revoked = 0`, v.Email); err != nil {
+			return err
+		}
+	}
+	if err := t.exec(ctx, `DELETE FROM invitations WHERE workspace = $1 AND generation = $2 AND id = $3`, v.ID); err != nil {
+		return err
+	}
+	channels := make([]string, len(v.Channels))
+	for i, ch := range v.Channels {
+		channels[i] = string(ch)
+	}
+	return t.exec(ctx, `INSERT INTO invitations (workspace, generation, `+invitationColumns+`, hash, until)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)`,
+		v.ID, v.Email, v.Role, strings.Join(channels, " "), boolToInt(v.Reusable), v.Uses, v.Person, boolToInt(v.Revoked), v.Mail,
+		v.Issuer.User, boolToInt(v.Issuer.Owner), v.Issuer.Created, v.Expires, hashSecret(secret), v.Expires+invitationRetention.Microseconds())
+}
+
+// UpdateInvitation stores an invitation's Uses, Revoked and Mail.
+func (t *AccountTx) UpdateInvitation(ctx context.Context, v Invitation) error {
+	return t.exec(ctx, `UPDATE invitations SET uses = $4, revoked = $5, mail = $6 WHERE workspace = $1 AND generation = $2 AND id = $3`,
+		v.ID, v.Uses, boolToInt(v.Revoked), v.Mail)
+}
