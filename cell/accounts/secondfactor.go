@@ -66,6 +66,9 @@ func (s *Service) ConfirmTOTP(ctx context.Context, c Caller, code string) (codes
 		if err != nil {
 			return err
 		}
+		if normalizeCode(code) == "" {
+			return problem.Field("code", "is missing; enter the code that your authenticator app shows")
+		}
 		if a.TOTPPending == "" {
 			return problem.New(problem.Conflict, "no second factor is waiting for confirmation; start the setup again")
 		}

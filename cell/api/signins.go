@@ -60,6 +60,9 @@ func requireUser(ctx context.Context) (caller, error) {
 	if c.User == "" {
 		return c, problem.New(problem.Denied, "cannot manage sign-in links or sessions with a service token; use a user's token")
 	}
+	if c.Bot {
+		return c, problem.New(problem.Denied, "a bot cannot sign in; use its bot token")
+	}
 	return c, nil
 }
 
