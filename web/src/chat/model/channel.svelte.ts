@@ -111,7 +111,7 @@ export class ChannelModel implements Channel {
   /** Mirrors the permissions in docs/api/channels.md. */
   get editable(): (keyof ChannelSettings)[] {
     const { me } = this.#ws
-    if (this.direct || this.noAccess || (!this.isMember && !me.admin)) return []
+    if (this.direct || this.noAccess || me.guest || (!this.isMember && !me.admin)) return []
     const manager = me.admin || this.info?.created_by === me.id
     const active = !this.archived
     const allowed: Record<keyof ChannelSettings, boolean> = {

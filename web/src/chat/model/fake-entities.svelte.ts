@@ -68,7 +68,7 @@ export class FakeChannel implements T.Channel {
     return this.canReply && (!this.announcement || this.me.admin || this.posters.includes(this.me.id))
   }
   get editable(): (keyof T.ChannelSettings)[] {
-    if (this.direct) return []
+    if (this.direct || this.me.guest) return []
     return this.me.admin ? ['name', 'topic', 'archived', 'default', 'announcement', 'posters'] : ['topic']
   }
 }

@@ -45,7 +45,9 @@
 
   async function findUsers(query: string) {
     const { users } = query.trim() ? await workspace.find(query.trim(), { kinds: ['person'], limit: 6 }) : { users: [] }
-    if (query === inviteQuery) found = users.filter((user) => !members.some((m) => m.id === user.id))
+    // Only admins choose a guest's channels.
+    const addable = users.filter((user) => workspace.me.admin || !user.guest)
+    if (query === inviteQuery) found = addable.filter((user) => !members.some((m) => m.id === user.id))
   }
 
   $effect(() => {

@@ -264,7 +264,7 @@ export const de: typeof en = {
   onlyBy: (name) => `Nur Einträge von ${name} zeigen`,
   noEntries: 'Noch keine Einträge',
   noMatchingEntries: 'Keine Einträge gefunden',
-  noActor: 'Ein Service-Token',
+  noActor: 'Das System',
   categories,
   auditActions,
 }

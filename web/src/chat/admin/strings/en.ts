@@ -261,7 +261,7 @@ export const en = {
   onlyBy: (name: string) => `Show only entries by ${name}`,
   noEntries: 'No entries yet',
   noMatchingEntries: 'No entries found',
-  noActor: 'A service token',
+  noActor: 'The system',
   categories,
   auditActions,
 }
