@@ -7,8 +7,15 @@
   import Body from './Body.svelte'
   import Line from './Line.svelte'
 
-  /** `edited` is the time of the last edit, which adds a label after the text. */
-  let { body, edited = 0 }: { body: readonly Block[]; edited?: number } = $props()
+  interface Props {
+    body: readonly Block[]
+    /** The time of the last edit, which adds a label after the text. */
+    edited?: number
+    /** False if the body is only a part of a message, where emoji keep their size. */
+    enlarge?: boolean
+  }
+
+  let { body, edited = 0, enlarge = true }: Props = $props()
 
   let copied = $state(-1)
 
@@ -35,7 +42,7 @@
     const emoji = only.filter(
       (part) => part.type === 'emoji' || (part.type === 'text' && /^(?:\p{RGI_Emoji}|\s)+$/v.test(part.text)),
     )
-    return only.length > 0 && only.length <= 5 && emoji.length === only.length
+    return enlarge && only.length > 0 && only.length <= 5 && emoji.length === only.length
   })
 </script>
 

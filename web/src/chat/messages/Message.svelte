@@ -12,7 +12,7 @@
   import { t } from '../t'
   import { clock, formatFull } from '../time'
   import { canReact, messageActions, openThread } from './actions'
-  import Body from './Body.svelte'
+  import Content from './Content.svelte'
   import EmojiPopover from './EmojiPopover.svelte'
   import Marks from './Marks.svelte'
   import MessageEditor from './MessageEditor.svelte'
@@ -45,7 +45,12 @@
 
   const sent = $derived(message.state === 'sent')
   const marked = $derived(!!(message.pinnedBy || message.saved || message.broadcast || message.broadcastOf))
-  const compact = $derived(follows && !marked && !message.deleted)
+  const fromApp = $derived(message.author.bot || !!message.rich)
+  /** Each message of an app has a header, because each can have another name. */
+  const compact = $derived(follows && !marked && !message.deleted && !fromApp)
+  const name = $derived(message.rich?.username || message.author.label)
+  const iconName = $derived(message.rich?.icon_emoji?.replace(/^:|:$/g, ''))
+  const icon = $derived(iconName ? nav.app.emoji.symbol(iconName) : '')
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
@@ -78,7 +83,7 @@
 <article
   class={{ follows: compact, pointed, mentioned: message.mentionsMe, waits: !sent }}
   tabindex={reachable ? 0 : -1}
-  aria-label={message.deleted ? t.deletedMessage : t.messageBy(message.author.label, formatFull(message.time))}
+  aria-label={message.deleted ? t.deletedMessage : t.messageBy(name, formatFull(message.time))}
   onkeydown={onKeydown}
   onpointerenter={(event) => (hovered = event.pointerType !== 'touch')}
   onmousedown={() => (clicked = true)}
@@ -95,7 +100,7 @@
     </time>
   {:else}
     <button class="face bare" tabindex="-1" aria-hidden="true" onclick={showAuthor}>
-      <Avatar user={message.author} />
+      {#if icon}<span class="app-icon">{icon}</span>{:else}<Avatar user={message.author} />{/if}
     </button>
   {/if}
   <div class="content">
@@ -109,8 +114,9 @@
           aria-haspopup="dialog"
           onclick={showAuthor}
         >
-          {message.author.label}
+          {name}
         </button>
+        {#if fromApp}<span class="app">{t.appBadge}</span>{/if}
         {#if message.author.status}<StatusEmoji status={message.author.status} />{/if}
         <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
           {clock(message.time)}
@@ -122,7 +128,7 @@
     {:else if session}
       {#key session}<MessageEditor {message} {session} />{/key}
     {:else}
-      <Body body={message.body} edited={message.edited} />
+      <Content body={message.body} rich={message.rich} edited={message.edited} />
     {/if}
     {#if message.files.length > 0}<MessageFiles {message} />{/if}
     {#if message.state === 'sending'}
@@ -192,6 +198,22 @@
     display: grid;
     align-self: start;
     margin-top: 3px;
+  }
+
+  .app-icon {
+    font-size: 1.75rem;
+    line-height: 36px;
+    text-align: center;
+  }
+
+  .app {
+    flex: none;
+    padding: 0 var(--s1);
+    border: 1px solid var(--line);
+    border-radius: 4px;
+    color: var(--quiet);
+    font-size: var(--tiny);
+    line-height: 1.3;
   }
 
   .removed {

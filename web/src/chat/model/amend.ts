@@ -28,7 +28,9 @@ function amended(m: WireMessage, e: Amendment, me: string): WireMessage {
   switch (e.type) {
     case 'message_edited':
       // Catch-up omits the text if the message was deleted later. Only a message with files can be edited to no text.
-      return e.text || m.files?.length ? { ...m, text: e.text ?? '', version: e.rev, edited_ts: e.ts } : tombstone(m)
+      return e.text || m.files?.length
+        ? { ...m, text: e.text ?? '', rich: e.rich, version: e.rev, edited_ts: e.ts }
+        : tombstone(m)
     case 'message_deleted':
       return tombstone(m)
     case 'reaction_added':
@@ -50,7 +52,13 @@ function reacted(reactions: readonly WireReaction[], e: Amendment, me: string): 
 }
 
 export function tombstone(m: WireMessage): WireMessage {
-  const removed = { files: undefined, edited_ts: undefined, reactions: undefined, pinned_by: undefined }
+  const removed = {
+    files: undefined,
+    rich: undefined,
+    edited_ts: undefined,
+    reactions: undefined,
+    pinned_by: undefined,
+  }
   return { ...m, ...removed, deleted: true, text: '' }
 }
 

@@ -57,6 +57,9 @@ export class MessageModel implements Message {
   get files() {
     return this.wire.files ?? noFiles
   }
+  get rich() {
+    return this.wire.rich
+  }
   get version() {
     return this.wire.version ?? 0
   }

@@ -1,3 +1,5 @@
+import type { Block, Inline } from './types'
+
 /** The Slack content of a bot's message. The server stores blocks and attachments as the bot sent them. */
 export interface Rich {
   /** The message's own text in Slack's mrkdwn. It is not displayed if there are blocks. */
@@ -11,4 +13,45 @@ export interface Rich {
   readonly literal?: boolean
   /** True if a typed @name is a mention. */
   readonly link_names?: boolean
+}
+
+/** A part of a rich message, ready for display. Every `href` is an http, https or mailto URL. */
+export type RichNode =
+  | { readonly type: 'text' | 'header'; readonly body: readonly Block[] }
+  /** A line of small print. */
+  | { readonly type: 'context'; readonly items: readonly (readonly Block[])[] }
+  | { readonly type: 'divider' }
+  | { readonly type: 'fields'; readonly fields: readonly RichField[] }
+  | { readonly type: 'section'; readonly nodes: readonly RichNode[]; readonly accessory: readonly RichNode[] }
+  | { readonly type: 'controls'; readonly controls: readonly RichControl[] }
+  | { readonly type: 'image'; readonly label: string; readonly href: string }
+  /** `start` is the first number of an ordered list. */
+  | {
+      readonly type: 'list'
+      readonly items: readonly (readonly Block[])[]
+      readonly indent: number
+      readonly start?: number
+    }
+  /** The first row is the header. */
+  | {
+      readonly type: 'table'
+      readonly rows: readonly (readonly (readonly Block[])[])[]
+      readonly align: readonly string[]
+    }
+  | { readonly type: 'attachment'; readonly color: string; readonly nodes: readonly RichNode[] }
+  /** A notice that the client cannot fully display a block of this Slack type. */
+  | { readonly type: 'unsupported'; readonly name: string }
+
+export interface RichField {
+  readonly title: readonly Inline[]
+  readonly body: readonly Block[]
+  /** True if the field fits beside another one. */
+  readonly short: boolean
+}
+
+/** A link button if `href` is set, and otherwise an interactive element, which is disabled. */
+export interface RichControl {
+  readonly label: readonly Inline[]
+  readonly href: string
+  readonly style: 'primary' | 'danger' | 'normal'
 }

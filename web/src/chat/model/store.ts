@@ -28,9 +28,10 @@ export interface Store {
 /**
  * Raise the version when cached messages from earlier clients can no longer be trusted. Version 1 advanced its cursors
  * past edits and deletions without applying them. Version 2 kept the file names of deleted messages, and would send a
- * queued message without its files. An upgrade clears the cached messages and keeps the outbox.
+ * queued message without its files. Version 3 kept the rich content of edited and deleted messages. An upgrade
+ * clears the cached messages and keeps the outbox.
  */
-const version = 3
+const version = 4
 /** Some browsers never answer a request after their storage process has exited. */
 const timeoutMs = 5_000
 

@@ -190,6 +190,8 @@ export const chat: typeof en.chat = {
   delete: 'Löschen',
   deleteMessage: 'Nachricht löschen',
   confirmDelete: 'Diese Nachricht für alle löschen? Das lässt sich nicht rückgängig machen.',
+  appBadge: 'App',
+  addWorkspace: 'Bei einem anderen Workspace anmelden',
   deletedMessage: 'Diese Nachricht wurde gelöscht.',
   reactions: 'Reaktionen',
   addReaction: 'Reaktion hinzufügen',
@@ -490,7 +492,8 @@ export const chat: typeof en.chat = {
   roles: { owner: 'Inhaber', admin: 'Admin', member: 'Mitglied', guest: 'Gast', bot: 'Bot' },
   unknownUser: 'Unbekannte Person',
   unknownUserHint: 'Dieses Profil ist für dich nicht verfügbar.',
-  guestNoChannels: 'Als Gast kannst du nur Kanäle nutzen, zu denen du hinzugefügt wurdest. Bitte einen Admin um Zugriff.',
+  guestNoChannels:
+    'Als Gast kannst du nur Kanäle nutzen, zu denen du hinzugefügt wurdest. Bitte einen Admin um Zugriff.',
   pageNotLoaded: 'Diese Seite konnte nicht geladen werden. Prüfe deine Verbindung und lade sie neu.',
   reload: 'Neu laden',
   workspaceSettings: 'Workspace-Einstellungen',

@@ -187,6 +187,8 @@ export const chat = {
   delete: 'Delete',
   deleteMessage: 'Delete message',
   confirmDelete: 'Delete this message for everyone? This can’t be undone.',
+  appBadge: 'App',
+  addWorkspace: 'Sign in to another workspace',
   deletedMessage: 'This message was deleted.',
   reactions: 'Reactions',
   addReaction: 'Add reaction',

@@ -1,0 +1,33 @@
+<script lang="ts" module>
+  import type RichMessage from './RichMessage.svelte'
+
+  let Renderer = $state.raw<typeof RichMessage>()
+
+  /** Loads the renderer. If that fails, messages keep their plain text, and the next rich message retries. */
+  async function load() {
+    const loaded = await import('./RichMessage.svelte').catch(() => undefined)
+    if (loaded) Renderer = loaded.default
+  }
+</script>
+
+<script lang="ts">
+  import type { Rich } from '../model/rich-types'
+  import type { Block } from '../model/types'
+  import Body from './Body.svelte'
+
+  /** Renders a message's rich content, or `body` if it has none or the renderer has not loaded yet. */
+  let { body, rich, edited = 0 }: { body: readonly Block[]; rich?: Rich; edited?: number } = $props()
+
+  const needsRenderer = $derived(!!(rich?.blocks?.length || rich?.attachments?.length || rich?.literal))
+
+  $effect(() => {
+    if (needsRenderer) void load()
+  })
+</script>
+
+{#if rich && needsRenderer && Renderer}
+  <Renderer {rich} />
+  <Body body={[]} {edited} />
+{:else}
+  <Body {body} {edited} />
+{/if}

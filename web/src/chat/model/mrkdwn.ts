@@ -1,0 +1,129 @@
+/** Parses Slack's text formats into the tree that `parseBody` returns. */
+import { parseBody } from './body'
+import { isAddress, isEveryone, spans } from './spans'
+import type { Block, Inline } from './types'
+
+/** Unicode noncharacters that stand for `<`, `>` and `@` while `parseBody` runs, so that they stay text. */
+const hidden: Record<string, string> = { '<': '\ufdd0', '>': '\ufdd1', '@': '\ufdd2' }
+const hide = (s: string) => s.replace(/[<>@]/g, (c) => hidden[c] ?? c)
+const restore = (s: string) => s.replace(/[\ufdd0-\ufdd2]/g, (c) => '<>@'.charAt(c.charCodeAt(0) - 0xfdd0))
+
+const entities: Record<string, string> = { '&lt;': '<', '&gt;': '>', '&amp;': '&' }
+export const unescape = (s: string) => s.replace(/&(?:lt|gt|amp);/g, (e) => entities[e] ?? e)
+
+/** Splits mrkdwn so that the parts at odd indexes are the contents of `<…>` references. */
+const splitReferences = (s: string) => s.split(/<([^<>|\s][^<>]*)>/)
+
+/** Parses mrkdwn. A typed `@here` is a mention only if `linkNames` is true. */
+export function mrkdwn(source: string, linkNames = false): Block[] {
+  const text = splitReferences(source)
+    .map((part, i) => (i % 2 ? reference(part) : unescape(part).replaceAll('<', hide)))
+    .join('')
+    .replace(/^>(?=[^\s>])/gm, '> ')
+  const parts = spans(text).map(({ kind, raw }) => {
+    if (kind === 'code') return raw.replace(/<([^<>|]*)\|?([^<>]*)>/g, (_, id: string, label: string) => label || id)
+    if (kind === 'name' && !linkNames) return hide(raw)
+    // Grafana's default template uses Markdown's bold.
+    return kind === 'plain' ? raw.replace(/\*(\*[^*\n]+\*)\*/g, '$1') : raw
+  })
+  return parseBody(parts.join('')).map(restoreBlock)
+}
+
+/** Converts the content of a reference to Parley's text. */
+function reference(inner: string): string {
+  const bar = inner.indexOf('|')
+  const id = unescape(bar < 0 ? inner : inner.slice(0, bar))
+  const label = hide(unescape(bar < 0 ? '' : inner.slice(bar + 1)).replaceAll('\n', ' '))
+  const [keyword = '', ...args] = id.slice(1).split('^')
+  if (/^[@#][\w-]+$/.test(id)) return `<${id}|${restore(label).replace(/^[@#]|[<>]/g, '')}>`
+  if (id[0] !== '!') {
+    const href = safeHref(id)
+    if (href) return `<${href}|${label}>`
+    return label ? `${label} (${hide(id)})` : hide(`<${id}>`)
+  }
+  if (isEveryone(keyword)) return `<!${keyword}>`
+  if (keyword !== 'date') return label || hide(`@${args[0] ?? keyword}`)
+  const date = hide(formatDate(args[0], args[1] ?? '')) || label
+  const href = safeHref(args[2] ?? '')
+  return href ? `<${href}|${date}>` : date
+}
+
+/** Returns the address if it is an http, https or mailto URL, and otherwise ''. */
+export function safeHref(address: string): string {
+  const href = address.trim().replace(/[ <>`|]/g, encodeURIComponent)
+  return isAddress(href) ? href : ''
+}
+
+const dateFormats: Record<string, Intl.DateTimeFormatOptions> = {
+  date: { dateStyle: 'long' },
+  date_num: { year: 'numeric', month: '2-digit', day: '2-digit' },
+  date_slash: { year: 'numeric', month: '2-digit', day: '2-digit' },
+  date_short: { dateStyle: 'medium' },
+  date_long: { dateStyle: 'full' },
+  date_long_full: { dateStyle: 'full' },
+  time: { timeStyle: 'short' },
+  time_secs: { timeStyle: 'medium' },
+  ago: { dateStyle: 'medium', timeStyle: 'short' },
+}
+
+/** Fills in a Slack date format, such as `{date_short} at {time}`, in the user's time zone. Returns '' for a bad time. */
+export function formatDate(seconds: unknown, format: string): string {
+  const date = new Date(parseFloat(String(seconds)) * 1000)
+  if (Number.isNaN(date.getTime())) return ''
+  return format.replace(/\{((?:date|time|ago)\w*?)(?:_pretty)?\}/g, (token, name: string) => {
+    const options = dateFormats[name]
+    return options ? date.toLocaleString(undefined, options) : token
+  })
+}
+
+function restoreBlock(b: Block): Block {
+  if (b.type === 'code') return { ...b, text: restore(b.text) }
+  return b.type === 'quote'
+    ? { ...b, content: b.content.map(restoreBlock) }
+    : { ...b, content: b.content.map(restoreInline) }
+}
+
+function restoreInline(i: Inline): Inline {
+  if (i.type === 'link') {
+    const label = i.content.map((part) => (part.type === 'text' ? restore(part.text) : '')).join('')
+    return link(restore(i.href), label)[0] ?? i
+  }
+  if ('content' in i) return { ...i, content: i.content.map(restoreInline) }
+  return i.type === 'text' || i.type === 'code' ? { ...i, text: restore(i.text) } : i
+}
+
+/** Parses text in which only emoji shortcodes have a meaning. */
+export function plain(source: string): Inline[] {
+  return source.split(/(?<![\p{L}\p{N}/])((?::[a-z0-9_+-]{1,80}:)+)(?![\p{L}\p{N}])/u).flatMap((part, i): Inline[] => {
+    if (i % 2 === 0) return part ? [{ type: 'text', text: part }] : []
+    return part
+      .slice(1, -1)
+      .split('::')
+      .map((name) => ({ type: 'emoji', name }))
+  })
+}
+
+/** Parses mrkdwn without formatting: references, URLs and emoji keep their meaning. */
+export function literal(source: string): Inline[] {
+  return splitReferences(source).flatMap((part, i) => {
+    if (i % 2) return mrkdwn(`<${part}>`).flatMap((b) => (b.type === 'paragraph' ? b.content : []))
+    const words = unescape(part).split(/\b(https?:\/\/[^\s<>]*[^\s<>.,;:!?)])/)
+    return words.flatMap((s, n) => (n % 2 ? link(s, '') : plain(s)))
+  })
+}
+
+/** Returns a link, or text with the address if the address is not allowed. */
+export function link(address: string, label: string): Inline[] {
+  const href = safeHref(address)
+  const words = label.trim() ? label : address
+  if (!href) return plain(address && words !== address ? `${words} (${address})` : words)
+  const content = words === address ? [{ type: 'text', text: words } as const] : plain(words)
+  return [{ type: 'link', href, content, ...(hidesAddress(words, href) ? { address: href } : {}) }]
+}
+
+/** Reports whether a label looks like a URL on another host than the link's. */
+function hidesAddress(label: string, href: string): boolean {
+  const host = (s: string) => s.toLowerCase().replace(/^(?:https?:\/\/|mailto:)?(?:www\.)?([^/?#\s]*).*$/s, '$1')
+  const shown = /https?:\/\/\S+|\bwww\.\S+|^[^\s.]+\.\S*\p{L}\S*$/iu.exec(label.trim())?.[0]
+  return !!shown && host(shown) !== host(href)
+}
