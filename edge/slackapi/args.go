@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -125,6 +126,8 @@ func (a args) addJSON(body []byte) error {
 		case string(raw) == "null":
 		case json.Unmarshal(raw, &s) == nil:
 			a[name] = s
+		case name == "text" && (raw[0] == '{' || raw[0] == '['):
+			return fail("invalid_arguments", "text must be a string")
 		default:
 			a[name] = strings.ToValidUTF8(string(raw), "\uFFFD")
 		}
@@ -194,4 +197,12 @@ func (a args) list(name string) []string {
 		return out
 	}
 	return strings.FieldsFunc(a[name], func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// userIDs returns a list argument as user IDs.
+func (a args) userIDs(name string) (out []topology.UserID) {
+	for _, id := range a.list(name) {
+		out = append(out, topology.UserID(id))
+	}
+	return out
 }

@@ -206,11 +206,7 @@ func conversationsOpen(ctx context.Context, r *request) (object, error) {
 
 // usersToOpen returns the users of the conversation that conversations.open names.
 func (r *request) usersToOpen(ctx context.Context) ([]topology.UserID, error) {
-	var users []topology.UserID
-	for _, id := range r.args.list("users") {
-		users = append(users, topology.UserID(id))
-	}
-	if len(users) > 0 {
+	if users := r.args.userIDs("users"); len(users) > 0 {
 		return users, nil
 	}
 	if r.args["channel"] == "" {

@@ -15,11 +15,32 @@ import (
 const pageMax = 1000
 
 func usersInfo(ctx context.Context, r *request) (object, error) {
+	if r.args["user"] == "" && r.args["users"] != "" {
+		return usersInfoBatch(ctx, r)
+	}
 	u, err := r.user(ctx, r.args["user"])
 	if err != nil {
 		return nil, err
 	}
 	return object{"user": slackUser(u, teamID(r.Workspace.ID))}, nil
+}
+
+// usersInfoBatch serves the users argument, which Slack does not document but slack-go sends.
+func usersInfoBatch(ctx context.Context, r *request) (object, error) {
+	wanted := r.args.userIDs("users")
+	if len(wanted) > chat.UserIDsMax {
+		return nil, fail("too_many_users", "pass at most %d users", chat.UserIDsMax)
+	}
+	found, err := r.client.UsersByID(ctx, wanted...)
+	return object{"users": r.slackUsers(found)}, err
+}
+
+func (b *bot) slackUsers(users []chat.User) []object {
+	out := make([]object, len(users))
+	for i, u := range users {
+		out[i] = slackUser(u, teamID(b.Workspace.ID))
+	}
+	return out
 }
 
 func usersList(ctx context.Context, r *request) (object, error) {
@@ -35,11 +56,7 @@ func usersList(ctx context.Context, r *request) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	members := make([]object, len(page.Users))
-	for i, u := range page.Users {
-		members[i] = slackUser(u, teamID(r.Workspace.ID))
-	}
-	return withCursor(object{"members": members, "cache_ts": time.Now().Unix()}, "user", page.Next), nil
+	return withCursor(object{"members": r.slackUsers(page.Users), "cache_ts": time.Now().Unix()}, "user", page.Next), nil
 }
 
 func botsInfo(ctx context.Context, r *request) (object, error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -72,9 +73,12 @@ func (a *Adapter) receiveWebhook(r *http.Request) error {
 
 // parsePayload parses a webhook's body: JSON, or a form with the JSON in its payload field.
 func parsePayload(contentType string, body []byte) (args, error) {
-	// curl -d 'payload={...}' does not escape the JSON, so an & in it does not end the field.
-	if raw, ok := strings.CutPrefix(strings.TrimSpace(string(body)), `payload={`); ok && json.Valid(escapeControls([]byte("{"+raw))) {
-		body = []byte("payload=" + strings.ReplaceAll("{"+raw, "&", "%26"))
+	// curl -d 'payload={...}' does not escape the JSON, so & and + stand for themselves.
+	if raw, ok := strings.CutPrefix(string(trimBody(body)), "payload="); ok && isJSONObject([]byte(raw)) && json.Valid(escapeControls([]byte(raw))) {
+		if unescaped, err := url.PathUnescape(raw); err == nil && json.Valid(escapeControls([]byte(unescaped))) {
+			raw = unescaped
+		}
+		body = []byte(raw)
 	}
 	outer, err := parseArgs("", contentType, body)
 	switch {
