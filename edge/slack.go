@@ -74,6 +74,14 @@ func (s *slackEdge) CallCell(ctx context.Context, ws topology.WorkspaceID, path 
 	return json.Unmarshal(raw, out)
 }
 
+// CallCellFor implements slackapi.Edge.
+func (s *slackEdge) CallCellFor(r *http.Request, ws topology.WorkspaceID, path string, in, out any) error {
+	if err := s.edge.admitLookup(r, ws); err != nil {
+		return err
+	}
+	return s.edge.limitAuthFailure(r, s.CallCell(r.Context(), ws, path, in, out))
+}
+
 // BaseURL implements slackapi.Edge. It uses the request's host, because a bot inside the operator's
 // network may not reach the public URL.
 func (s *slackEdge) BaseURL(r *http.Request) string {

@@ -31,6 +31,9 @@ type Edge interface {
 	// CallCell posts in as JSON to an idempotent internal endpoint of the workspace's cell, and
 	// decodes the response into out. It retries during a failover or a move.
 	CallCell(ctx context.Context, ws topology.WorkspaceID, path string, in, out any) error
+	// CallCellFor is like CallCell for a request that carries a secret. It counts a refusal against
+	// the address of r.
+	CallCellFor(r *http.Request, ws topology.WorkspaceID, path string, in, out any) error
 	// BaseURL returns the scheme and host by which the sender of r reaches the edge.
 	BaseURL(r *http.Request) string
 	// Draining reports whether the edge is asking its clients to reconnect to other edges.
