@@ -239,6 +239,10 @@ type UserChange struct {
 //     revoked. User reports a revocation for EndedFor. Secrets cannot be recovered from the tables.
 //  22. UpdateFiles is atomic, and keeps FileUsage equal to the total size of the files. A deleted
 //     file has no chunks. A copied chunk is in MissingChunks until MarkStored.
+//  23. SetRole and PutStanding never demote or deactivate the last active owner, even under
+//     concurrent requests. A guest sees only users who share a channel or a direct conversation.
+//  24. An audit entry is stored in the transaction of its change. IDs are consecutive within a
+//     workspace and continue after a move.
 type Directory struct {
 	engine      engine
 	write       *sql.DB

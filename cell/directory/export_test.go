@@ -16,7 +16,7 @@ func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version in
 	if dialect == goose.DialectPostgres {
 		from = rewriteFS{migrations, collateC}
 	}
-	sub, err := fs.Sub(from, "migrations")
+	sub, err := fs.Sub(withRowTriggers(from, dialect), "migrations")
 	if err != nil {
 		return err
 	}

@@ -63,14 +63,14 @@ var errDryRun = problem.New(problem.Conflict, "dry run")
 
 // SetRole changes a user's role. It returns the user, and the channels that the user joined or left,
 // whose outboxes the caller should apply.
-func (c *Cache) SetRole(ctx context.Context, p topology.Place, r RoleChange) (user User, changed []topology.ChannelID, err error) {
+func (d *Directory) SetRole(ctx context.Context, p topology.Place, r RoleChange) (user User, changed []topology.ChannelID, err error) {
 	switch {
 	case !r.Role.Valid():
 		return User{}, nil, problem.Field("role", "must be owner, admin, member or guest")
 	case len(r.Channels) > 0 && r.Role != chat.RoleGuest:
 		return User{}, nil, problem.Field("channel_ids", "can only be set for a guest")
 	}
-	err = c.tx(ctx, func(tx *txn) (err error) {
+	err = d.tx(ctx, func(tx *txn) (err error) {
 		if user, err = setRole(ctx, tx, p, r); err == nil && len(r.Channels) > 0 {
 			changed, err = replaceChannels(ctx, tx, p, r.User, r.Channels, r.By)
 		}
@@ -82,6 +82,12 @@ func (c *Cache) SetRole(ctx context.Context, p topology.Place, r RoleChange) (us
 	if errors.Is(err, errDryRun) {
 		return user, nil, nil
 	}
+	return user, changed, err
+}
+
+// SetRole changes a user's role and notifies the OnStanding callbacks.
+func (c *Cache) SetRole(ctx context.Context, p topology.Place, r RoleChange) (User, []topology.ChannelID, error) {
+	user, changed, err := c.Directory.SetRole(ctx, p, r)
 	c.invalidateAfter(err, userChanged(p, r.User))
 	c.membershipsChanged(err, p, r.User, changed)
 	return user, changed, err

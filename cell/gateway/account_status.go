@@ -23,6 +23,7 @@ func (s *session) checkAccountStatus(ctx context.Context) error {
 		return account.Admits(s.g.deps.Now())
 	}
 	s.setAway(account.Profile)
+	s.setRole(account)
 	s.mu.Lock()
 	s.signedOutAt, s.revokedSignIns = account.SignedOut, account.Ended
 	s.mu.Unlock()
@@ -91,11 +92,12 @@ func (g *Gateway) recheckAccounts(ctx context.Context) {
 	}
 }
 
-// applyAccount updates the user's sessions after a change to the account status or profile.
+// applyAccount updates the user's sessions after a change to the account status, role or profile.
 func (u *user) applyAccount(account directory.User) {
 	u.closeRevoked(account)
 	for _, s := range u.allSessions() {
 		s.setAway(account.Profile)
+		s.setRole(account)
 	}
 }
 

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"time"
 
 	"parley/cell/directory"
@@ -29,7 +30,8 @@ type watchedUser struct {
 type subscriber struct {
 	session *session
 	users   []*watchedUser
-	pending map[*watchedUser]presenceEvents // built from the latest state when they are sent
+	pending map[*watchedUser]presenceEvents  // built from the latest state when they are sent
+	hidden  map[*watchedUser]presence.Status // users whom a guest may not see, and the status reported instead
 }
 
 // presenceEvents is a set of events about one user.
@@ -79,7 +81,7 @@ func (w *presenceWatcher) queue(sub *subscriber, u *watchedUser, events presence
 const presenceBacklogBytes = 128 << 10
 
 // sendPending sends the pending events of each subscriber whose lane has capacity.
-func (w *presenceWatcher) sendPending() {
+func (w *presenceWatcher) sendPending(ctx context.Context) {
 	if len(w.unsent) == 0 {
 		return
 	}
@@ -87,8 +89,12 @@ func (w *presenceWatcher) sendPending() {
 	for sub := range w.unsent {
 		s := sub.session
 		if c := s.peer.conn.Load(); c == nil || c.Pending(s.lane) < presenceBacklogBytes {
-			sub.send(now)
 			delete(w.unsent, sub)
+			if err := w.applyVisibility(ctx, sub); err == nil {
+				sub.send(now)
+			} else if ctx.Err() == nil { // the events stay pending until recheckVisibility
+				w.g.log.Warn("failed to check which users a guest may see; will retry", "workspace", string(s.place.Workspace), "err", err)
+			}
 		}
 	}
 	w.g.flush()
@@ -101,6 +107,10 @@ func (sub *subscriber) send(now time.Time) {
 	send := func(event any) { s.send(frame.SessionFrame{Payload: chat.Encode(event)}) }
 	batch := chat.PresenceBatchEvent{Type: chat.TypePresenceBatch, Users: make([]chat.UserPresence, 0, len(sub.pending))}
 	for u, events := range sub.pending {
+		if status, hidden := sub.hidden[u]; hidden {
+			batch.Users = append(batch.Users, chat.UserPresence{UserID: u.key.id, Status: status.String()})
+			continue
+		}
 		if events&eventProfile != 0 {
 			send(chat.UserUpdatedEvent{Type: chat.TypeUserUpdated, User: u.account.Wire(u.key.Workspace, now)})
 		}

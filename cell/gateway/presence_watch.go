@@ -105,11 +105,14 @@ func (w *presenceWatcher) run(ctx context.Context) {
 			if now := w.g.deps.Now(); now.Sub(refreshed) >= watchRefreshInterval {
 				refreshed = now
 				w.invalidate(userKey{}, staleStatus)
+				for _, sub := range w.subscribers {
+					w.recheckVisibility(sub)
+				}
 			}
 			w.applyRequests() // dueUsers includes the new users
 			w.refresh(ctx, w.dueUsers())
 		}
-		if w.sendPending(); len(w.unsent) > 0 {
+		if w.sendPending(ctx); len(w.unsent) > 0 {
 			retry = time.After(watchRetryDelay)
 		}
 	}
@@ -151,6 +154,7 @@ func (w *presenceWatcher) replaceUsers(s *session, users map[*watchedUser]struct
 			continue
 		}
 		delete(sub.pending, u)
+		delete(sub.hidden, u)
 		if delete(u.subscribers, sub); len(u.subscribers) == 0 {
 			delete(w.users, u.key)
 		}
@@ -162,7 +166,7 @@ func (w *presenceWatcher) replaceUsers(s *session, users map[*watchedUser]struct
 			w.queue(sub, u, eventPresence|eventSettings)
 		}
 	}
-	if len(users) == 0 {
+	if w.recheckVisibility(sub); len(users) == 0 {
 		delete(w.subscribers, s)
 		delete(w.unsent, sub)
 	}

@@ -104,7 +104,7 @@ func (s *session) postOne(ctx context.Context, f frame.Post) {
 		done, err = s.g.deps.Servers.Post(ctx, p)
 	}
 	p.Trace.End(err)
-	s.respond(f.Channel, f.Req, err, frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
+	s.respond(f.Channel, f.Req, s.hideChannel(f.Channel, err), frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
 }
 
 // markRead updates the user's read position. The user's sessions learn of it through a router

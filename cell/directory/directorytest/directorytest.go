@@ -97,6 +97,11 @@ func Run(t *testing.T, h Harness) {
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 		{"C22_Files", files},
 		{"C19_C22_FilesAreCopied", filesAreCopied},
+		{"C23_LastOwnerRemains", lastOwnerRemains},
+		{"C23_GuestVisibility", guestVisibility},
+		{"C23_FilterUsers", filterUsers},
+		{"C24_AuditLog", auditLog},
+		{"C19_C23_C24_RolesMove", rolesMove},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })
 	}
