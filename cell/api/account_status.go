@@ -29,7 +29,7 @@ func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[
 	if err != nil {
 		return nil, err
 	}
-	u, err := a.roleStore().ChangeStatus(ctx, c.Place, in.User, directory.StatusChange(in.Body.Standing), c.Owner, a.now())
+	u, err := a.roles.ChangeStatus(ctx, c.Place, in.User, directory.StatusChange(in.Body.Standing), c.Owner, a.now())
 	if err != nil {
 		return nil, err
 	}

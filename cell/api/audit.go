@@ -22,7 +22,7 @@ type auditIn struct {
 
 // audit adds an entry to the audit log on behalf of the request's caller.
 func (a *API) audit(ctx context.Context, action, target, detail string) error {
-	return a.roleStore().Audit(ctx, callerOf(ctx).Place, directory.AuditEntry{Action: action, Target: target, Detail: detail})
+	return a.roles.Audit(ctx, callerOf(ctx).Place, directory.AuditEntry{Action: action, Target: target, Detail: detail})
 }
 
 func (a *API) listAudit(ctx context.Context, in *auditIn) (*body[chat.AuditPage], error) {
@@ -31,7 +31,7 @@ func (a *API) listAudit(ctx context.Context, in *auditIn) (*body[chat.AuditPage]
 		return nil, err
 	}
 	filter := directory.AuditFilter{Actor: in.Actor, Action: in.Action, Target: in.Target, Since: in.Since, Until: in.Until}
-	rows, err := a.roleStore().AuditLog(ctx, c.Place, filter, in.After, in.Limit+1)
+	rows, err := a.roles.AuditLog(ctx, c.Place, filter, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (a *API) listAudit(ctx context.Context, in *auditIn) (*body[chat.AuditPage]
 		rows = rows[:in.Limit]
 		out.Next = strconv.FormatInt(rows[in.Limit-1].ID, 10)
 	}
-	names, err := a.roleStore().AuditNames(ctx, c.Place, rows)
+	names, err := a.roles.AuditNames(ctx, c.Place, rows)
 	if err != nil {
 		return nil, err
 	}

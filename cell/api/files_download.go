@@ -52,7 +52,7 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 	ctx, c := r.Context(), callerOf(r.Context())
 	lookup, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	f, err := a.readableFile(lookup, c, topology.FileID(r.PathValue("file_id")))
+	f, err := a.downloadableFile(lookup, c, topology.FileID(r.PathValue("file_id")), r.URL.Query().Get("export"))
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ func guestMayCall(operation string) bool {
 		"get-preferences", "set-preferences", "create-link", "list-sessions", "end-session", "create-session-key", "approve-terminal",
 		"get-notification-settings", "set-notification-settings", "list-devices", "add-device", "remove-device", "send-test-notification",
 		"list-unread", "get-inbox", "list-threads", "list-mentions", "list-saved", "mark-all-read", "list-dms", "delete-file",
-		"get-retention", "get-storage":
+		"get-account", "change-password", "begin-totp", "confirm-totp", "disable-totp", "replace-recovery-codes", "get-retention", "get-storage":
 	case // one channel, of which restrictGuests requires membership
 		"get-channel", "leave-channel", "list-members", "close-dm", "list-files", "list-pins", "get-channel-retention",
 		"post-message", "list-messages", "get-message", "list-replies", "edit-message", "delete-message",
@@ -68,7 +68,7 @@ func (a *API) visibleIDs(ctx context.Context, c caller, us []topology.UserID, li
 	const batch = 1000
 	var out []topology.UserID
 	for part := range slices.Chunk(us, batch) {
-		visible, err := a.roleStore().VisibleUsers(ctx, c.Place, c.User, part)
+		visible, err := a.roles.VisibleUsers(ctx, c.Place, c.User, part)
 		if err != nil {
 			return nil, err
 		}

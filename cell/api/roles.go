@@ -44,7 +44,7 @@ func (a *API) registerRoles(doc huma.API, _ *http.ServeMux) {
 }
 
 // roleStore returns the directory with the methods that the Directory interface lacks.
-func (a *API) roleStore() *directory.Cache { return a.directory.(*directory.Cache) }
+func (a *API) roleStore() *directory.Cache { return a.roles }
 
 // sessionUser returns a user as a sign-in link or session describes it.
 func sessionUser(u directory.User) chat.SessionUser {
@@ -77,7 +77,7 @@ func (a *API) setRole(ctx context.Context, in *setRoleIn) (*body[chat.User], err
 	if err != nil {
 		return nil, err
 	}
-	u, changed, err := a.roleStore().SetRole(ctx, c.Place, directory.RoleChange{
+	u, changed, err := a.roles.SetRole(ctx, c.Place, directory.RoleChange{
 		User: in.User, Role: in.Body.Role, Channels: in.Body.ChannelIDs, By: c.User, ByOwner: c.Owner, DryRun: in.Body.DryRun,
 	})
 	if err != nil {
@@ -95,7 +95,7 @@ func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*body[c
 	if _, err := a.directory.User(ctx, c.Place, in.User); err != nil {
 		return nil, err
 	}
-	rows, err := a.roleStore().UserChannels(ctx, c.Place, in.User)
+	rows, err := a.roles.UserChannels(ctx, c.Place, in.User)
 	out := chat.GuestChannels{Channels: make([]chat.GuestChannel, len(rows))}
 	for i, row := range rows {
 		out.Channels[i] = chat.GuestChannel{ID: row.ID, Name: row.Name, Private: row.Private, Archived: row.Archived}
@@ -108,7 +108,7 @@ func (a *API) setGuestChannels(ctx context.Context, in *setGuestChannelsIn) (*bo
 	if err != nil {
 		return nil, err
 	}
-	changed, err := a.roleStore().SetGuestChannels(ctx, c.Place, in.User, in.Body.ChannelIDs, c.User)
+	changed, err := a.roles.SetGuestChannels(ctx, c.Place, in.User, in.Body.ChannelIDs, c.User)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.
 	if err != nil {
 		return nil, err
 	}
-	rows, err := a.roleStore().FilterUsers(ctx, c.Place, directory.UserFilter{Text: in.Query, Role: in.Role, Status: in.Status}, in.After, in.Limit+1)
+	rows, err := a.roles.FilterUsers(ctx, c.Place, directory.UserFilter{Text: in.Query, Role: in.Role, Status: in.Status}, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.
 	for i, u := range rows {
 		ids[i] = u.ID
 	}
-	addresses, err := a.roleStore().EmailAddresses(ctx, c.Place, ids)
+	addresses, err := a.roles.EmailAddresses(ctx, c.Place, ids)
 	for _, u := range rows {
 		row := chat.AdminUser{User: u.Wire(c.Place.Workspace, a.now()), Email: addresses[u.ID], Role: u.Role(), Status: chat.UserActive}
 		if u.Inactive {

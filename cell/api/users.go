@@ -70,7 +70,7 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 func (a *API) queryUsers(ctx context.Context, c caller, in *usersIn) ([]directory.User, error) {
 	switch {
 	case in.Query != "" && c.Guest:
-		return a.roleStore().FindUsersAs(ctx, c.Place, c.User, in.Query, in.Limit)
+		return a.roles.FindUsersAs(ctx, c.Place, c.User, in.Query, in.Limit)
 	case in.Query != "":
 		return a.directory.FindUsers(ctx, c.Place, in.Query, in.Limit)
 	case len(in.Names) > 0:
@@ -78,7 +78,7 @@ func (a *API) queryUsers(ctx context.Context, c caller, in *usersIn) ([]director
 	case len(in.IDs) > 0:
 		return a.usersByID(ctx, c, in.IDs, in.Limit)
 	case c.Guest:
-		return a.roleStore().UsersVisibleTo(ctx, c.Place, c.User, in.After, in.Limit+1)
+		return a.roles.UsersVisibleTo(ctx, c.Place, c.User, in.After, in.Limit+1)
 	}
 	return a.directory.Users(ctx, c.Place, in.After, in.Limit+1)
 }
