@@ -2,6 +2,7 @@ package slackapi
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"parley/internal/ids"
@@ -42,15 +43,14 @@ func (b *bot) destination(ctx context.Context, ref string) (chat.Channel, error)
 	case ids.Valid(ids.User, ref), ref[0] == '@':
 		return b.directMessage(ctx, ref)
 	}
-	name := strings.ToLower(ref)
-	ch, err := b.client.ChannelByName(ctx, strings.TrimPrefix(name, "#"))
-	if problem.Is(err, problem.NotFound) && name[0] == '#' { // the names of imported IRC channels start with #
-		ch, err = b.client.ChannelByName(ctx, name)
+	name := strings.TrimPrefix(ref, "#")
+	// The names of imported IRC channels start with #.
+	for _, name := range slices.Compact([]string{name, strings.ToLower(name), strings.ToLower(ref)}) {
+		if ch, err := b.client.ChannelByName(ctx, name); !problem.Is(err, problem.NotFound) {
+			return ch, err
+		}
 	}
-	if problem.Is(err, problem.NotFound) {
-		err = errChannelNotFound(ref)
-	}
-	return ch, err
+	return chat.Channel{}, errChannelNotFound(ref)
 }
 
 // directMessage opens the bot's conversation with the user that has this ID or @name.
