@@ -11,7 +11,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func adminUserPath(u topology.UserID) string { return adminPath + "/users/" + url.PathEscape(string(u)) }
+func adminUserPath(u topology.UserID) string {
+	return adminPath + "/users/" + url.PathEscape(string(u))
+}
 
 // SetRole changes a user's role. Only an owner or a service token can grant or remove ownership.
 func (c *Client) SetRole(ctx context.Context, u topology.UserID, r chat.RoleRequest) (chat.User, error) {

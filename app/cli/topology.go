@@ -229,7 +229,8 @@ func workspaceCommand() *cobra.Command {
 		}
 		return show(cmd, r.Msg, verdictTable(r.Msg.GetWorkspace().GetCell(), r.Msg.GetVerdicts()))
 	})}
-	return group("workspace", "Manage workspaces and their placement", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken())
+	return group("workspace", "Manage workspaces and their placement", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken(),
+		workspaceAuditCommand())
 }
 
 func workspaceCreate() *cobra.Command {
