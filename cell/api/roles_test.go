@@ -79,6 +79,7 @@ func TestRoles_AdminsCannotTouchOwners(t *testing.T) {
 		{"POST", "/Ubob/standing", `{"standing":"deactivate"}`},
 		{"POST", "/Ubob/standing", `{"standing":"restore"}`},
 		{"PUT", "/Ubob/role", `{"role":"admin"}`},
+		{"PUT", "/Ubob/role", `{"role":"member"}`},
 		{"PUT", "/Ucid/role", `{"role":"owner"}`},
 	}
 	for _, r := range requests {
@@ -88,6 +89,8 @@ func TestRoles_AdminsCannotTouchOwners(t *testing.T) {
 		}
 	}
 	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Uroot/email", `{"email":"me@example.com"}`).into(200, &chat.EmailAddress{})
+	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Ubob/role", `{"role":"admin"}`).into(200, &chat.User{})
+	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Uroot/role", `{"role":"member"}`).into(200, &chat.User{})
 }
 
 func TestRoles_LastOwner(t *testing.T) {

@@ -107,6 +107,8 @@ func setRole(ctx context.Context, tx *txn, p topology.Place, r RoleChange) (User
 		return old, nil
 	case (old.Owner || user.Owner) && !r.ByOwner:
 		return User{}, problem.New(problem.Denied, "only an owner can grant or remove ownership; if the workspace has no owner yet, an operator can run `parley user role NAME owner`")
+	case old.Admin && !r.ByOwner && r.By != old.ID: // otherwise an admin could demote another admin and then reset that user's password
+		return User{}, problem.New(problem.Denied, "only an owner can demote the admin %s", old.Name)
 	case old.Bot:
 		return User{}, problem.New(problem.Conflict, "cannot change the role of %s: a bot is always a member", old.Name)
 	}
