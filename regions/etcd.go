@@ -21,8 +21,8 @@ import (
 	"parley/internal/problem"
 )
 
-// EtcdConfig configures an embedded single-member etcd for development and tests. Production
-// regions run an external etcd.
+// EtcdConfig configures an embedded single-member etcd for a cluster in one process, and for tests.
+// Other regions run an external etcd.
 type EtcdConfig struct {
 	Dir        string
 	ClientAddr string // host:port

@@ -117,13 +117,16 @@ func (c *Control) WaitForCells(ctx context.Context, cells ...topology.CellID) er
 // EnsureWorkspace creates a workspace unless its slug exists, and waits until it is active.
 func (c *Control) EnsureWorkspace(ctx context.Context, slug, name string, home topology.RegionID) (ws *controlv1.Workspace, err error) {
 	err = Retry(ctx, func(ctx context.Context) error {
-		_, err := c.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
+		_, refusal := c.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
 			Workspace: &controlv1.Workspace{Slug: slug, Name: name, HomeRegion: string(home)},
 		}))
-		if err != nil && operator.KindOf(err) != problem.Conflict { // a previous workspace with this slug may still be being deleted
-			return err
+		if refusal != nil && operator.KindOf(refusal) != problem.Conflict {
+			return refusal
 		}
 		r, err := c.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: slug}))
+		if refusal != nil && operator.KindOf(err) == problem.NotFound { // no cell can take it yet, or its predecessor was being deleted
+			return problem.New(problem.Unavailable, "cannot create workspace %s: %v", slug, refusal)
+		}
 		if err != nil {
 			return err
 		}

@@ -21,13 +21,8 @@ import (
 	"parley/internal/problem"
 )
 
-const (
-	// acmeTimeout limits the wait for the first certificate.
-	acmeTimeout = 5 * time.Minute
-	// acmeCheckInterval is how often certmagic compares the certificate in memory with the clock. It
-	// is short enough for a private CA whose certificates last minutes.
-	acmeCheckInterval = 5 * time.Second
-)
+// acmeTimeout limits the wait for the first certificate.
+const acmeTimeout = 5 * time.Minute
 
 // acmeCert obtains and renews the public certificate. It implements roles.PublicCert.
 type acmeCert struct {
@@ -67,7 +62,7 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 	defer close(configured)
 	a.cache = certmagic.NewCache(certmagic.CacheOptions{
 		GetConfigForCert:   func(certmagic.Certificate) (*certmagic.Config, error) { <-configured; return a.magic, nil },
-		RenewCheckInterval: acmeCheckInterval, Logger: quiet,
+		RenewCheckInterval: c.ACMECheck, Logger: quiet,
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
 		Storage: &certmagic.FileStorage{Path: filepath.Join(c.Data, "acme")}, OnEvent: a.onEvent, Logger: quiet,

@@ -27,10 +27,11 @@ type Config struct {
 	Listen      string `yaml:"listen" doc:"listen address (host:port) for clients; defaults to the port of url on all addresses, or on the loopback address if url names it"`
 	HTTPListen  string `yaml:"http_listen" doc:"listen address (host:port) that redirects HTTP to HTTPS and answers ACME challenges, or off; defaults to :80 if Parley serves HTTPS on port 443"`
 
-	ACMEEmail   string `yaml:"acme_email" doc:"contact address for the ACME account"`
-	ACMECA      string `yaml:"acme_ca" doc:"directory URL of the ACME certificate authority; using it accepts its terms of service"`
-	ACMECAFile  string `yaml:"acme_ca_file" doc:"PEM file with the CAs to trust when connecting to acme_ca; empty selects the system's"`
-	PublicCerts string `yaml:"public_cert_dir" doc:"directory with fullchain.pem and privkey.pem, cert.pem and key.pem, or tls.crt and tls.key, to use instead of ACME; reloaded when the files change"`
+	ACMEEmail   string        `yaml:"acme_email" doc:"contact address for the ACME account"`
+	ACMECA      string        `yaml:"acme_ca" doc:"directory URL of the ACME certificate authority; using it accepts its terms of service"`
+	ACMECAFile  string        `yaml:"acme_ca_file" doc:"PEM file with the CAs to trust when connecting to acme_ca; empty selects the system's"`
+	ACMECheck   time.Duration `yaml:"acme_check_interval" doc:"time between checks whether the certificate needs renewal, 1s to 24h; lower it for a private CA whose certificates last less than an hour"`
+	PublicCerts string        `yaml:"public_cert_dir" doc:"directory with fullchain.pem and privkey.pem, cert.pem and key.pem, or tls.crt and tls.key, to use instead of ACME; reloaded when the files change"`
 
 	PlainHTTP bool     `yaml:"plain_http" doc:"serve an https url without TLS, behind a proxy that terminates it; requires listen"`
 	Proxies   []string `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of proxies whose X-Forwarded-For header is trusted; defaults to the loopback addresses if plain_http is set"`
@@ -59,7 +60,7 @@ func Default() Config {
 	cell := roles.DefaultCell()
 	cell.SSO.AllowPrivate = true
 	return Config{
-		ACMECA: certmagic.LetsEncryptProductionCA, ClusterPort: 8410, CertLifetime: pki.DefaultLifetime,
+		ACMECA: certmagic.LetsEncryptProductionCA, ACMECheck: certmagic.DefaultRenewCheckInterval, ClusterPort: 8410, CertLifetime: pki.DefaultLifetime,
 		Files: cell.Files, Notifications: cell.Notifications, SSO: cell.SSO,
 	}
 }
@@ -92,14 +93,13 @@ func parseOrigin(s string) (origin, error) {
 		return o, errors.New("must have a port between 1 and 65535")
 	}
 	o.port = strconv.Itoa(port)
-	if ip, err := netip.ParseAddr(o.host); err == nil {
-		if o.host = ip.String(); ip.IsUnspecified() {
-			return o, errors.New("must have the address that users open in a browser; use listen to choose the listen address")
-		}
-		return o, nil
-	}
-	if o.host, err = idna.Lookup.ToASCII(o.host); err != nil {
+	if ip, err := netip.ParseAddr(o.host); err == nil && ip.Zone() == "" {
+		o.host = ip.String()
+	} else if o.host, err = idna.Lookup.ToASCII(o.host); err != nil || o.host == "" {
 		return o, errors.New("must have a valid host name")
+	}
+	if net.ParseIP(o.host).IsUnspecified() {
+		return o, errors.New("must have the address that users open in a browser; use listen to choose the listen address")
 	}
 	return o, nil
 }
@@ -165,7 +165,11 @@ func (c Config) proxies() []string {
 func (c Config) notifications() roles.Notifications {
 	n := c.Notifications
 	n.PublicURL = cmp.Or(n.PublicURL, c.origin().String())
-	n.Email.From = cmp.Or(c.MailFrom, n.Email.From, "Parley <parley@"+c.origin().host+">")
+	domain := c.origin().host
+	if net.ParseIP(domain) != nil {
+		domain = "localhost"
+	}
+	n.Email.From = cmp.Or(c.MailFrom, n.Email.From, "Parley <parley@"+domain+">")
 	smtp := &n.Email.SMTP
 	smtp.Address, smtp.Security = cmp.Or(c.SMTP, smtp.Address), cmp.Or(c.SMTPSecurity, smtp.Security)
 	smtp.Username, smtp.PasswordFile = cmp.Or(c.SMTPUser, smtp.Username), cmp.Or(c.SMTPPasswordFile, smtp.PasswordFile)
@@ -231,6 +235,7 @@ func (c Config) validateTLS(v *checker) {
 		"%s is not a public DNS name, so Let's Encrypt cannot issue its certificate; set public_cert_dir or acme_ca, or use http://127.0.0.1:8080 for a trial", host)
 	u, err := url.Parse(c.ACMECA)
 	v.check(err == nil && u.Scheme == "https" && u.Host != "", "acme_ca", "must be the https URL of an ACME directory")
+	v.check(c.ACMECheck >= time.Second && c.ACMECheck <= 24*time.Hour, "acme_check_interval", "must be between 1s and 24h")
 	a, err := mail.ParseAddress(c.ACMEEmail)
 	v.check(c.ACMEEmail == "" || err == nil && a.Address == c.ACMEEmail, "acme_email", "must be an address such as ops@example.com")
 }

@@ -10,16 +10,12 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
-	"slices"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"parley/app/devcluster"
 	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/internal/admin"
-	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/lifecycle"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -47,6 +43,7 @@ type server struct {
 	setup    *setup
 	acme     *acmeCert // nil unless the public certificate comes from ACME
 	monitor  roles.Monitor
+	revoked  bool // the control plane refuses the operator token
 }
 
 // Run runs the installation until ctx is done. It calls ready once users can connect.
@@ -215,62 +212,4 @@ func (s *server) runEdge(ctx context.Context, ready func()) error {
 	}
 	c.Listeners = []net.Listener{l}
 	return roles.RunEdge(ctx, ready, c, s.log)
-}
-
-// register creates the region and the cell, and records changes of the etcd address and the URL.
-func (s *server) register(ctx context.Context) error {
-	if err := s.recordURL(ctx); err != nil {
-		return err
-	}
-	if err := s.client.Register(ctx, region, s.state.Addresses.Etcd, cellID); err != nil {
-		return err
-	}
-	return oneprocess.Retry(ctx, func(ctx context.Context) error {
-		want := []string{s.state.Addresses.Etcd}
-		r, err := s.client.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: string(region)}))
-		if err != nil || slices.Equal(r.Msg.GetRegion().GetEtcdEndpoints(), want) {
-			return err
-		}
-		_, err = s.client.UpdateRegion(ctx, connect.NewRequest(&controlv1.UpdateRegionRequest{Id: string(region), EtcdEndpoints: want}))
-		return err
-	})
-}
-
-// recordURL saves the URL. Once a workspace exists, the operator must confirm a change.
-func (s *server) recordURL(ctx context.Context) error {
-	was, now := s.state.URL, s.origin().String()
-	if was == now {
-		return nil
-	}
-	if confirmed, err := parseOrigin(s.PreviousURL); was != "" && (err != nil || confirmed.String() != was) {
-		inUse, err := s.hasWorkspaces(ctx)
-		if err != nil {
-			return err
-		}
-		if inUse {
-			return problem.Field("url", "this installation is at %s, not %s. After a change, users must sign in again, and webhook URLs, "+
-				"bots and the redirect URL of single sign-on need the new address. To confirm the change, add --previous-url %[1]s", was, now)
-		}
-	}
-	s.state.URL = now
-	return s.writeJSON(stateFile, s.state)
-}
-
-func (s *server) hasWorkspaces(ctx context.Context) (found bool, err error) {
-	err = oneprocess.Retry(ctx, func(ctx context.Context) error {
-		r, err := s.client.ListWorkspaces(ctx, connect.NewRequest(&controlv1.ListWorkspacesRequest{}))
-		found = err == nil && len(r.Msg.GetWorkspaces()) > 0
-		return err
-	})
-	return found, err
-}
-
-func (s *server) finishStartup(ctx context.Context) error {
-	if err := s.client.WaitForCells(ctx, cellID); err != nil {
-		return err
-	}
-	if err := oneprocess.Retry(ctx, func(context.Context) error { return s.monitor.Ready() }); err != nil {
-		return err
-	}
-	return s.setup.start(ctx)
 }

@@ -20,7 +20,6 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
-	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -174,11 +173,14 @@ func (s *setup) asAdmin(ctx context.Context, ws *controlv1.Workspace, do func(co
 	}
 	defer c.Close()
 	return oneprocess.Retry(ctx, func(ctx context.Context) error {
-		err := do(ctx, c)
-		if problem.Is(err, problem.NotFound) {
+		switch err := do(ctx, c); {
+		case problem.Is(err, problem.NotFound):
 			return problem.Wrap(err, problem.Unavailable, "the workspace is not ready yet; try again")
+		case problem.Is(err, problem.Conflict): // Retry would report success
+			return problem.Wrap(err, problem.Internal, "cannot set up the workspace: %s", problem.Show(err))
+		default:
+			return err
 		}
-		return err
 	})
 }
 
@@ -206,18 +208,23 @@ func (s *setup) create(ctx context.Context, name string) (ws *controlv1.Workspac
 			return nil, "", err
 		}
 	}
-	var general chat.AdminChannel
-	err = s.asAdmin(ctx, ws, func(ctx context.Context, c *client.Client) error {
-		_, err := c.AdminCreateChannel(ctx, chat.AdminChannelRequest{Name: defaultChannel})
-		if err != nil && !problem.Is(err, problem.Conflict) {
-			return err
-		}
-		if general, err = c.AdminChannel(ctx, defaultChannel); err != nil {
-			return err
-		}
-		return s.inviteOwner(ctx, c, general.ID)
-	})
+	if err := s.asAdmin(ctx, ws, createDefaultChannel); err != nil {
+		return nil, "", err
+	}
+	err = s.asAdmin(ctx, ws, s.inviteOwner)
 	return ws, s.origin().String() + "/#invite=" + s.progress.Invitation, err
+}
+
+func createDefaultChannel(ctx context.Context, c *client.Client) error {
+	_, err := c.AdminCreateChannel(ctx, chat.AdminChannelRequest{Name: defaultChannel})
+	if err != nil && !problem.Is(err, problem.Conflict) {
+		return err
+	}
+	general, err := c.AdminChannel(ctx, defaultChannel)
+	if err == nil && !general.Default {
+		_, err = c.UpdateChannel(ctx, general.ID, chat.UpdateChannelRequest{Default: new(true)})
+	}
+	return err
 }
 
 func (s *setup) createWorkspace(ctx context.Context, name string) (*controlv1.Workspace, error) {
@@ -241,8 +248,21 @@ func (s *setup) createWorkspace(ctx context.Context, name string) (*controlv1.Wo
 
 // inviteOwner makes sure that progress has a pending invitation. All requests get the same
 // single-use invitation, so the link creates only one owner.
-func (s *setup) inviteOwner(ctx context.Context, c *client.Client, channel topology.ChannelID) error {
-	return problem.New(problem.Unsupported, "invitations are not available yet")
+func (s *setup) inviteOwner(ctx context.Context, c *client.Client) error {
+	if s.progress.Invitation != "" {
+		// A used invitation was accepted just now. Its page says so.
+		known, err := c.PreviewInvitation(ctx, s.progress.Invitation)
+		if known.State == chat.InvitationPending || known.State == chat.InvitationUsed || err != nil && !problem.Is(err, problem.NotFound) {
+			return err
+		}
+	}
+	made, err := c.CreateInvitations(ctx, chat.InvitationRequest{Role: chat.RoleOwner})
+	if err != nil {
+		return err
+	}
+	next := s.progress
+	next.Invitation = made.Invitations[0].Token
+	return s.save(next)
 }
 
 // slugOf derives a slug from a workspace's name: "Müller & Söhne" becomes muller-sohne.

@@ -1,0 +1,104 @@
+package serve
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/app/oneprocess"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
+	"parley/internal/problem"
+)
+
+// revokedAfter is how long the control plane must refuse the operator token before it counts as
+// revoked. A node that has just started may not have applied its log yet.
+const revokedAfter = 10 * time.Second
+
+// register creates the region and the cell, and records changes of the etcd address and the URL.
+func (s *server) register(ctx context.Context) error {
+	s.revoked = s.state.URL != "" && s.tokenRevoked(ctx)
+	if err := s.recordURL(ctx); err != nil {
+		return err
+	}
+	if s.revoked { // chat does not depend on the control plane
+		s.log.Error("the operator token has been revoked, so operator commands and address changes fail; write a token with the scope all to this file and restart",
+			"file", oneprocess.OperatorTokenFile(s.Data))
+		return nil
+	}
+	if err := s.client.Register(ctx, region, s.state.Addresses.Etcd, cellID); err != nil {
+		return err
+	}
+	return oneprocess.Retry(ctx, func(ctx context.Context) error {
+		want := []string{s.state.Addresses.Etcd}
+		r, err := s.client.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: string(region)}))
+		if err != nil || slices.Equal(r.Msg.GetRegion().GetEtcdEndpoints(), want) {
+			return err
+		}
+		_, err = s.client.UpdateRegion(ctx, connect.NewRequest(&controlv1.UpdateRegionRequest{Id: string(region), EtcdEndpoints: want}))
+		return err
+	})
+}
+
+func (s *server) tokenRevoked(ctx context.Context) (refused bool) {
+	ctx, cancel := context.WithTimeout(ctx, revokedAfter)
+	defer cancel()
+	_ = oneprocess.Retry(ctx, func(try context.Context) error { // the next call reports other errors
+		_, err := s.client.GetRegion(try, connect.NewRequest(&controlv1.GetRegionRequest{Id: string(region)}))
+		if try.Err() == nil {
+			refused = operator.KindOf(err) == problem.Unauthentic
+		}
+		return err
+	})
+	return refused
+}
+
+// recordURL saves the URL. Once a workspace exists, the operator must confirm a change.
+func (s *server) recordURL(ctx context.Context) error {
+	was, now := s.state.URL, s.origin().String()
+	if was == now {
+		return nil
+	}
+	if confirmed, err := parseOrigin(s.PreviousURL); was != "" && (err != nil || confirmed.String() != was) {
+		inUse, err := s.hasWorkspaces(ctx)
+		if err != nil {
+			return err
+		}
+		if inUse {
+			return problem.Field("url", "this installation is at %s, not %s. After a change, users must sign in again, and webhook URLs, "+
+				"bots and the redirect URL of single sign-on need the new address. To confirm the change, add --previous-url %[1]s", was, now)
+		}
+	}
+	s.state.URL = now
+	return s.writeJSON(stateFile, s.state)
+}
+
+// hasWorkspaces reports whether a workspace exists, or may exist because the list cannot be read.
+func (s *server) hasWorkspaces(ctx context.Context) (found bool, err error) {
+	if s.revoked {
+		return true, nil
+	}
+	err = oneprocess.Retry(ctx, func(ctx context.Context) error {
+		r, err := s.client.ListWorkspaces(ctx, connect.NewRequest(&controlv1.ListWorkspacesRequest{}))
+		found = err == nil && len(r.Msg.GetWorkspaces()) > 0
+		return err
+	})
+	return found, err
+}
+
+// finishStartup waits until users can connect, and prepares the setup link. A role that stays
+// unready does not end the process, because the operator needs the control plane to repair it.
+func (s *server) finishStartup(ctx context.Context) error {
+	wait, cancel := context.WithTimeout(ctx, startTimeout/2)
+	defer cancel()
+	err := oneprocess.Retry(wait, func(context.Context) error { return s.monitor.Ready() })
+	if err == nil && !s.revoked {
+		err = s.client.WaitForCells(wait, cellID)
+	}
+	if err != nil {
+		s.log.Error("a role is not ready; run parley status", "err", err)
+	}
+	return s.setup.start(ctx)
+}
