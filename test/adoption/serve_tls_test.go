@@ -1,0 +1,228 @@
+//go:build e2e
+
+package adoption_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"parley/internal/pki"
+	"parley/test/workload"
+)
+
+// issueServerCert writes a certificate for hosts to dir under certbot's file names.
+func issueServerCert(t *testing.T, ca *pki.Authority, dir string, hosts ...string) {
+	t.Helper()
+	b, err := ca.Issue(pki.Identity{Role: pki.RoleEdge, Name: "test"}, hosts)
+	if err == nil {
+		err = b.Write(dir)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for from, to := range map[string]string{"cert.pem": "fullchain.pem", "key.pem": "privkey.pem"} {
+		if err := os.Rename(filepath.Join(dir, from), filepath.Join(dir, to)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func newAuthority(t *testing.T) *pki.Authority {
+	t.Helper()
+	ca, err := pki.OpenAuthority(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ca
+}
+
+// browserTrusting returns a client that opens a connection per request and follows no redirects.
+func browserTrusting(roots *x509.CertPool) *http.Client {
+	return &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// servedCert returns the verified certificate of the server at addr, or nil.
+func servedCert(addr string, c *tls.Config) *x509.Certificate {
+	conn, err := tls.Dial("tcp", addr, c)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = conn.Close() }()
+	return conn.ConnectionState().PeerCertificates[0]
+}
+
+// awaitNextCert waits until the server at addr presents a valid certificate other than old.
+func awaitNextCert(t *testing.T, addr string, c *tls.Config, old *x509.Certificate) (next *x509.Certificate) {
+	t.Helper()
+	workload.Until(t, addr+" has a new certificate", func() bool { next = servedCert(addr, c); return next != nil && !next.Equal(old) })
+	return next
+}
+
+func TestServe_CertificateFilesAndRedirect(t *testing.T) {
+	t.Parallel()
+	s, ca, dir, addr, plain := newInstallation(t), newAuthority(t), t.TempDir(), freeAddr(t), freeAddr(t)
+	s.url = "https://" + addr
+	issueServerCert(t, ca, dir, "other.example.com")
+	expectFailure(t, s.launch("--public-cert-dir", dir), 2, "does not match url")
+
+	issueServerCert(t, ca, dir, "127.0.0.1")
+	s.start("--public-cert-dir", dir, "--http-listen", plain)
+	web := browserTrusting(ca.CAPool())
+	if status, header, _ := fetch(t, web, "http://"+plain+"//w/acme?a=b"); status != 308 || header.Get("Location") != s.url+"//w/acme?a=b" {
+		t.Errorf("redirect: got %d to %q", status, header.Get("Location"))
+	}
+	if r := s.callSetup(web, "", s.setupLink, "Acme"); r.status != 200 {
+		t.Fatalf("setup: %+v", r)
+	}
+	s.parley("user", "list", "--workspace", "acme") // the command does not trust the public certificate
+
+	trust := &tls.Config{RootCAs: ca.CAPool()}
+	old := awaitNextCert(t, addr, trust, nil)
+	issueServerCert(t, ca, dir, "127.0.0.1")
+	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	awaitNextCert(t, addr, trust, old)
+	s.stop()
+}
+
+func TestServe_BehindAProxy(t *testing.T) {
+	t.Parallel()
+	s, listen := newInstallation(t), freeAddr(t)
+	proxy := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: listen}))
+	defer proxy.Close()
+	s.url = proxy.URL
+	s.start("--plain-http", "--listen", listen)
+	if r := s.callSetup(proxy.Client(), "", s.setupLink, "Acme"); !strings.HasPrefix(r.InvitationURL, proxy.URL+"/#invite=") {
+		t.Fatalf("setup: %+v", r)
+	}
+	proxy.Close() // operator commands do not need it
+	s.parley("user", "create", "ann", "--workspace", "acme")
+	if link := s.parley("user", "link", "ann", "--workspace", "acme"); !strings.HasPrefix(link, s.url+"/#in=") {
+		t.Errorf("got the link %q, want one at %s", link, s.url)
+	}
+}
+
+// pebble is a running ACME server.
+type pebble struct {
+	*process
+	flags []string // for parley serve
+	roots *x509.CertPool
+}
+
+// startPebble starts an ACME server that validates challenges at the given loopback ports.
+func startPebble(t *testing.T, httpPort, tlsPort int, lifetime time.Duration) *pebble {
+	t.Helper()
+	dir, ca, api, management := t.TempDir(), newAuthority(t), freeAddr(t), freeAddr(t)
+	issueServerCert(t, ca, dir, "127.0.0.1")
+	config, _ := json.Marshal(map[string]any{"pebble": map[string]any{ // plain values always encode
+		"listenAddress": api, "managementListenAddress": management, "httpPort": httpPort, "tlsPort": tlsPort, "keyAlgorithm": "ecdsa",
+		"certificate": filepath.Join(dir, "fullchain.pem"), "privateKey": filepath.Join(dir, "privkey.pem"),
+		"profiles": map[string]any{"default": map[string]any{"validityPeriod": lifetime.Seconds()}},
+	}})
+	if err := os.WriteFile(filepath.Join(dir, "pebble.json"), config, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(enginePath(t, "pebble"), "-config", filepath.Join(dir, "pebble.json"))
+	cmd.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
+	p := &pebble{
+		process: startProcess(t, cmd), roots: x509.NewCertPool(),
+		flags: []string{"--acme-ca", "https://" + api + "/dir", "--acme-ca-file", filepath.Join(dir, "ca.pem")},
+	}
+	for _, addr := range []string{api, management} {
+		awaitNextCert(t, addr, &tls.Config{RootCAs: ca.CAPool()}, nil)
+	}
+	_, _, root := fetch(t, browserTrusting(ca.CAPool()), "https://"+management+"/roots/0")
+	p.roots.AppendCertsFromPEM([]byte(root))
+	return p
+}
+
+// The CA can reach only the HTTP port, so it validates an HTTP-01 challenge.
+func TestServe_ACMEFailedChallenge(t *testing.T) {
+	t.Parallel()
+	s, httpPort := newInstallation(t), freePort(t)
+	s.url = fmt.Sprintf("https://localhost:%d", freePort(t))
+	ca := startPebble(t, httpPort, freePort(t), 90*24*time.Hour)
+	expectFailure(t, s.launch(ca.flags...), 2, "the CA refused a certificate for localhost", "Failed to connect", "ports 80 and 443")
+
+	s.start(append(ca.flags, "--http-listen", fmt.Sprintf("127.0.0.1:%d", httpPort))...)
+	if status, _, body := fetch(t, browserTrusting(ca.roots), s.url+"/readyz"); status != 200 {
+		t.Errorf("readyz: %d %s", status, body)
+	}
+
+	s.stop()
+	ca.kill()
+	s.start(ca.flags...) // with the stored certificate
+	if status, _, body := fetch(t, browserTrusting(ca.roots), s.url+"/readyz"); status != 200 {
+		t.Errorf("readyz while the CA is down: %d %s", status, body)
+	}
+}
+
+// There is no HTTP listener, so the CA validates TLS-ALPN-01 challenges.
+func TestServe_ACMERenewal(t *testing.T) {
+	t.Parallel()
+	s, port := newInstallation(t), freePort(t)
+	addr := fmt.Sprintf("localhost:%d", port)
+	s.url = "https://" + addr
+	ca := startPebble(t, freePort(t), port, 20*time.Second)
+	s.start(append(ca.flags, "--acme-check-interval", "4s")...) // certmagic renews at the latest five intervals before expiry
+	trust := &tls.Config{RootCAs: ca.roots}
+	awaitNextCert(t, addr, trust, awaitNextCert(t, addr, trust, nil))
+
+	ca.kill()
+	s.awaitOutput("failed to renew the public certificate")
+	s.stop()
+}
+
+func TestServe_RenewsInternalCertificates(t *testing.T) {
+	t.Parallel()
+	const lifetime = "--internal-cert-lifetime=6s"
+	s := startServe(t, lifetime)
+	var addrs map[string]any
+	s.editJSON("serve.json", func(o map[string]any) { addrs = o["addresses"].(map[string]any) })
+	ca, err := pki.OpenAuthority(filepath.Join(s.dir, "ca"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	peer, err := ca.Issue(pki.Identity{Role: pki.RoleEdge, Region: "main", Name: "test"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trust := peer.Client(pki.RoleControl, pki.RoleEtcd)
+	awaitExpiry := func(expiry time.Time) {
+		workload.Until(t, "the certificate expires", func() bool { return time.Now().After(expiry.Add(time.Second)) })
+	}
+	first := awaitNextCert(t, addrs["control"].(string), trust, nil)
+	awaitExpiry(first.NotAfter)
+	awaitNextCert(t, addrs["etcd"].(string), trust, nil)
+	awaitNextCert(t, addrs["control"].(string), trust, first)
+	// The edge sends its first request to the cell now. On a busy machine a renewal can be late.
+	s.parleyUntilOK("workspace", "create", "--slug", "acme", "--region", "main")
+	s.parleyUntilOK("user", "create", "ann", "--workspace", "acme")
+
+	s.stop()
+	b, err := pki.LoadBundle(filepath.Join(s.dir, "certs", "control-1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	expiry, _ := b.Ends()
+	awaitExpiry(expiry)
+	s.start()
+	s.parley("user", "link", "ann", "--workspace", "acme")
+}
