@@ -14,16 +14,19 @@ func FromText(text string, userID func(name string) string) string {
 	if userID != nil || Convert(linked, noNames{}) == text {
 		return linked
 	}
-	// Brackets around a bare URL change how Convert reads some unusual surroundings.
+	// In unusual surroundings, Convert adds or removes the brackets around a URL.
 	return fromText(text, nil, false)
 }
 
 // fromText is FromText. If bracketURLs is true, it encloses bare URLs in brackets, as Slack does.
+// Otherwise it writes each URL in a form that Convert leaves as it is.
 func fromText(text string, userID func(name string) string, bracketURLs bool) string {
 	return markup.Rewrite(text, func(s markup.Span) string {
 		switch {
 		case s.Kind == markup.Name && userID != nil:
 			return linkName(s, userID)
+		case s.Kind == markup.Link && !bracketURLs && s.Raw == "<"+s.ID+">":
+			return "<" + Escape(s.ID) + "|>"
 		case s.Kind != markup.Plain && s.Raw[0] == '<':
 			return "<" + Escape(s.Raw[1:len(s.Raw)-1]) + ">"
 		case s.Kind == markup.Link && bracketURLs && !strings.Contains(s.Raw, "|"):

@@ -79,6 +79,8 @@ func TestText_Properties(t *testing.T) {
 
 func FuzzText(f *testing.F) {
 	f.Add("*a* <@U1|b> &lt;@U1&gt; <https://a.b/?c&amp;d|e> `<#C1>` x:https://a.b @here")
+	f.Add("<https://a.b><<<<<<<!date^1^{date}><")
+	f.Add("<!subteam^S|@ann>`&lt;@`>")
 	f.Fuzz(func(t *testing.T, s string) {
 		if utf8.ValidString(s) {
 			checkText(t, s)

@@ -33,7 +33,7 @@ func sample(tb testing.TB, name string) string {
 
 func TestCompose_KeepsAllText(t *testing.T) {
 	for name, parts := range map[string][]string{
-		"alertmanager": {"receiver=parley&silenced=false|[FIRING:2] HighLatency", "p99 latency > 250 ms", "Severity: critical", "|Silence :no_bell:>"},
+		"alertmanager": {"receiver=parley|[FIRING:1] HighLatency", "p99 latency > 250 ms", "Cell: eu-1", "|Silence :no_bell:>"},
 		"grafana":      {"<!here>\n", "grafana_folder = Storage", "abc.png", "Grafana v12.1.0"},
 		"blocks": {
 			"Deployment 812 finished", "_production_ & 1 < 2", "1.4.2", "<https://ci.example.com/812|Logs>", "1. Faster search", "```make deploy```",

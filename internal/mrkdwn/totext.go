@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"parley/internal/wire/markup"
 )
@@ -25,6 +26,7 @@ const (
 // reference is a mention or link, which Slack encloses in < and >.
 type reference struct {
 	id, label string // id is a URL or includes its prefix: @U1, #C1, !here
+	bracketed bool   // the label is present but empty, so a URL keeps its brackets
 }
 
 var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
@@ -41,10 +43,18 @@ func Convert(text string, n Names) string {
 		return marked
 	}
 	var out strings.Builder
+	codeEnd := -1 // offset in out after the latest inline code
 	for s := range markup.Spans(marked) {
 		switch {
 		case s.Kind == markup.Code:
+			inline := !strings.HasPrefix(s.Raw, codeFence)
+			if last, _ := utf8.DecodeLastRuneInString(out.String()); inline && blocksCode(last) {
+				out.WriteString(joiner)
+			}
 			expandReferences(&out, s.Raw, refs, func(r reference, _ string) string { return r.displayText(n) })
+			if inline {
+				codeEnd = out.Len()
+			}
 			continue
 		case s.Raw[0] == '<' && s.Kind != markup.Plain: // literal text that looks like a reference
 			out.WriteString("<" + joiner)
@@ -54,10 +64,20 @@ func Convert(text string, n Names) string {
 				s.Raw = s.Raw[1:]
 			}
 		}
-		expandReferences(&out, s.Raw, refs, func(r reference, next string) string { return r.toMarkup(out.String(), next, n) })
+		expandReferences(&out, s.Raw, refs, func(r reference, next string) string {
+			words := r.toMarkup(out.String(), next, n)
+			if first, _ := utf8.DecodeRuneInString(words); out.Len() == codeEnd && blocksCode(first) {
+				return joiner + words
+			}
+			return words
+		})
 	}
 	return out.String()
 }
+
+// blocksCode reports whether backticks next to r are only punctuation. The text that replaces a
+// reference must not have that effect on the code beside it.
+func blocksCode(r rune) bool { return len(markup.Parse(string(r)+"`a`")) == 1 }
 
 // PlainText converts mrkdwn to plain text, replacing references with their display text.
 func PlainText(text string, n Names) string {
@@ -82,9 +102,9 @@ func extractReferences(text string) (string, []reference) {
 			text = rest
 			continue
 		}
-		id, label, _ := strings.Cut(rest[:end], "|")
+		id, label, hasLabel := strings.Cut(rest[:end], "|")
 		out.WriteString(placeholderStart + strconv.Itoa(len(refs)) + placeholderEnd)
-		refs = append(refs, reference{unescaper.Replace(id), unescaper.Replace(label)})
+		refs = append(refs, reference{unescaper.Replace(id), unescaper.Replace(label), hasLabel && label == ""})
 		text = rest[end+1:]
 	}
 }
@@ -140,7 +160,7 @@ func (r reference) toMarkup(before, next string, n Names) string {
 			return s
 		}
 		return label + " " + address
-	case autolinks(before, address, next):
+	case !r.bracketed && autolinks(before, address, next):
 		return address
 	case parsesAsLink("<" + address + ">"):
 		return "<" + address + ">"

@@ -124,6 +124,6 @@ export function link(address: string, label: string): Inline[] {
 /** Reports whether a label looks like a URL on another host than the link's. */
 function hidesAddress(label: string, href: string): boolean {
   const host = (s: string) => s.toLowerCase().replace(/^(?:https?:\/\/|mailto:)?(?:www\.)?([^/?#\s]*).*$/s, '$1')
-  const shown = /https?:\/\/\S+|\bwww\.\S+|^[^\s.]+\.\S*\p{L}\S*$/iu.exec(label.trim())?.[0]
+  const shown = /https?:\/\/\S+|\bwww\.\S+|^(?=\S*\p{L})[^\s.]+\.\S+$/iu.exec(label.trim())?.[0]
   return !!shown && host(shown) !== host(href)
 }
