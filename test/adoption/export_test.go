@@ -4,6 +4,7 @@ package adoption_test
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -47,7 +48,7 @@ func dumpWorkspace(t *testing.T, c *client.Client, withDMs bool) []string {
 		orFail(t)(nil, err)
 		for _, u := range page.Users {
 			d.names[string(u.ID)] = u.Name
-			d.add("user %q %q guest=%t bot=%t inactive=%t", u.Name, u.DisplayName, u.Guest, u.Bot, u.Inactive)
+			d.add("user %q %q guest=%t bot=%t inactive=%t", u.Name, cmp.Or(u.DisplayName, u.Name), u.Guest, u.Bot, u.Inactive)
 		}
 		after = page.Next
 	}
