@@ -175,3 +175,11 @@ func (c *Client) SetSignInPolicy(ctx context.Context, policy chat.SignInPolicy, 
 	err = c.do(ctx, call{method: http.MethodPut, path: signInPolicyPath, query: query, body: policy, idempotent: true}, &out)
 	return out, err
 }
+
+// InvitationURL returns the URL of an invitation's token at this client's edge.
+func (c *Client) InvitationURL(token string) string {
+	return c.base.String() + chat.InvitationFragment + token
+}
+
+// ResetURL returns the URL of a password reset token at this client's edge.
+func (c *Client) ResetURL(token string) string { return c.base.String() + chat.ResetFragment + token }

@@ -1,5 +1,216 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
 
-func inviteCommands() []*cobra.Command { return nil }
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+func inviteCommands() []*cobra.Command {
+	invite := group("invite", "Invite users to a workspace", inviteCreate(), inviteList(), inviteResend(), inviteRevoke())
+	invite.Example = "  parley invite create --workspace acme --reusable"
+	return []*cobra.Command{invite, signInPolicyCommand()}
+}
+
+func inviteCreate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create [EMAIL...]", Short: "Invite email addresses, or create an invitation link",
+		Long: "Create a single-use invitation for each address, or one link if there is no address. If the cell has a mail\n" +
+			"server, it sends the invitations. The links are printed either way, and cannot be shown again.\n\n" +
+			"An invitation for the address of an imported user claims that user's account, which keeps its role.",
+		Example: `  # Create one link for the whole company
+  parley invite create --workspace acme --reusable
+
+  # Invite two admins by email
+  parley invite create ann@example.com bob@example.com --workspace acme --role admin
+
+  # Invite the addresses in a file as guests of one channel
+  parley invite create --workspace acme --file partners.txt --role guest --channel launch`,
+	}
+	role := cmd.Flags().String("role", string(chat.RoleMember), "role of the invited users: owner, admin, member or guest")
+	channels := cmd.Flags().StringSlice("channel", nil, "comma-separated channels that the users join; required for guests")
+	reusable := cmd.Flags().Bool("reusable", false, "let any number of users join with the link until it expires")
+	ttl := cmd.Flags().Duration("ttl", chat.InvitationLife, "time until the invitation expires, at most 720h")
+	file := cmd.Flags().String("file", "", "text file with more addresses, or - for standard input")
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+		r := chat.InvitationRequest{Role: chat.Role(strings.ToLower(*role)), Reusable: *reusable, TTLSeconds: int64(ttl.Seconds())}
+		switch {
+		case *ttl < time.Second || *ttl > chat.InvitationLifeMax:
+			return usage("--ttl: must be between 1s and %s", chat.InvitationLifeMax)
+		case !r.Role.Valid():
+			return usage("--role: must be owner, admin, member or guest")
+		case r.Role == chat.RoleGuest && len(*channels) == 0:
+			return usage("--channel: is required for a guest")
+		}
+		listed, err := readAddressFile(cmd, *file)
+		if err != nil {
+			return err
+		}
+		// An empty argument, as from an unset shell variable, must not result in a link for anyone.
+		if r.Emails = strings.TrimSpace(strings.Join(args, " ") + "\n" + listed); r.Emails == "" && (len(args) > 0 || *file != "") {
+			return usage("the list of addresses is empty; omit it to create a link")
+		}
+		for _, name := range *channels {
+			ch, err := findChannel(cmd.Context(), c, name)
+			if err != nil {
+				return problem.Wrap(err, problem.KindOf(err), "--channel %s: %s", name, problem.Show(err))
+			}
+			r.ChannelIDs = append(r.ChannelIDs, ch.ID)
+		}
+		created, err := c.CreateInvitations(cmd.Context(), r)
+		if err != nil {
+			return err
+		}
+		return showCreatedInvitations(cmd, c, created)
+	})
+	return cmd
+}
+
+func readAddressFile(cmd *cobra.Command, name string) (string, error) {
+	var b []byte
+	var err error
+	switch name {
+	case "":
+	case "-":
+		b, err = io.ReadAll(cmd.InOrStdin())
+	default:
+		b, err = os.ReadFile(name)
+	}
+	if err != nil {
+		return "", usage("--file: %v", err)
+	}
+	if bytes.IndexByte(b, 0) >= 0 {
+		return "", usage("--file: %s is not UTF-8 text; save it as plain text or CSV", name)
+	}
+	return string(b), nil
+}
+
+func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.CreatedInvitations) error {
+	notes := cmd.ErrOrStderr()
+	for _, s := range created.Skipped {
+		fmt.Fprintf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
+			chat.SkipMember: "already a member", chat.SkipDeactivated: "the account is deactivated; restore it first", chat.SkipNeedsOwner: "only an owner can invite an admin",
+		}[s.Reason], s.Reason))
+	}
+	t := table{head: []string{"ID", "EMAIL", "ROLE", "MAIL", "URL"}}
+	for i := range created.Invitations {
+		v := &created.Invitations[i]
+		v.URL = cmp.Or(v.URL, c.InvitationURL(v.Token))
+		t.add(v.ID, v.Email, string(v.Role), orDash(v.Mail), v.URL)
+		if v.UserID != "" {
+			fmt.Fprintf(notes, "%s claims the existing account %s, which keeps the role %s\n", v.Email, v.UserID, v.Role)
+		}
+	}
+	if j, err := asJSON(cmd); err != nil || j || len(created.Invitations) == 0 {
+		return errors.Join(err, showJSON(cmd, created))
+	}
+	first := created.Invitations[0]
+	if first.Email == "" {
+		fmt.Fprintf(notes, "invitation %s: %s for the role %s, expires at %s\n", first.ID, invitationRecipient(first), first.Role, formatTime(int64(first.ExpiresTS)))
+		fmt.Fprintln(cmd.OutOrStdout(), first.URL) // only the URL goes to standard output, for scripts
+		return nil
+	}
+	if first.Mail == "" {
+		fmt.Fprintln(notes, "no mail server is configured; send each user their link")
+	}
+	return showJSON(cmd, created, t)
+}
+
+func invitationRecipient(v chat.Invitation) string {
+	if v.Reusable {
+		return "reusable link"
+	}
+	return cmp.Or(v.Email, "single-use link")
+}
+
+func inviteList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List the pending invitations of a workspace", Args: exactArgs(), Example: "  parley invite list --workspace acme --all"}
+	all := cmd.Flags().Bool("all", false, "include used, expired and revoked invitations")
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		rows, err := c.Invitations(cmd.Context(), *all)
+		if err != nil {
+			return err
+		}
+		t := table{head: []string{"ID", "FOR", "ROLE", "STATE", "USES", "MAIL", "EXPIRES"}}
+		for _, v := range rows {
+			t.add(v.ID, invitationRecipient(v), string(v.Role), v.State, strconv.Itoa(v.Uses), orDash(v.Mail), formatTime(int64(v.ExpiresTS)))
+		}
+		return showJSON(cmd, chat.InvitationPage{Invitations: rows}, t)
+	})
+	return cmd
+}
+
+func inviteResend() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "resend INVITATION", Short: "Replace an invitation's link and send its email again", Args: exactArgs("INVITATION"),
+		Long:    "Give a pending or expired invitation a new link and expiry. INVITATION is its ID or email address.",
+		Example: "  parley invite resend ann@example.com --workspace acme",
+	}
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+		v, err := findInvitation(cmd, c, args[0])
+		if err == nil {
+			v, err = c.ResendInvitation(cmd.Context(), v.ID)
+		}
+		if err != nil {
+			return err
+		}
+		return showCreatedInvitations(cmd, c, chat.CreatedInvitations{Invitations: []chat.Invitation{v}})
+	})
+	return cmd
+}
+
+func inviteRevoke() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "revoke INVITATION", Short: "Revoke an invitation", Args: exactArgs("INVITATION"),
+		Long:    "Make an invitation's link stop working. INVITATION is its ID or email address. Users who have already\njoined are not affected.",
+		Example: "  parley invite revoke ann@example.com --workspace acme",
+	}
+	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+		v, err := findInvitation(cmd, c, args[0])
+		if err != nil {
+			return err
+		}
+		if *dry {
+			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: invitation %s (%s, %s) would be revoked\n", v.ID, invitationRecipient(v), v.State)
+			return showJSON(cmd, v)
+		}
+		if err := c.RevokeInvitation(cmd.Context(), v.ID); err != nil {
+			return err
+		}
+		v.State = chat.InvitationRevoked
+		fmt.Fprintf(cmd.ErrOrStderr(), "invitation %s (%s) revoked\n", v.ID, invitationRecipient(v))
+		return showJSON(cmd, v)
+	})
+	return cmd
+}
+
+// findInvitation returns the invitation with an ID, or the newest one for an email address.
+func findInvitation(cmd *cobra.Command, c *client.Client, name string) (chat.Invitation, error) {
+	rows, err := c.Invitations(cmd.Context(), true)
+	if err != nil {
+		return chat.Invitation{}, err
+	}
+	for _, v := range rows {
+		if v.ID == name || v.Email != "" && strings.EqualFold(v.Email, name) {
+			return v, nil
+		}
+	}
+	return chat.Invitation{}, problem.New(problem.NotFound, "invitation %q not found; `parley invite list --all` shows the IDs", name)
+}

@@ -8,7 +8,7 @@ import (
 )
 
 func userEmail() *cobra.Command {
-	cmd := &cobra.Command{Use: "email USER", Short: "Show or set the address for a user's email notifications", Args: exactArgs("USER")}
+	cmd := &cobra.Command{Use: "email USER", Short: "Show or set a user's email address, which is used for sign-in and notifications", Args: exactArgs("USER")}
 	set := cmd.Flags().String("set", "", "new address; an empty value removes the address")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {

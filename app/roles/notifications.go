@@ -15,10 +15,10 @@ import (
 // Notifications configures push and email notifications. Every process of a cell that runs gateways
 // or the notifications worker needs the same settings.
 type Notifications struct {
-	PublicURL string        `yaml:"public_url" doc:"URL at which users reach an edge, such as https://chat.example.com; required for the links in email"`
+	PublicURL string        `yaml:"public_url" doc:"URL at which users reach an edge, such as https://chat.example.com; required for the links in email, and used for invitation and password reset links"`
 	MaxAge    time.Duration `yaml:"max_age" doc:"age at which an unsent notification is dropped, 1m to 168h; must exceed both delays"`
 	Push      Push          `yaml:"push" doc:"push notifications; Web Push needs no settings"`
-	Email     Email         `yaml:"email" doc:"email digests; disabled unless smtp.address or folder is set"`
+	Email     Email         `yaml:"email" doc:"email digests, invitations and password resets; disabled unless smtp.address or folder is set"`
 }
 
 // Push configures push notifications.
@@ -47,7 +47,7 @@ type FCM struct {
 	URL             string `yaml:"url" doc:"base URL of the service; empty selects Google's"`
 }
 
-// Email configures email digests.
+// Email configures email digests, and the mail server that also sends invitations and password resets.
 type Email struct {
 	Delay    time.Duration `yaml:"delay" doc:"time from the first unread message to its digest, 0 to 24h; a longer delay batches more messages"`
 	RatePerS int           `yaml:"rate_per_s" doc:"emails per second from each worker process, 1 to 100000"`

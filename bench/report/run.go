@@ -46,8 +46,9 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	idleMoves, connect, presence, autocomplete := workload.IdleMovingSize(), workload.ConnectSize(), workload.PresenceSize(), workload.AutocompleteSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
 	push, broadcast, transfer, upload := workload.PushSize(), workload.BroadcastSize(), workload.TransferSize(), workload.UploadMemorySize()
+	signIns := workload.SignInsSize()
 	if quick {
-		few = 1
+		few, signIns.Users = 1, 50
 		sockets, many, idle, members = 200, 500, workload.Idle{Sockets: 500, Channels: 10}, workload.Bytes{Members: 500}
 		typical = workload.Typical{Channels: 100, Members: 50, Online: 10, Sockets: 200}
 		routes = workload.Routes{Table: 100_000, Published: 10_000, Changes: 50}
@@ -83,6 +84,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"broadcast", 1, broadcast.Run}, // one run has 40,000 pushes
 		{"transfer", few, transfer.Run},
 		{"upload memory", few, upload.Run},
+		{"sign-in", few, signIns.Run},
 		{"link", 0, workload.LinkSize().Run},
 		{"bytes", few, members.Run}, // counted, not timed
 		{"routes", 0, routes.Run},

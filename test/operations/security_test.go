@@ -103,6 +103,8 @@ func TestScopes(t *testing.T) {
 	c.withScope("issue", func(o *scopedOperator) {
 		for _, line := range []string{
 			"user create ann --channel general", "user list", "user link ann", "user email ann --set ann@example.com", "search hello --user ann",
+			"user reset-password ann", "user reset-second-factor ann", "sign-in-policy show", "sign-in-policy set --require-sso=false",
+			"invite create bea@example.com", "invite list", "invite resend bea@example.com", "invite revoke bea@example.com",
 			"channel create plans --member ann", "channel list", "channel delete plans --yes",
 			"retention set 365d --yes", "retention show", "cell search rebuild", "seed --users 2 --channels 1 --members-per-channel 2",
 			"import slack export.zip", "import check export.zip", "import list", "import drop imported --yes",

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/wire/chat"
+)
+
+func signInPolicyCommand() *cobra.Command {
+	cmd := group("sign-in-policy", "Require single sign-on or a second factor in a workspace", signInPolicyShow(), signInPolicySet())
+	cmd.Example = "  parley sign-in-policy show --workspace acme"
+	return cmd
+}
+
+func signInPolicyTable(p chat.SignInPolicy) table {
+	t := table{head: []string{"REQUIRE SSO", "REQUIRE SECOND FACTOR"}}
+	t.add(strconv.FormatBool(p.RequireSSO), strconv.FormatBool(p.RequireSecondFactor))
+	return t
+}
+
+func signInPolicyShow() *cobra.Command {
+	cmd := &cobra.Command{Use: "show", Short: "Show a workspace's sign-in policy", Args: exactArgs(), Example: "  parley sign-in-policy show --workspace acme"}
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		p, err := c.SignInPolicy(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return showJSON(cmd, p, signInPolicyTable(p))
+	})
+	return cmd
+}
+
+func signInPolicySet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set", Short: "Change a workspace's sign-in policy", Args: exactArgs(),
+		Long: "Change the given rules of a workspace's sign-in policy, and end the sessions that do not meet it.",
+		Example: `  # Count the sessions that requiring a second factor would end
+  parley sign-in-policy set --workspace acme --require-second-factor --dry-run
+
+  # Allow passwords again while the identity provider is down
+  parley sign-in-policy set --workspace acme --require-sso=false`,
+	}
+	sso := cmd.Flags().Bool("require-sso", false, "allow only owners to sign in with a password")
+	second := cmd.Flags().Bool("require-second-factor", false, "require a TOTP code with every password")
+	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		setSSO, setSecond := cmd.Flags().Changed("require-sso"), cmd.Flags().Changed("require-second-factor")
+		if !setSSO && !setSecond {
+			return usage("--require-sso or --require-second-factor is required; add =false to lift a rule")
+		}
+		p, err := c.SignInPolicy(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if setSSO {
+			p.RequireSSO = *sso
+		}
+		if setSecond {
+			p.RequireSecondFactor = *second
+		}
+		result, err := c.SetSignInPolicy(cmd.Context(), p, *dry)
+		if err != nil {
+			return err
+		}
+		note := "sign-in policy saved; sessions ended: %d\n"
+		if *dry {
+			note = "dry run: sessions that would end: %d\n"
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), note, result.SessionsEnded)
+		return showJSON(cmd, result, signInPolicyTable(p))
+	})
+	return cmd
+}
