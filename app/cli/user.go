@@ -19,7 +19,7 @@ func userCommand() *cobra.Command {
 	c := group("user", "Manage the users of a workspace", userCreate(), userList(),
 		userStatusCommand("deactivate USER", "Deactivate a user, revoking their tokens and closing their connections", "deactivate", "deactivated"),
 		userStatusCommand("restore USER", "Reactivate a deactivated user", "restore", "reactivated; a new token is required to sign in"),
-		userSignOut(), userLink(), userEmail(), userResetPassword(), userResetSecondFactor())
+		userSignOut(), userLink(), userEmail(), userRole(), userResetPassword(), userResetSecondFactor())
 	c.Long = "Manage the users of a workspace.\n\n" +
 		"These commands require --workspace and an operator token. Alternatively, pass a workspace admin\n" +
 		"token as --token, which also works while the control plane is unavailable. `parley user link` always\n" +

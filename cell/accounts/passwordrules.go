@@ -50,9 +50,6 @@ const (
 func isGuessable(password string, known []string) bool {
 	password = strings.Join(strings.FieldsFunc(password, unicode.IsSpace), "")
 	for _, word := range append(strings.Fields(strings.ToLower(strings.Join(known, " "))), strings.Fields(commonPasswords)...) {
-		if strings.HasPrefix(word, password) {
-			return true
-		}
 		if len(word) >= minPattern {
 			password = strings.ReplaceAll(password, word, "")
 		}

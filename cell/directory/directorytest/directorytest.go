@@ -95,6 +95,8 @@ func Run(t *testing.T, h Harness) {
 		{"C21_LinksAreUsedOnce", linksAreUsedOnce},
 		{"C21_SignInRevocation", signInRevocation},
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
+		{"C19_AccountsAreCopied", accountsAreCopied},
+		{"C21_SignInPolicy", signInPolicy},
 		{"C22_Files", files},
 		{"C19_C22_FilesAreCopied", filesAreCopied},
 		{"C23_LastOwnerRemains", lastOwnerRemains},

@@ -1,0 +1,64 @@
+package accounts
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/internal/problem"
+)
+
+func TestHasher_Format(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	slot := hashSlot{newHasher(HashCost{}, nil, newMetrics(registry))}
+	stored, err := slot.hash(t.Context(), "password")
+	if err != nil || !strings.HasPrefix(stored, "$argon2id$v=19$m=19456,t=2,p=1$") {
+		t.Fatalf("hash = %q, %v", stored, err)
+	}
+	slot.cost = HashCost{MemoryKiB: 8, Passes: 1} // a stored hash keeps its own cost
+	cases := map[string]bool{stored: true, "": false, "$argon2id$": false, strings.Replace(stored, "19456", "4000000000", 1): false, strings.Replace(stored, "t=2", "t=0", 1): false}
+	for hash, want := range cases {
+		if got, err := slot.verify(t.Context(), hash, "password"); got != want || err != nil {
+			t.Errorf("verify(%q) = %t, %v", hash, got, err)
+		}
+	}
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := families[0].GetMetric()[0].GetHistogram().GetSampleCount(); int(n) != 1+len(cases) {
+		t.Errorf("%d hashes were computed; a missing or invalid hash must cost one too (A2)", n)
+	}
+}
+
+func TestHasher_BoundsConcurrencyAndQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHasher(HashCost{}, nil, newMetrics(nil))
+		var running, rejected atomic.Int64
+		var wg sync.WaitGroup
+		release := make(chan struct{})
+		for range cap(h.slots) + hashQueueSize + 10 {
+			wg.Go(func() {
+				err := h.withSlot(t.Context(), func(hashSlot) error { running.Add(1); <-release; return nil })
+				if problem.Is(err, problem.Unavailable) && problem.RetryAfterSeconds(err) >= 1 {
+					rejected.Add(1)
+				}
+			})
+			synctest.Wait()
+		}
+		if running.Load() != int64(cap(h.slots)) || rejected.Load() != 10 {
+			t.Errorf("%d run and %d were rejected at once, want %d and 10", running.Load(), rejected.Load(), cap(h.slots))
+		}
+		<-time.After(hashQueueTimeout)
+		if synctest.Wait(); rejected.Load() != hashQueueSize+10 {
+			t.Errorf("%d were rejected after the timeout", rejected.Load())
+		}
+		close(release)
+		wg.Wait()
+	})
+}
