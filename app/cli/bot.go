@@ -44,7 +44,7 @@ func botCreate() *cobra.Command {
 		for _, name := range *channels {
 			ch, err := findChannel(ctx, c, name)
 			if err != nil {
-				return fmt.Errorf("channel %s: %w", name, err)
+				return withContext(err, "channel "+name)
 			}
 			r.ChannelIDs = append(r.ChannelIDs, ch.ID)
 		}
@@ -57,12 +57,17 @@ func botCreate() *cobra.Command {
 		}
 		for _, name := range *commands {
 			if _, err := c.PutCommand(ctx, name, chat.PutCommandRequest{BotUserID: bot.ID}); err != nil {
-				return fmt.Errorf("the bot was created, but its command %s was not (retry with \"bot command add\"): %w", name, err)
+				return withContext(err, fmt.Sprintf("the bot was created without its command %q (retry with \"bot command add\")", name))
 			}
 		}
 		return nil
 	})
 	return cmd
+}
+
+// withContext prefixes an error's message and keeps its kind, which selects the exit code.
+func withContext(err error, prefix string) error {
+	return problem.New(problem.KindOf(err), "%s: %s", prefix, problem.Show(err))
 }
 
 func showTokens(cmd *cobra.Command, c *client.Client, bot chat.BotTokens) error {

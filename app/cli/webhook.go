@@ -27,7 +27,7 @@ func webhookCreate() *cobra.Command {
 	run := withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		ch, err := findChannel(cmd.Context(), c, *channel)
 		if err != nil {
-			return fmt.Errorf("channel %s: %w", *channel, err)
+			return withContext(err, "channel "+*channel)
 		}
 		r.ChannelID = ch.ID
 		hook, err := c.CreateWebhook(cmd.Context(), r)

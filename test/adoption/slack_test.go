@@ -161,7 +161,7 @@ func TestBotCommands(t *testing.T) {
 	run("xapp-", "bot", "create", "ops", "--scope", "chat:write,commands", "--channel", "#general", "--command", "/page")
 	run("rotate its tokens", "bot", "create", "ops")
 	run("is not supported; use", "bot", "create", "other", "--scope", "admin")
-	run("channel nowhere", "webhook", "create", "--channel", "nowhere")
+	run("channel nowhere: no such channel", "webhook", "create", "--channel", "nowhere")
 	run("chat:write,users:read", "bot", "scopes", "ops", "--add", "users:read", "--remove", "commands")
 	run("[service]", "bot", "command", "add", "deploy", "ship", "--usage", "[service]")
 	run("/page", "bot", "command", "list")
