@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -97,7 +98,7 @@ func TestBot_PostsDuringAMoveAppearOnce(t *testing.T) {
 			defer pace.Stop()
 			for last := false; !last && t.Context().Err() == nil; <-pace.C {
 				last = moved.Load()
-				post(fmt.Sprint(sent.Add(1)))
+				post(strconv.FormatInt(sent.Add(1), 10))
 			}
 			return nil
 		})

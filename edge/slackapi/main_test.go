@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -228,7 +229,7 @@ func (b *testBot) call(method string, args ...string) reply {
 func (b *testBot) wantResult(want, method string, args ...string) reply {
 	b.w.t.Helper()
 	r := b.call(method, args...)
-	if r.status != http.StatusOK || r.field("error") != want || r.field("ok") != fmt.Sprint(want == "") {
+	if r.status != http.StatusOK || r.field("error") != want || r.field("ok") != strconv.FormatBool(want == "") {
 		b.w.t.Errorf("%s %.80q: %d %.300s; want error %q", method, args, r.status, r.body, want)
 	}
 	return r
