@@ -1,9 +1,126 @@
 package api
 
 import (
+	"context"
 	"net/http"
+	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
 )
 
-func (a *API) registerSSO(huma.API, *http.ServeMux) {}
+type ssoSettingsIn struct {
+	DryRun bool `query:"dry_run" doc:"check the settings with the provider without saving them"`
+	Body   chat.SSOSettingsRequest
+}
+
+type ssoIdentityIn struct {
+	User topology.UserID `path:"user_id"`
+}
+
+type terminalApprovalIn struct {
+	Body chat.TerminalApproval
+}
+
+func (a *API) registerSSO(doc huma.API, root *http.ServeMux) {
+	if a.sso == nil {
+		return
+	}
+	const settings = "/api/v1/admin/sso"
+	route(a, doc, http.MethodGet, settings, "get-sso", "Get the single sign-on settings", http.StatusOK, 0, a.getSSO)
+	route(a, doc, http.MethodPut, settings, "put-sso", "Check and save the single sign-on settings", http.StatusOK, chat.BodyBytesMax, a.putSSO)
+	route(a, doc, http.MethodDelete, settings, "delete-sso", "Turn single sign-on off", http.StatusNoContent, 0, a.deleteSSO)
+	route(a, doc, http.MethodDelete, settings+"/identities/{user_id}", "unlink-sso", "Unlink a user from their account at the identity provider", http.StatusNoContent, 0, a.unlinkSSO)
+	authRoute(a, doc, root, http.MethodPost, "/sso/start", "start-sso", "Begin a sign-in at the workspace's identity provider", http.StatusOK, a.startSSO)
+	root.HandleFunc("POST "+cellapi.PathSSOExchange, workspaceHandler(a, a.sso.Exchange))
+	root.HandleFunc("POST "+cellapi.PathSSOSignIn, workspaceHandler(a, a.sso.SignIn))
+	documentSSOFinish(doc)
+
+	route(a, doc, http.MethodPut, "/api/v1/terminal_login", "approve-terminal", "Let the terminal that shows a code sign in as the caller", http.StatusNoContent, chat.BodyBytesMax, a.approveTerminal)
+	authRoute(a, doc, root, http.MethodPost, "/terminal", "poll-terminal", "Get a sign-in link if a user has confirmed the terminal's code", http.StatusOK, a.pollTerminal)
+}
+
+// documentSSOFinish documents the operation that the edge composes from two internal ones.
+func documentSSOFinish(doc huma.API) {
+	spec := doc.OpenAPI()
+	content := func(v any) map[string]*huma.MediaType {
+		return map[string]*huma.MediaType{"application/json": {Schema: spec.Components.Schemas.Schema(reflect.TypeOf(v), true, "")}}
+	}
+	spec.AddOperation(&huma.Operation{
+		OperationID: "finish-sso", Method: http.MethodPost, Path: chat.AuthPrefix + "/{workspace}/sso/finish",
+		Summary: "Exchange the identity provider's response for a sign-in link", Security: []map[string][]string{},
+		Parameters:  []*huma.Param{{Name: "workspace", In: "path", Required: true, Schema: &huma.Schema{Type: huma.TypeString}}},
+		RequestBody: &huma.RequestBody{Required: true, Content: content(chat.SSOFinishRequest{})},
+		Responses:   map[string]*huma.Response{"200": {Description: "A sign-in link", Content: content(chat.LinkResponse{})}},
+	})
+}
+
+func (a *API) getSSO(ctx context.Context, _ *struct{}) (*body[chat.SSOSettings], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out, err := a.sso.Settings(ctx, c.Place)
+	return respond(out), err
+}
+
+func (a *API) putSSO(ctx context.Context, in *ssoSettingsIn) (*body[chat.SSOSettings], error) {
+	c, err := requireOwner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out, err := a.sso.Configure(ctx, c.Place, in.Body, in.DryRun)
+	return respond(out), err
+}
+
+func (a *API) deleteSSO(ctx context.Context, _ *struct{}) (*struct{}, error) {
+	c, err := requireOwner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return nil, a.sso.Remove(ctx, c.Place)
+}
+
+func (a *API) unlinkSSO(ctx context.Context, in *ssoIdentityIn) (*struct{}, error) {
+	c, err := requireOwner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return nil, a.sso.Unlink(ctx, c.Place, in.User)
+}
+
+func (a *API) startSSO(ctx context.Context, in *authIn[chat.SSOStartRequest]) (*body[chat.SSOStart], error) {
+	out, err := a.sso.Start(ctx, callerOf(ctx).Place, in.Body)
+	return respond(out), err
+}
+
+func (a *API) approveTerminal(ctx context.Context, in *terminalApprovalIn) (*struct{}, error) {
+	c, err := requireUser(ctx)
+	if err != nil {
+		return nil, err
+	}
+	code, err := in.Body.Parse()
+	if err != nil {
+		return nil, err
+	}
+	link := directory.Link{Person: c.User, Until: a.now().Add(chat.TerminalLife).UnixMicro(), From: c.Session}
+	return nil, a.roleStore().ApproveTerminal(ctx, c.Place, code, link)
+}
+
+func (a *API) pollTerminal(ctx context.Context, in *authIn[chat.TerminalRequest]) (*body[chat.TerminalResponse], error) {
+	secret, p := in.Body.Secret, callerOf(ctx).Place
+	link := cellapi.Link(p.Workspace, secret)
+	if _, parsed, ok := cellapi.ReadLink(link); !ok || parsed != secret || len(secret) < chat.TerminalSecretMin {
+		return nil, problem.Field("secret", "must be at least %d random letters and digits", chat.TerminalSecretMin)
+	}
+	claimed, err := a.roleStore().ClaimTerminal(ctx, p, chat.TerminalCode(secret), secret, a.now())
+	if err != nil || !claimed {
+		return respond(chat.TerminalResponse{}), err
+	}
+	return respond(chat.TerminalResponse{Link: link}), nil
+}

@@ -82,6 +82,13 @@ func (d *Directory) DeleteSSOProvider(ctx context.Context, p topology.Place) err
 		if found, err := ssoConfigured(ctx, tx, p); err != nil || !found {
 			return err
 		}
+		required, err := ssoRequired(ctx, tx, p)
+		if err != nil {
+			return err
+		}
+		if required {
+			return problem.New(problem.Conflict, "cannot turn single sign-on off while the workspace requires it; change the sign-in policy first")
+		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM sso_providers WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation); err != nil {
 			return err
 		}
