@@ -21,11 +21,12 @@ func channelCommand() *cobra.Command {
 }
 
 func addWorkspaceFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("workspace", "", "workspace slug or ID (required unless --token is a workspace admin token)")
+	return cmd.Flags().String("workspace", "", "workspace slug or ID (required unless you are signed in or --token is a workspace admin token)")
 }
 
 // withAdminClient wraps do as a RunE function that has admin access to a workspace. It uses --token
-// directly if that is a workspace token, and otherwise issues a service token for --workspace.
+// directly if that is a workspace token, or else the session of `parley login`, and otherwise issues
+// a service token for --workspace.
 func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	byOperator := withControl(func(cmd *cobra.Command, control controlv1connect.ControlServiceClient, args []string) error {
 		if *workspace == "" {
@@ -44,7 +45,13 @@ func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Cl
 	})
 	return func(cmd *cobra.Command, args []string) error {
 		s, err := loadSession(cmd)
-		if err != nil || !isWorkspaceToken(s.token) {
+		if err != nil {
+			return err
+		}
+		if err := s.useAdminLogin(cmd, *workspace); err != nil {
+			return err
+		}
+		if !isWorkspaceToken(s.token) {
 			return byOperator(cmd, args)
 		}
 		edges, err := s.edgeClients(s.token, "")
@@ -52,7 +59,7 @@ func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Cl
 			return err
 		}
 		defer edges[0].Close()
-		return do(cmd, edges[0], args)
+		return s.explainEndedLogin(s.token, do(cmd, edges[0], args))
 	}
 }
 

@@ -45,9 +45,9 @@ func chatCommand() *cobra.Command {
 		cfg.DownloadDir, cfg.Unattended = *downloads, !isTerminal(cmd.InOrStdin())
 		cfg.NoTransfers = cfg.Unattended && !*allowFiles
 		if *plain || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) {
-			return chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
+			return s.explainEndedLogin(token, chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout()))
 		}
-		return chatui.Screen(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
+		return s.explainEndedLogin(token, chatui.Screen(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout()))
 	}
 	return cmd
 }
@@ -97,7 +97,7 @@ func devToken(info devcluster.Info, workspace, user string) (string, error) {
 		return "", usage("--user: dev.json entry for workspace %s has no user %q; available users: %s", ws.Slug, user, strings.Join(names, ", "))
 	}
 	if len(info.Workspaces) == 0 {
-		return "", usage("no user credentials: set --user-token or start `parley dev`")
+		return "", usage("no user credentials: run `parley login URL`, set --user-token or start `parley dev`")
 	}
 	return "", usage("--workspace: no workspace %q in dev.json", workspace)
 }

@@ -65,7 +65,7 @@ func searchCommand() *cobra.Command {
 		q.TimeZone = cmp.Or(q.TimeZone, localzone.Name())
 		page, err := edges[0].Search(cmd.Context(), q)
 		if err != nil {
-			return err
+			return s.explainEndedLogin(token, err)
 		}
 		return printSearchResults(cmd, edges[0], page)
 	}

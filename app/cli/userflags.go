@@ -13,23 +13,23 @@ import (
 // names that dev.json or the control plane resolves.
 type userFlags struct{ token, workspace, user *string }
 
-const userAuthHelp = "Authenticate with --user-token, or select a user from dev.json with --workspace and --user. An\n" +
-	"operator token with the issue scope can act as any user; the audit log records this."
+const userAuthHelp = "Sign in with `parley login`, pass --user-token, or select a user from dev.json with --workspace and\n" +
+	"--user. An operator token with the issue scope can act as any user; the audit log records this."
 
 func addUserFlags(cmd *cobra.Command, workspaceShort, userShort string) userFlags {
 	f := cmd.Flags()
 	return userFlags{
 		token:     f.String("user-token", "", "user token, or @FILE to read it from a file ($PARLEY_USER_TOKEN)"),
-		workspace: f.StringP("workspace", workspaceShort, "", "workspace slug or ID (default: the first workspace in dev.json)"),
-		user:      f.StringP("user", userShort, "", "user name or ID (default: the first user in dev.json)"),
+		workspace: f.StringP("workspace", workspaceShort, "", "workspace slug or ID (default: your latest login, or the first in dev.json)"),
+		user:      f.StringP("user", userShort, "", "user name or ID (default: the signed-in user, or the first in dev.json)"),
 	}
 }
 
 // chatTTL is the lifetime of the token issued when an operator acts as a user.
 const chatTTL = 24 * time.Hour
 
-// resolveToken returns the user's token from the flag, the environment or dev.json, or else has the
-// control plane issue one.
+// resolveToken returns the user's token from the flag, the environment, `parley login` or dev.json,
+// or else has the control plane issue one.
 func (p userFlags) resolveToken(cmd *cobra.Command, s *session) (string, error) {
 	given := *p.token
 	if given == "" {
@@ -38,6 +38,14 @@ func (p userFlags) resolveToken(cmd *cobra.Command, s *session) (string, error) 
 	token, err := readSecret(cmd, "user-token", given)
 	if err != nil || token != "" {
 		return token, err
+	}
+	found, err := s.findLogin(*p.workspace, *p.user)
+	if err != nil {
+		return "", err
+	}
+	if found != nil {
+		s.connectTo(found)
+		return found.Key, nil
 	}
 	token, lookupErr := devToken(s.info, *p.workspace, *p.user)
 	if lookupErr == nil || *p.workspace == "" || *p.user == "" || len(s.info.Control) == 0 || s.token == "" {

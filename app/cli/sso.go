@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/wire/chat"
+)
+
+func ssoCommand() *cobra.Command {
+	c := group("sso", "Manage a workspace's single sign-on with OpenID Connect", ssoShow(), ssoSet(), ssoRemove(), ssoUnlink())
+	c.Long = "Manage a workspace's single sign-on with OpenID Connect.\n\n" +
+		"Changes need a workspace owner who has run `parley login`, or an operator token."
+	return c
+}
+
+// ssoResult is the JSON output of `parley sso show` and `parley sso set`.
+type ssoResult struct {
+	chat.SSOSettings
+
+	RedirectURI string `json:"redirect_uri"`
+}
+
+func showSSO(cmd *cobra.Command, c *client.Client, s chat.SSOSettings) error {
+	t := table{}
+	t.add("redirect URI", c.SSORedirectURI(s))
+	t.add("issuer", orDash(s.Issuer))
+	if s.Configured {
+		secret := "none"
+		if s.HasSecret {
+			secret = "stored"
+		}
+		t.add("client ID", s.ClientID)
+		t.add("client secret", secret)
+		t.add("label", orDash(s.Label))
+		t.add("join domains", orDash(strings.Join(s.JoinDomains, ", ")))
+	}
+	return showJSON(cmd, ssoResult{s, c.SSORedirectURI(s)}, t)
+}
+
+func ssoShow() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "show", Short: "Show the settings and the redirect URI to register with the provider", Args: exactArgs(),
+		Example: "  parley sso show --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		s, err := c.SSO(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return showSSO(cmd, c, s)
+	})
+	return cmd
+}
+
+func ssoSet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set", Short: "Check the settings with the provider and save them", Args: exactArgs(),
+		Long: "Check the settings with the identity provider and save them. A setting without a flag keeps its\n" +
+			"value. The client secret is kept only if the issuer and the client ID stay the same.",
+		Example: `  # Let everyone with a verified example.com address sign in with Google
+  parley sso set --workspace acme --issuer https://accounts.google.com \
+    --client-id 1234.apps.googleusercontent.com --client-secret @secret.txt --label Google --join-domain example.com
+
+  # Admit only invited users
+  parley sso set --workspace acme --join-domain ""`,
+	}
+	f := cmd.Flags()
+	issuer := f.String("issuer", "", "issuer URL of the OpenID Connect provider")
+	id := f.String("client-id", "", "client ID that the provider assigned")
+	secret := f.String("client-secret", "", "client secret, @FILE to read it from a file, or - for standard input")
+	label := f.String("label", "", "name of the provider on the sign-in button")
+	domains := f.StringSlice("join-domain", nil, "comma-separated email domains whose users join without an invitation")
+	dry := f.Bool("dry-run", false, "check the settings with the provider without saving them")
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		old, err := c.SSO(cmd.Context())
+		if err != nil {
+			return err
+		}
+		in := chat.SSOSettingsRequest{
+			Issuer: flagOr(cmd, "issuer", *issuer, old.Issuer), ClientID: flagOr(cmd, "client-id", *id, old.ClientID),
+			Label: flagOr(cmd, "label", *label, old.Label), JoinDomains: flagOr(cmd, "join-domain", *domains, old.JoinDomains),
+		}
+		if in.Issuer == "" || in.ClientID == "" {
+			return usage("--issuer and --client-id are required; to get a client ID, register %s with your provider", c.SSORedirectURI(old))
+		}
+		if in.ClientSecret, err = readSecret(cmd, "client-secret", *secret); err != nil {
+			return err
+		}
+		saved, err := c.SetSSO(cmd.Context(), in, *dry)
+		if err != nil {
+			return err
+		}
+		if *dry {
+			fmt.Fprintln(cmd.ErrOrStderr(), "dry run: the provider accepts these settings")
+		} else {
+			fmt.Fprintln(cmd.ErrOrStderr(), "single sign-on is on; check that the redirect URI is registered with the provider")
+		}
+		return showSSO(cmd, c, saved)
+	})
+	return cmd
+}
+
+// flagOr returns value if the flag was given, and otherwise old.
+func flagOr[T any](cmd *cobra.Command, flag string, value, old T) T {
+	if cmd.Flags().Changed(flag) {
+		return value
+	}
+	return old
+}
+
+func ssoRemove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove", Short: "Turn single sign-on off", Args: exactArgs(),
+		Long:    "Turn single sign-on off. Existing sessions continue. Users without a password need a password reset.",
+		Example: "  parley sso remove --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		if err := c.RemoveSSO(cmd.Context()); err != nil {
+			return err
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "single sign-on is off")
+		return showJSON(cmd, map[string]bool{"configured": false})
+	})
+	return cmd
+}
+
+func ssoUnlink() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "unlink USER", Short: "Unlink a user from their account at the provider", Args: exactArgs("USER"),
+		Long: "Unlink a user from their account at the identity provider, for example after that account was\n" +
+			"recreated. The next account that signs in with the user's verified email address is linked instead.",
+		Example: "  parley sso unlink ada --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
+		u, err := findUser(cmd.Context(), c, args[0])
+		if err == nil {
+			err = c.UnlinkSSO(cmd.Context(), u.ID)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "user %s is not linked to an account at the provider\n", u.Name)
+		return showJSON(cmd, u)
+	})
+	return cmd
+}

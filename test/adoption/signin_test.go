@@ -1,0 +1,145 @@
+//go:build e2e
+
+package adoption_test
+
+import (
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pquerna/otp/totp"
+
+	"parley/cell/sso/ssotest"
+	"parley/client"
+	"parley/internal/wire/chat"
+	"parley/test/workload"
+)
+
+// terminal runs commands as a user who has no operator credentials.
+type terminal struct {
+	t   *testing.T
+	dir string
+}
+
+func (u terminal) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(binary(u.t), args...)
+	cmd.Dir, cmd.Env = u.dir, []string{"PARLEY_CONFIG_DIR=" + u.dir}
+	return cmd
+}
+
+// expect runs a command with input, and checks its exit code and that its output contains text.
+func (u terminal) expect(input string, code int, text string, args ...string) {
+	u.t.Helper()
+	cmd := u.command(args...)
+	cmd.Stdin = strings.NewReader(input)
+	p := startProcess(u.t, cmd)
+	if got := p.wait(); got != code || !strings.Contains(p.output(), text) {
+		u.t.Fatalf("parley %v: exit %d, want %d and %q\n%s", args, got, code, text, p.output())
+	}
+}
+
+func noErr[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// signInWithSSO signs a user in through a mock provider and returns a client for the new session.
+func signInWithSSO(t *testing.T, url, workspace string, provider *ssotest.Provider, user ssotest.Claims) (*client.Client, error) {
+	t.Helper()
+	anonymous := noErr(client.New(client.Config{URL: url, Timeout: workload.Timeout}))
+	defer anonymous.Close()
+	start, err := anonymous.StartSSO(t.Context(), workspace)
+	if err != nil {
+		return nil, err
+	}
+	link, err := anonymous.FinishSSO(t.Context(), workspace, chat.SSOFinishRequest{Flow: start.Flow, Callback: provider.Authorize(start.URL, user, nil)})
+	if err != nil {
+		return nil, err
+	}
+	_, token, err := anonymous.CreateSession(t.Context(), link.Link, "browser")
+	if err != nil {
+		return nil, err
+	}
+	c := noErr(client.New(client.Config{URL: url, Token: token}))
+	t.Cleanup(c.Close)
+	return c, nil
+}
+
+func TestLogin_ReplacesTokens(t *testing.T) {
+	const password = "plum kettle orbit lantern"
+	s, ctx := startServe(t), t.Context()
+	_, users := s.createWorkspace("acme", "ann")
+	if err := users[0].ChangePassword(ctx, "", password); err != nil {
+		t.Fatal(err)
+	}
+	enrollment := noErr(users[0].BeginTOTP(ctx, password))
+	recovery := noErr(users[0].ConfirmTOTP(ctx, noErr(totp.GenerateCode(enrollment.Secret, time.Now()))))
+
+	ann := terminal{t, t.TempDir()}
+	ann.expect("", 3, "not signed in", "login")
+	ann.expect(password+"\n"+recovery[0]+"\n", 0, "as ann", "login", s.url+"/w/acme/C1", "--user", "ANN@example.com")
+	files := noErr(filepath.Glob(filepath.Join(ann.dir, "sessions", "*")))
+	if len(files) != 1 || noErr(os.Stat(files[0])).Mode() != 0o600 {
+		t.Errorf("want one session file with mode 0600, got %v", files)
+	}
+	ann.expect("hello from a terminal\n", 0, "", "chat", "--channel", "general")
+	workload.Until(t, "the message is indexed", func() bool { return len(noErr(users[0].Search(ctx, client.SearchQuery{Text: "hello"})).Messages) > 0 })
+	ann.expect("", 0, "from a terminal", "search", "hello")
+	ann.expect("", 0, "ann", "user", "list")
+	ann.expect("", 0, "xoxb-", "bot", "create", "alerts", "--workspace", "acme", "-o", "json")
+
+	// The owner requires single sign-on, which a terminal then inherits from the browser.
+	provider := ssotest.Start(t)
+	ann.expect(ssotest.ClientSecret, 0, s.url+"/sso/", "sso", "set", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", "-", "--join-domain", "acme.test")
+	browser := noErr(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "bob@acme.test")))
+	bob := terminal{t, t.TempDir()}
+	login := startProcess(t, bob.command("login", s.url))
+	login.awaitOutput("Waiting")
+	if err := browser.ApproveTerminal(ctx, regexp.MustCompile(`\w{4}-\w{4}-\w{4}`).FindString(login.output())); err != nil || login.wait() != 0 {
+		t.Fatalf("%v\n%s", err, login.output())
+	}
+	noErr(users[0].SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
+	bob.expect("", 0, "", "search", "hello")
+	bob.expect("", 1, "admin", "user", "create", "eve")
+	if sessions := noErr(browser.Sessions(ctx)); len(sessions) != 2 || !strings.HasPrefix(sessions[0].Device, "Terminal") {
+		t.Errorf("sessions after login: %+v", sessions)
+	}
+	bob.expect("", 0, "signed out", "logout")
+	if sessions := noErr(browser.Sessions(ctx)); len(sessions) != 1 {
+		t.Errorf("sessions after logout: %+v", sessions)
+	}
+	bob.expect("", 2, "parley login", "chat")
+
+	s.parley("user", "sign-out", "ann", "--workspace", "acme")
+	for _, args := range [][]string{{"chat"}, {"search", "hello"}, {"user", "list"}} {
+		ann.expect("", 1, "run `parley login "+s.url, args...)
+	}
+	ann.expect("", 0, "signed out", "logout")
+}
+
+// The edge retries other idempotent requests after 2 s, which would send the code twice.
+func TestSSO_WaitsForASlowProvider(t *testing.T) {
+	s, provider := startServe(t), ssotest.Start(t)
+	s.createWorkspace("acme", "ann")
+	provider.Intercept(ssotest.PathToken, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		next.ServeHTTP(w, r)
+		if r.PostFormValue("client_secret") != "" {
+			<-time.After(2500 * time.Millisecond)
+		}
+	})
+	s.parley("sso", "set", "--workspace", "acme", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret)
+	noErr(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com")))
+
+	provider.Intercept(ssotest.PathToken, ssotest.Hang)
+	_, err := signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com"))
+	if err == nil || !strings.Contains(err.Error(), "identity provider did not send its token response in time") {
+		t.Errorf("a provider that hangs: %v", err)
+	}
+}
