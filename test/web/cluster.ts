@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-const parley = process.env.PARLEY ?? fileURLToPath(new URL('../../bin/parley', import.meta.url))
+export const parley = process.env.PARLEY ?? fileURLToPath(new URL('../../bin/parley', import.meta.url))
 const startTimeoutMs = 90_000
 const maxMoveAttempts = 5
 

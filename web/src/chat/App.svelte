@@ -1,13 +1,16 @@
 <script lang="ts">
-  import { onMount } from 'svelte'
+  import { onMount, untrack } from 'svelte'
+  import Button from '../ui/Button.svelte'
   import Progress from '../ui/Progress.svelte'
   import Toasts from '../ui/Toasts.svelte'
+  import { arrive, isNamed, screenOf } from './auth/location'
+  import Card from './Card.svelte'
   import { Navigation, setNavigation } from './navigation.svelte'
   import type { App } from './model/types'
+  import { maintainPush } from './notifications'
   import Shell from './Shell.svelte'
   import SignIn from './SignIn.svelte'
   import { t } from './t'
-  import Welcome from './Welcome.svelte'
 
   let { app }: { app: App } = $props()
 
@@ -17,24 +20,51 @@
   setNavigation(nav)
   onMount(nav.listen)
 
-  /** Reads the sign-in link from the URL fragment, which browsers never send to a server. */
-  const linkIn = () => /^#in=(.+)/.exec(location.hash)?.[1] ?? ''
-  let link = $state(linkIn())
+  // A change of the fragment is also a visit.
+  const screen = $derived.by(() => {
+    void nav.visit
+    return screenOf(new URL(location.href))
+  })
+  const secret = $derived(screen && 'secret' in screen ? screen.secret : '')
 
-  function signedIn() {
-    link = ''
-    history.replaceState(history.state, '', location.pathname + location.search)
-  }
+  /** The workspace that the URL names, or the default one, if this browser has signed in to it. */
+  const workspace = $derived(
+    nav.workspace && (!nav.route.slug || isNamed(nav.workspace, nav.route.slug)) ? nav.workspace : undefined,
+  )
+  const ended = $derived(workspace?.status === 'signedout' ? workspace : undefined)
+  $effect(() => {
+    if (ended) maintainPush(ended)
+  })
+
+  // After the user signs out of one workspace, show another instead of the sign-in page.
+  let shownId = ''
+  $effect.pre(() => {
+    const other = !workspace && shownId && !app.workspace(shownId) ? nav.workspace : undefined
+    shownId = workspace?.id ?? ''
+    if (other) untrack(() => arrive(other))
+  })
 </script>
 
-<svelte:window onhashchange={() => (link = linkIn())} />
+{#snippet unavailable(err: unknown)}
+  <Card>
+    <h1>{t.signIn}</h1>
+    <p class="reason">{err instanceof Error ? err.message : String(err)}</p>
+    <Button kind="primary" onclick={() => location.reload()}>{t.tryAgain}</Button>
+  </Card>
+{/snippet}
 
-{#if link}
-  {#key link}<SignIn {link} onleave={signedIn} />{/key}
+{#if screen?.kind === 'in'}
+  {#key secret}<SignIn link={secret} />{/key}
+{:else if screen?.kind === 'setup'}
+  {#await import('./setup/Setup.svelte') then { default: Setup }}
+    {#key secret}<Setup {secret} />{/key}
+  {:catch err}{@render unavailable(err)}{/await}
 {:else if !app.ready}
   <div class="wait"><Progress label={t.loading} /></div>
-{:else if app.workspaces.length === 0}
-  <Welcome />
+{:else if screen || !workspace || ended}
+  {#await import('./auth/Auth.svelte') then { default: Auth }}
+    {#key secret}<Auth {screen} {ended} />{/key}
+  {:catch err}{@render unavailable(err)}{/await}
 {:else}
   <Shell />
 {/if}

@@ -2,12 +2,13 @@
   import Button from '../ui/Button.svelte'
   import Notice from '../ui/Notice.svelte'
   import Progress from '../ui/Progress.svelte'
+  import { arrive, currentPath, goTo } from './auth/location'
   import Card from './Card.svelte'
   import { getNavigation } from './navigation.svelte'
   import { t } from './t'
 
   /** Previews a sign-in link. The link is redeemed only when the user clicks the button. */
-  let { link, onleave }: { link: string; onleave: () => void } = $props()
+  let { link }: { link: string } = $props()
   const nav = getNavigation()
 
   let problem = $state('')
@@ -23,9 +24,7 @@
     busy = true
     problem = ''
     try {
-      const workspace = await nav.app.signIn(link)
-      onleave()
-      nav.openWorkspace(workspace)
+      arrive(await nav.app.signIn(link))
     } catch (err) {
       problem = err instanceof Error ? err.message : String(err)
     } finally {
@@ -55,7 +54,9 @@
     <p class="hint">{t.linkNew}</p>
     <div class="buttons">
       <Button onclick={() => attempt++}>{t.tryAgain}</Button>
-      {#if nav.app.workspaces.length > 0}<Button kind="plain" onclick={onleave}>{t.toMyWorkspaces}</Button>{/if}
+      <Button kind="plain" onclick={() => goTo(currentPath(), { replace: true })}>
+        {nav.app.workspaces.length > 0 ? t.toMyWorkspaces : t.signIn}
+      </Button>
     </div>
   {/await}
 </Card>

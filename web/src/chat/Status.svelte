@@ -19,14 +19,13 @@
   }
 </script>
 
-{#if workspace.status === 'reconnecting' || workspace.status === 'offline' || workspace.status === 'signedout'}
+{#if workspace.status === 'reconnecting' || workspace.status === 'offline'}
   <div>
     <Notice kind="warn">
       {#if workspace.status === 'offline'}{t.offline}
-      {:else if workspace.status === 'reconnecting' && workspace.outage}{t.outage(workspace.outage)}
-      {:else if workspace.status === 'reconnecting'}{t.reconnecting}
-      {:else}{t.signedOut}{/if}
-      {#if waiting > 0 && workspace.status !== 'signedout'}{t.waiting(waiting)}{/if}
+      {:else if workspace.outage}{t.outage(workspace.outage)}
+      {:else}{t.reconnecting}{/if}
+      {#if waiting > 0}{t.waiting(waiting)}{/if}
     </Notice>
   </div>
 {:else if nav.missed}

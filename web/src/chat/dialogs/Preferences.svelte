@@ -6,6 +6,7 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import Switch from '../../ui/Switch.svelte'
+  import Security from '../auth/Security.svelte'
   import type { Device, Preferences, Problem, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -84,6 +85,8 @@
       </Button>
     </div>
   </section>
+
+  <section><Security {workspace} onchange={() => attempt++} /></section>
 
   <section>
     <h3>{t.signedInAt}</h3>

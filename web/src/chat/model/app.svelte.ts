@@ -144,6 +144,9 @@ export class AppModel implements T.App {
       this.#publicApi.post<WireSession>('/api/v1/sessions', { link, device: deviceName() }, key),
     )
     const w = await this.#openWorkspace(sessionInfoOf(s))
+    // If another user's session in this workspace has ended, this one replaces it.
+    for (const old of this.workspaces)
+      if (old.status === 'signedout' && old.sessionInfo.workspace.id === s.workspace.id) await this.signOut(old.id)
     this.ready = true
     void this.#prepareFailover()
     return w
