@@ -109,7 +109,7 @@ func (a *API) approveTerminal(ctx context.Context, in *terminalApprovalIn) (*str
 		return nil, err
 	}
 	link := directory.Link{Person: c.User, Until: a.now().Add(chat.TerminalLife).UnixMicro(), From: c.Session}
-	return nil, a.roleStore().ApproveTerminal(ctx, c.Place, code, link)
+	return nil, a.roles.ApproveTerminal(ctx, c.Place, code, link)
 }
 
 func (a *API) pollTerminal(ctx context.Context, in *authIn[chat.TerminalRequest]) (*body[chat.TerminalResponse], error) {
@@ -118,7 +118,7 @@ func (a *API) pollTerminal(ctx context.Context, in *authIn[chat.TerminalRequest]
 	if _, parsed, ok := cellapi.ReadLink(link); !ok || parsed != secret || len(secret) < chat.TerminalSecretMin {
 		return nil, problem.Field("secret", "must be at least %d random letters and digits", chat.TerminalSecretMin)
 	}
-	claimed, err := a.roleStore().ClaimTerminal(ctx, p, chat.TerminalCode(secret), secret, a.now())
+	claimed, err := a.roles.ClaimTerminal(ctx, p, chat.TerminalCode(secret), secret, a.now())
 	if err != nil || !claimed {
 		return respond(chat.TerminalResponse{}), err
 	}

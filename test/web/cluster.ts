@@ -197,7 +197,7 @@ export async function until(what: string, ms: number, condition: () => boolean |
 }
 
 /** Returns the first of `count` consecutive free ports. */
-async function freePorts(count: number): Promise<number> {
+export async function freePorts(count: number): Promise<number> {
   for (let tries = 0; tries < 100; tries++) {
     const first = 20_000 + Math.floor(Math.random() * 12_000)
     const all = await Promise.all(Array.from({ length: count }, (_, i) => isFree(first + i)))

@@ -51,6 +51,7 @@ const check = async (page: Page, name: string) => expect.soft(await defects(page
 async function visit(path: string, phone = false): Promise<Page> {
   const user = await User.create(browser)
   users.push(user)
+  await user.page.emulateMedia({ reducedMotion: 'reduce' }) // axe must not see colors in transition
   if (phone) await user.page.setViewportSize({ width: 360, height: 740 })
   await user.page.goto(origin + path)
   return user.page
@@ -249,9 +250,6 @@ test('a new colleague signs a terminal in with single sign-on, although a gatewa
 })
 
 test('a server with several workspaces asks for one', async () => {
-  await cluster.run('workspace', 'create', '--slug', 'globex', '--name', 'Globex', '--region', 'eu')
-  const only = async () => (await fetch(`${origin}/api/v1/auth`)).ok
-  await until('the edge knows both workspaces', 3 * timeout, async () => !(await only()))
   const page = await visit('/')
   await enter(page, 'Workspace', 'nowhere')
   await page.getByText('no workspace with that name').waitFor()

@@ -100,6 +100,8 @@ func Run(t *testing.T, h Harness) {
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 		{"C19_AccountsAreCopied", accountsAreCopied},
 		{"C21_SignInPolicy", signInPolicy},
+		{"Bots", bots},
+		{"Webhooks", webhooks},
 		{"C22_Files", files},
 		{"C19_C22_FilesAreCopied", filesAreCopied},
 		{"C23_LastOwnerRemains", lastOwnerRemains},

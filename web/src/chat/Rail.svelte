@@ -1,4 +1,7 @@
 <script lang="ts">
+  import { Plus } from 'lucide'
+  import Icon from '../ui/Icon.svelte'
+  import { goTo, signInPath } from './auth/location'
   import { getNavigation } from './navigation.svelte'
   import { t } from './t'
 
@@ -28,6 +31,9 @@
       {/if}
     </button>
   {/each}
+  <button title={t.addWorkspace} aria-label={t.addWorkspace} onclick={() => goTo(signInPath)}>
+    <span class="sign"><Icon icon={Plus} /></span>
+  </button>
 </nav>
 
 <style>

@@ -61,7 +61,6 @@ export const chat: typeof en.chat = {
     'Du bist offline. Du kannst weiter lesen und schreiben. Deine Nachrichten werden gesendet, sobald du wieder online bist.',
   reconnecting: 'Verbindung unterbrochen. Sie wird wiederhergestellt …',
   outage: (reason) => `Der Workspace ist nicht verfügbar. Der Server meldet: ${reason}.`,
-  signedOut: 'Deine Sitzung ist beendet. Melde dich mit einem neuen Link an.',
   waiting: (n) => `${plural(n, 'Nachricht', 'Nachrichten')} noch nicht gesendet.`,
 
   // Channels

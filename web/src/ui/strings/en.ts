@@ -60,7 +60,6 @@ export const chat = {
   offline: 'You are offline. You can keep reading and writing, and your messages will be sent when you reconnect.',
   reconnecting: 'Connection lost. Reconnecting…',
   outage: (reason: string) => `Cannot connect: ${reason}.`,
-  signedOut: 'Your session has ended. Use a new sign-in link to continue.',
   waiting: (n: number) => `${plural(n, 'unsent message', 'unsent messages')}.`,
 
   // Channels
