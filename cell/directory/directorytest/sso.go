@@ -10,13 +10,6 @@ import (
 	"parley/internal/topology"
 )
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // ssoProvider checks that a workspace has at most one provider, which survives a crash.
 func ssoProvider(t *testing.T, w *fixture) {
 	check := func(what string, expected directory.SSOProvider) {
