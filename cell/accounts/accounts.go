@@ -163,13 +163,14 @@ func errBot() error {
 }
 
 // issuerMayGrant reports whether the issuer of a link can still give access to a role (A4). A link
-// stops working when its issuer is deactivated or loses the rights that it needs.
+// stops working when its issuer is deactivated or revoked, or loses the rights that it needs.
 func issuerMayGrant(ctx context.Context, r *directory.AccountReader, by directory.Issuer, role chat.Role) (bool, error) {
 	if isAdminRole(role) && !by.Owner {
 		return false, nil
 	}
 	if by.User == "" {
-		return true, nil
+		revokedAt, err := r.ServiceTokensRevokedAt(ctx)
+		return err == nil && revokedAt < by.Created, err
 	}
 	a, err := r.Account(ctx, by.User)
 	demoted := a.RoleChanged >= by.Created && (!a.Admin || isAdminRole(role) && !a.Owner)

@@ -149,6 +149,10 @@ func TestAdmin_A4_CannotTakeOverAdminsOrOwners(t *testing.T) {
 	f.setRole(admin.User, chat.RoleMember)
 	f.fails(errOf(f.accept(link.Token, "again@example.com")), problem.Conflict, "revoked")
 	f.session(f.reset(must(f.CreateReset(f.ctx, owner, member.User, false)).URL))
+
+	link = f.invite(operator, chat.InvitationRequest{Role: chat.RoleOwner})
+	f.check(f.dir.SignOutTools(f.ctx, place, f.now()))
+	f.fails(errOf(f.accept(link.Token, "leaked@example.com")), problem.Conflict, "revoked")
 }
 
 func TestAdmit(t *testing.T) {

@@ -14,6 +14,13 @@ type Issuer struct {
 	Created int64           // µs
 }
 
+// ServiceTokensRevokedAt returns the workspace's ToolsSince.
+func (r *AccountReader) ServiceTokensRevokedAt(ctx context.Context) (us int64, err error) {
+	scan := func(s scanner) (struct{}, error) { return struct{}{}, s.Scan(&us) }
+	_, err = queryRows(ctx, r.db, scan, `SELECT tools_since FROM workspaces WHERE id = $1`, r.p.Workspace)
+	return us, err
+}
+
 // TokenKind is the purpose of an AuthToken.
 type TokenKind string
 

@@ -53,6 +53,7 @@ func accountsAreCopied(t *testing.T, w *fixture) {
 		want(t, "invitation by email", invitation, succeeds(r.InvitationByEmail(ctx, "BOB@example.com"))(t))
 		want(t, "pending", []directory.Invitation{invitation}, succeeds(r.Invitations(ctx, "", start, 10))(t))
 		want(t, "pending after expiry", 0, len(succeeds(r.Invitations(ctx, "", start.Add(time.Hour), 10))(t)))
+		want(t, "revocation of service tokens", int64(0), succeeds(r.ServiceTokensRevokedAt(ctx))(t))
 		want(t, "policy", policy, succeeds(r.Policy(ctx))(t))
 		stored, _, tokenErr := r.Token(ctx, directory.ResetToken, "secret", start)
 		n, until, err := r.Attempts(ctx, key, start)
