@@ -3,14 +3,17 @@
   import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
-  import { toast } from '../../ui/toasts.svelte'
+  import { toast, toastOnError } from '../../ui/toasts.svelte'
   import { channelLabel } from '../channels'
   import DropTarget from '../files/DropTarget.svelte'
   import Uploads from '../files/Uploads.svelte'
+  import type { Commands } from '../model/command-types'
   import { filesPerMessage } from '../model/file-types'
   import type { Timeline, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
+  import { parseCommand } from './command'
+  import { commandText } from './command-strings'
   import { maxLength, toMessageText } from './edit.svelte'
   import Editor from './Editor.svelte'
   import { everyoneMention } from './mentions'
@@ -37,6 +40,8 @@
 
   let editor = $state<Editor>()
   let broadcast = $state(false)
+  /** The name of the command that awaits its bot's acknowledgement. */
+  let running = $state('')
   const { attachments } = $derived(timeline)
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
@@ -57,6 +62,33 @@
 
   function submit() {
     if (!sendable) return
+    const command = parseCommand(timeline.draft)
+    if (command && workspace.commands) toastOnError(runOrPost(workspace.commands, command.name, command.text))
+    else confirmAndPost()
+  }
+
+  /** Runs the draft as a command, or posts it if the workspace has no such command. */
+  async function runOrPost(commands: Commands, name: string, text: string) {
+    const [target, draft] = [timeline, timeline.draft]
+    const exists = await commands.exists(name).catch(() => Promise.reject(new Error(commandText.cannotCheck(name))))
+    // The user may have left, kept typing or submitted twice in the meantime.
+    if (!editor || target !== timeline || target.draft !== draft) return
+    if (!exists) return confirmAndPost()
+    target.draft = ''
+    running = name
+    onpost()
+    focus()
+    try {
+      await commands.run(target, name, text)
+    } catch (err) {
+      target.draft ||= draft
+      throw err
+    } finally {
+      running = ''
+    }
+  }
+
+  function confirmAndPost() {
     const channel = workspace.channel(channelId)
     const mention = everyoneMention(timeline.draft)
     if (!mention || !channel || channel.direct || channel.memberCount <= manyRecipients) return post()
@@ -90,6 +122,7 @@
   }
 
   const note = $derived.by(() => {
+    if (running) return commandText.running(running)
     if (attachments.waiting) return t.sendsAfterUpload
     if (blocked) return t.uploadBlocksSending
     if (timeline.typists.length > 0) return t.typing(timeline.typists.map((user) => user.label))
@@ -106,6 +139,7 @@
     {workspace}
     {channelId}
     {label}
+    commands
     onsubmit={submit}
     oninput={onInput}
     onfiles={attach}

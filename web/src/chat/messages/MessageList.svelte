@@ -7,12 +7,14 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
+  import type { Ephemeral } from '../model/command-types'
   import type { Message, Timeline } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'
   import { dayName, dayOf } from '../time'
   import { startEdit } from './actions'
   import { firstBelow, ScrollAnchor } from './anchor'
+  import { commandText } from './command-strings'
   import MessageRow from './Message.svelte'
 
   interface Props {
@@ -45,6 +47,7 @@
   const groupWindowMs = 5 * 60_000
 
   const items = $derived(timeline.items)
+  const ephemerals = $derived(nav.workspace.commands?.ephemerals(timeline) ?? [])
 
   // The list is virtualized. It renders the messages from `head` to `tail`, or to the end if there is no `tail`.
   const begin = untrack(() => around(indexOf(target?.messageId || firstUnread)))
@@ -266,18 +269,40 @@
       before.author.id === message.author.id &&
       message.time - before.time < groupWindowMs &&
       message.id !== firstUnread &&
-      !startsDay(message, before)
+      !startsDay(message, before) &&
+      ephemeralsBetween(before, message).length === 0
     )
+  }
+
+  /** Returns the ephemeral messages between two neighbors. A missing neighbor is the start or end of the history. */
+  function ephemeralsBetween(before: Message | undefined, after: Message | undefined) {
+    if ((!before && !timeline.atStart) || (!after && !timeline.atEnd)) return []
+    return ephemerals.filter(({ time }) => time >= (before?.time ?? 0) && time < (after?.time ?? Infinity))
+  }
+
+  function dismiss(id: string) {
+    nav.workspace.commands?.dismiss(id)
+    onleave?.()
   }
 
   /** The newest message, if it is from another user, for screen readers to announce. */
   const announcement = $derived.by(() => {
     const last = items.at(-1)
+    const ephemeral = ephemeralsBetween(last, undefined).at(-1)
+    if (ephemeral) return `${commandText.onlyYou}. ${t.saidBy(ephemeral.author.label, ephemeral.text.slice(0, 300))}`
     return placed && complete && last && !last.mine && !last.deleted
       ? t.saidBy(last.author.label, plain(last, nav.workspace).slice(0, 300))
       : ''
   })
 </script>
+
+{#snippet ephemeralRows(messages: readonly Ephemeral[])}
+  {#each messages as message (message.id)}
+    {#await import('./EphemeralMessage.svelte') then { default: EphemeralMessage }}
+      <EphemeralMessage {message} ondismiss={() => dismiss(message.id)} />
+    {/await}
+  {/each}
+{/snippet}
 
 <div class="frame">
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
@@ -295,6 +320,7 @@
     <div class={['top', { inThread }]}>
       {#if timeline.atStart && from === 0 && !timeline.loading}
         {@render start?.()}
+        {@render ephemeralRows(ephemeralsBetween(undefined, items[0]))}
       {:else if items.length > 0}
         <div class="loading"><Progress label={t.loadingOlder} /></div>
       {/if}
@@ -316,6 +342,7 @@
             pointed={!!pointed && message.id === pointed}
             reachable={message.key === reachable}
           />
+          {@render ephemeralRows(ephemeralsBetween(message, items[from + i + 1]))}
         </div>
       {/each}
     </div>

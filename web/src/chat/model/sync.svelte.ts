@@ -132,6 +132,8 @@ export class Sync implements Listener {
       case 'thread_state':
         ws.inbox.onEvent(e)
         return ws.notices.onThreadState(e.thread_root)
+      case 'ephemeral':
+        return ws.commands.onEphemeral(e)
       case 'typing':
         return ws.timelines.onTyping(e.channel_id, e.user_id)
       case 'presence':

@@ -4,6 +4,7 @@ import type { Api } from './api'
 import { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import { Channels } from './channels.svelte'
+import { CommandsModel } from './commands.svelte'
 import { Drafts } from './drafts'
 import { Feeds } from './feeds.svelte'
 import { FilesModel } from './files'
@@ -47,6 +48,7 @@ export interface SessionInfo {
 export class WorkspaceModel implements T.Workspace {
   readonly account: AccountModel = new AccountModel(this)
   readonly channelList: Channels = new Channels(this)
+  readonly commands: CommandsModel = new CommandsModel(this)
   readonly feeds: Feeds = new Feeds(this)
   readonly files: FilesModel = new FilesModel(this)
   readonly inbox: Inbox = new Inbox(this)

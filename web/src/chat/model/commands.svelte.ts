@@ -1,0 +1,96 @@
+import { idempotencyKey } from './api'
+import { parseBody } from './body'
+import type { Command, Commands, Ephemeral, EphemeralEvent } from './command-types'
+import { channelPath } from './paths'
+import { toApiError } from './problem'
+import { TimelineModel } from './timeline.svelte'
+import type { Timeline } from './types'
+import type { WorkspaceModel } from './workspace.svelte'
+
+/** How long completion uses the list of commands before it loads the list again. */
+const listTtlMs = 30_000
+/** The number of ephemeral messages kept, in all channels together. */
+const ephemeralsMax = 100
+
+export class CommandsModel implements Commands {
+  #list?: readonly Command[]
+  #loadedAt = -Infinity
+  #loading?: Promise<void>
+  #ephemerals = $state.raw<readonly { event: EphemeralEvent; message: Ephemeral }[]>([])
+
+  constructor(readonly ws: WorkspaceModel) {}
+
+  async find(prefix: string, cachedOnly: boolean): Promise<readonly Command[]> {
+    if (!cachedOnly && Date.now() - this.#loadedAt > listTtlMs) await this.#load().catch(() => undefined)
+    return this.#list?.filter(({ name }) => name.startsWith(prefix.toLowerCase())) ?? []
+  }
+
+  async exists(name: string): Promise<boolean> {
+    const known = () => !!this.#list?.some((c) => c.name === name.toLowerCase())
+    if (known()) return true
+    // Ask again, so that the arguments of a new command are not posted to the channel.
+    await this.#load().catch((err: unknown) => {
+      if (!this.#list) throw err
+    })
+    return known()
+  }
+
+  #load(): Promise<void> {
+    this.#loading ??= this.#fetch().finally(() => (this.#loading = undefined))
+    return this.#loading
+  }
+
+  async #fetch(): Promise<void> {
+    try {
+      this.#list = (await this.ws.api.get<{ commands: Command[] }>('/api/v1/commands')).commands
+    } catch (err) {
+      // Guests cannot use commands, and a server of an earlier release has none.
+      if (!['denied', 'not_found'].includes(toApiError(err).kind)) throw err
+      this.#list = []
+    }
+    this.#loadedAt = Date.now()
+  }
+
+  async run(timeline: Timeline, command: string, text: string): Promise<void> {
+    if (!(timeline instanceof TimelineModel)) return
+    const body = { command, text, thread_root: timeline.rootId || undefined }
+    try {
+      await this.ws.api.post(`${channelPath(timeline.channel.id)}/commands`, body, { headers: idempotencyKey() })
+    } catch (err) {
+      if (toApiError(err).kind === 'not_found') void this.#load().catch(() => undefined)
+      throw err
+    }
+  }
+
+  ephemerals(timeline: Timeline): readonly Ephemeral[] {
+    if (!(timeline instanceof TimelineModel) || timeline.channel.noAccess) return []
+    return this.#ephemerals
+      .filter(({ event }) => event.channel_id === timeline.channel.id && (event.thread_root ?? '') === timeline.rootId)
+      .map(({ message }) => message)
+  }
+
+  dismiss(id: string): void {
+    this.#ephemerals = this.#ephemerals.filter(({ message }) => message.id !== id)
+  }
+
+  onEphemeral(event: EphemeralEvent): void {
+    const { ephemeral_id: id, text, rich } = event
+    const users = this.ws.userCache
+    const message: Ephemeral = {
+      id,
+      text,
+      rich,
+      time: Date.parse(event.ts),
+      author: users.get(event.user_id),
+      get body() {
+        // Parse again once more usernames are known, because they decide what is a mention.
+        void users.namesVersion
+        return parseBody(text, users.resolveOrLoad)
+      },
+    }
+    const kept = this.#ephemerals.filter(
+      ({ event: old }) => old.ephemeral_id !== id && !(event.replace && old.command_id === event.command_id),
+    )
+    this.#ephemerals = text ? [...kept, { event, message }].slice(-ephemeralsMax) : kept
+  }
+}
