@@ -328,3 +328,17 @@ func TestGateway_G1_ResumeIsExactUnderLoad(t *testing.T) {
 		}
 	}
 }
+
+// The previous gateway sent "gained" and then failed, so the edge has no cursor for the channel.
+func TestGateway_RehomedSessionResumesAtAnInterruptedJoin(t *testing.T) {
+	c := newCell(t)
+	us := c.people(2)
+	ref := c.channel("C1", false, us[0])
+	c.say(ref, us[0], "before the join")
+	joined := c.join(ref, us[0], us[1])
+	c.say(ref, us[0], "after the join")
+	cursors := map[topology.ChannelID]topology.Rev{chat.UserCursor: topology.Rev(c.urev(us[1]))}
+	s := c.edge(c.gateway("gw"), 1).openAs(us[1], cursors, frame.Open{Workspace: place.Workspace, Epoch: 1, Rehomed: true})
+	s.live("C1")
+	s.exactly("C1", joined, joined+1)
+}

@@ -52,7 +52,7 @@ func (m *socketMode) receiveResponse(r *http.Request) error {
 	return response{
 		adapter: m.adapter, request: cellapi.CommandResponse{CommandSecret: cellapi.CommandSecret{ID: id, Secret: secret}, ResponseID: rand.Text()},
 		call: func(in, out any) error {
-			err := m.adapter.edge.CallCell(r.Context(), topology.WorkspaceID(ws), cellapi.PathCommandRespond, in, out)
+			err := m.adapter.edge.CallCellFor(r, topology.WorkspaceID(ws), cellapi.PathCommandRespond, in, out)
 			return rename(rename(rename(err, problem.Unauthentic, "expired_url"), problem.NotFound, "expired_url"), problem.Conflict, "used_url")
 		},
 	}.send(r.Context(), a)

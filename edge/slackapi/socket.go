@@ -111,7 +111,7 @@ func (m *socketMode) admit(r *http.Request) (*botSocket, error) {
 	ws, secret, _ := strings.Cut(r.URL.Query().Get("ticket"), ".")
 	var grant cellapi.SocketGrant
 	open := cellapi.SocketOpen{Secret: secret, Socket: rand.Text(), Edge: edge.ID()}
-	if err := edge.CallCell(ctx, topology.WorkspaceID(ws), cellapi.PathSocketOpen, open, &grant); err != nil {
+	if err := edge.CallCellFor(r.WithContext(ctx), topology.WorkspaceID(ws), cellapi.PathSocketOpen, open, &grant); err != nil {
 		return nil, err
 	}
 	s, err := m.addSocket(grant)
