@@ -77,10 +77,10 @@ await is basic.target ActiveState active
 # parley serve binds ports 80 and 443, and operator commands need no flags.
 booted systemctl start parley-serve
 await logged "Parley is up"
-logged "https://localhost/#setup="
+logged "https://127.0.0.1/#setup="
 await booted parley status
-booted curl -fsS --cacert /etc/parley/certs/serve/ca.pem https://localhost/readyz || fail "parley-serve does not serve HTTPS"
-[ "$(booted curl -s -o /dev/null -w '%{redirect_url}' http://localhost/w)" = https://localhost/w ] || fail "parley-serve does not redirect HTTP"
+booted curl -fsS --cacert /etc/parley/certs/serve/ca.pem https://127.0.0.1/readyz || fail "parley-serve does not serve HTTPS"
+[ "$(booted curl -s -o /dev/null -w '%{redirect_url}' http://127.0.0.1/w)" = https://127.0.0.1/w ] || fail "parley-serve does not redirect HTTP"
 booted systemctl stop parley-serve
 
 for spec in serve:9431 control:9400 cell:9410 edge:9420; do

@@ -74,8 +74,8 @@ certificate() { in_root parley pki issue --ca /var/lib/parley/dev/ca --out "/etc
 for n in 1 2 3; do certificate "control-$n" --role control --host "127.10.0.$n"; done
 certificate eu-9 --role gateway --region eu --cell eu-9 --host 127.10.2.1
 certificate eu-edge-9 --role edge --region eu --host 127.10.3.1
-certificate serve --role edge --host localhost
-sed 's,^url: .*,url: https://localhost,; s,^# public_cert_dir: .*,public_cert_dir: /etc/parley/certs/serve,' \
+certificate serve --role edge --host 127.0.0.1
+sed 's,^url: .*,url: https://127.0.0.1,; s,^# public_cert_dir: .*,public_cert_dir: /etc/parley/certs/serve,' \
   "$root/usr/share/doc/parley/examples/serve.yaml" >"$root/etc/parley/serve.yaml"
 echo "pot_for-the-first-start-only" >"$root/etc/parley/operator-token"
 in_root chown -R root:parley /etc/parley

@@ -135,10 +135,16 @@ func (c Config) usesACME() bool  { return c.servesTLS() && c.PublicCerts == "" }
 
 func (c Config) listen() string {
 	o := c.origin()
-	if isLoopback(o.host) {
-		return cmp.Or(c.Listen, net.JoinHostPort(o.host, o.port))
+	switch {
+	case c.Listen != "":
+		return c.Listen
+	case o.host == "localhost": // a minimal system may be unable to resolve it
+		return net.JoinHostPort(loopback, o.port)
+	case isLoopback(o.host):
+		return net.JoinHostPort(o.host, o.port)
+	default:
+		return ":" + o.port
 	}
-	return cmp.Or(c.Listen, ":"+o.port)
 }
 
 // httpListen returns the address of the redirecting listener, or "" if there is none.
