@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
+	"parley/app/oneprocess"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -71,7 +71,7 @@ func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 // runEtcds starts each region's etcd and stops them once they are ready.
 func runEtcds(t *testing.T, conf Config) error {
 	t.Helper()
-	w := &cluster{Config: conf, log: slog.New(slog.DiscardHandler), stopping: new(atomic.Bool)}
+	w := &cluster{Config: conf, log: slog.New(slog.DiscardHandler)}
 	var err error
 	if w.plan, err = newPlan(t.Context(), conf, w.log); err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func runEtcds(t *testing.T, conf Config) error {
 	defer release()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	return w.parallel(w.etcdParts()...)(ctx, cancel)
+	return oneprocess.NewGroup(ctx, w.log).Parallel(w.etcdParts()...)(ctx, cancel)
 }
 
 // TestEtcd_OfAnotherRegionIsRefused checks that etcd does not start on another region's data

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	"parley/client"
 	"parley/internal/wire/chat"
+	"parley/test/workload"
 )
 
 // setupReply is a response of the setup routes.
@@ -261,4 +263,23 @@ func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectFailure(t, s.launch(), 2, "is the data directory of", "use an empty directory")
+}
+
+func TestServe_SendsInvitationsThroughSMTP(t *testing.T) {
+	t.Parallel()
+	smtp, api := freeAddr(t), freeAddr(t)
+	startProcess(t, exec.Command(enginePath(t, "mailpit"), "--smtp", smtp, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"),
+		"--disable-version-check", "--smtp-disable-rdns")).awaitOutput("accessible via")
+	s := startServe(t, "--smtp", smtp, "--smtp-security", "none", "--mail-from", "Chat <chat@example.com>")
+	s.createWorkspace("acme")
+	s.parley("invite", "create", "bob@example.com", "--workspace", "acme")
+	var mail string
+	workload.Until(t, "the invitation arrives", func() bool {
+		var status int
+		status, _, mail = fetch(t, &http.Client{}, "http://"+api+"/api/v1/message/latest")
+		return status == 200
+	})
+	if !strings.Contains(mail, s.url+"/#invite=") || !strings.Contains(mail, "chat@example.com") {
+		t.Errorf("the email lacks the link or the sender: %s", mail)
+	}
 }

@@ -86,6 +86,7 @@
           maxlength={80}
           autocomplete="organization"
           autofocus
+          oninput={() => (missing = false)}
           bind:value={name}
         />
       {/if}
