@@ -19,6 +19,8 @@
     value: string
     /** The placeholder and accessible name of the input. */
     label: string
+    /** Suggests slash commands at the start of the text. */
+    commands?: boolean
     onsubmit: () => void
     oninput?: () => void
     /** Called with files that the user picks or pastes. Without it, the editor accepts only text. */
@@ -37,6 +39,7 @@
     channelId,
     value = $bindable(),
     label,
+    commands = false,
     onsubmit,
     oninput,
     onfiles,
@@ -76,7 +79,8 @@
 
   async function suggest() {
     if (!field) return
-    const now = field.selectionStart === field.selectionEnd ? findTrigger(field.value, field.selectionStart) : undefined
+    const now =
+      field.selectionStart === field.selectionEnd ? findTrigger(field.value, field.selectionStart, commands) : undefined
     trigger = now
     if (!now) {
       suggestions = []

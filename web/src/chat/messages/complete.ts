@@ -3,7 +3,7 @@ import type { App, Channel, Workspace } from '../model/types'
 
 /** The word before the caret that triggers autocomplete, such as `@an`, `#dep` or `:ta`. */
 export interface Trigger {
-  readonly kind: '@' | '#' | ':'
+  readonly kind: '@' | '#' | ':' | '/'
   readonly word: string
   readonly start: number
   readonly end: number
@@ -19,7 +19,9 @@ export interface Suggestion {
   readonly userId?: string
 }
 
-export function findTrigger(text: string, caret: number): Trigger | undefined {
+export function findTrigger(text: string, caret: number, commands = false): Trigger | undefined {
+  const command = commands && /^\/([\p{L}\p{M}\p{N}_-]*)$/u.exec(text.slice(0, caret))
+  if (command) return { kind: '/', word: command[1] ?? '', start: 0, end: caret }
   const line = text.slice(text.lastIndexOf('\n', caret - 1) + 1, caret)
   const found = /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line)
   if (!found || (text.slice(0, caret).split('```').length + 1) % 2) return undefined
@@ -43,6 +45,15 @@ export async function findSuggestions(
   channelId: string,
   cachedOnly = false,
 ): Promise<Suggestion[]> {
+  if (kind === '/') {
+    const commands = (await ws.commands?.find(word, cachedOnly)) ?? []
+    return commands.slice(0, maxSuggestions).map(({ name, description, usage_hint }) => ({
+      id: name,
+      insert: `/${name} `,
+      label: `/${name} ${usage_hint ?? ''}`.trim(),
+      about: description,
+    }))
+  }
   if (kind === ':') {
     return app.emoji
       .find(word, maxSuggestions)

@@ -7,6 +7,7 @@
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
 import type { Api } from './api'
+import type { Commands } from './command-types'
 import type { Attachments, Files, StoredFile } from './file-types'
 import type { Notifications, Retention } from './policy-types'
 import type { Rich } from './rich-types'
@@ -86,6 +87,8 @@ export interface Workspace {
   readonly unsent: readonly Message[]
   readonly account: Account
   readonly files: Files
+  /** Missing in the demo, which has no bots. */
+  readonly commands?: Commands
   readonly notifications: Notifications
   readonly retention: Retention
 

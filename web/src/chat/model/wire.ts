@@ -1,4 +1,5 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
+import type { EphemeralEvent } from './command-types'
 import type { StoredFile } from './file-types'
 import type { NotificationLevel, RetentionPeriod } from './policy-types'
 import type { Rich } from './rich-types'
@@ -244,6 +245,7 @@ export type Change =
   | MessageChange
   | ChannelChange
   | InboxChange
+  | EphemeralEvent
   | { type: 'presence_batch'; users: WirePresence[] }
   | ({ type: 'presence_settings' } & PresenceSettings)
   | { type: 'user_updated'; user: WireUser }
