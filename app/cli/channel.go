@@ -52,6 +52,9 @@ func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Cl
 			return err
 		}
 		if !isWorkspaceToken(s.token) {
+			if _, err := s.control(); len(s.info.Control) == 0 {
+				return usage("%v\nAs a workspace admin, run `parley login URL` instead.", err)
+			}
 			return byOperator(cmd, args)
 		}
 		edges, err := s.edgeClients(s.token, "")

@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/pquerna/otp/totp"
 
+	"parley/app/devcluster"
 	"parley/cell/sso/ssotest"
 	"parley/client"
 	"parley/internal/wire/chat"
@@ -105,7 +107,7 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	if err := browser.ApproveTerminal(ctx, regexp.MustCompile(`\w{4}-\w{4}-\w{4}`).FindString(login.output())); err != nil || login.wait() != 0 {
 		t.Fatalf("%v\n%s", err, login.output())
 	}
-	noErr(users[0].SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
+	noErr(s.client("acme", "").SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
 	bob.expect("", 0, "", "search", "hello")
 	bob.expect("", 1, "admin", "user", "create", "eve")
 	if sessions := noErr(browser.Sessions(ctx)); len(sessions) != 2 || !strings.HasPrefix(sessions[0].Device, "Terminal") {
@@ -116,10 +118,11 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 		t.Errorf("sessions after logout: %+v", sessions)
 	}
 	bob.expect("", 2, "parley login", "chat")
+	bob.expect("", 2, "parley login", "user", "list")
 
 	s.parley("user", "sign-out", "ann", "--workspace", "acme")
 	for _, args := range [][]string{{"chat"}, {"search", "hello"}, {"user", "list"}} {
-		ann.expect("", 1, "run `parley login "+s.url, args...)
+		ann.expect("", 1, "parley login "+s.url, args...)
 	}
 	ann.expect("", 0, "signed out", "logout")
 }
@@ -142,4 +145,34 @@ func TestSSO_WaitsForASlowProvider(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "identity provider did not send its token response in time") {
 		t.Errorf("a provider that hangs: %v", err)
 	}
+}
+
+// The source cell exchanges the code, which works only once, and the target cell creates the user.
+func TestSSO_SurvivesAMoveDuringTheExchange(t *testing.T) {
+	dev, provider := &installation{t: t, dir: t.TempDir()}, ssotest.Start(t)
+	startProcess(t, exec.Command(binary(t), "dev", "--data", dev.dir, "--port-base", "0", "--regions", "eu")).awaitOutput("Parley is up")
+	info := noErr(devcluster.LoadInfo(filepath.Join(dev.dir, devcluster.InfoFile)))
+	ws := info.Workspaces[0]
+	dev.parleyUntilOK("sso", "set", "--workspace", ws.Slug, "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret, "--join-domain", "acme.test")
+	cells, moves := [2]string{"eu-2", "eu-1"}, new(atomic.Int32)
+	if ws.Cell == "eu-2" {
+		cells = [2]string{"eu-1", "eu-2"}
+	}
+	provider.Intercept(ssotest.PathToken, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.PostFormValue("client_secret") != "" {
+			if _, err := dev.tryParley("workspace", "move", ws.Slug, "--to", cells[moves.Load()%2]); err == nil {
+				moves.Add(1)
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+	// On a busy machine, a move can abort or outlast the provider's timeout.
+	workload.Until(t, "a sign-in spans a move", func() bool {
+		before := moves.Load()
+		_, err := signInWithSSO(t, info.Edges[0].URL, ws.Slug, provider, ssotest.User("1", "joe@acme.test"))
+		if err != nil && !strings.Contains(err.Error(), "in time") {
+			t.Fatal(err)
+		}
+		return err == nil && moves.Load() > before
+	})
 }

@@ -27,7 +27,14 @@
 
   const inputs = () => [...(form?.querySelectorAll<HTMLInputElement>('input:not([readonly], [hidden])') ?? [])]
   const invalid = $derived(problem?.field ? inputs().find(({ name }) => name === problem?.field) : undefined)
-  const errorOf = (field: string) => (problem?.field === field ? problem.message : undefined)
+
+  function errorOf(field: string): string | undefined {
+    if (problem?.field !== field) return undefined
+    // Most of the API's messages continue a sentence that starts with the field's name.
+    return /^(is|must|has|was|contains) /.test(problem.message)
+      ? `${field.replaceAll('_', ' ')} ${problem.message}`
+      : problem.message
+  }
 
   onMount(() => {
     if (focus) (inputs().find((input) => !input.value) ?? button)?.focus()
