@@ -110,7 +110,7 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   await page.getByRole('button', { name: 'Menu' }).click()
   await page.getByRole('menuitem', { name: 'Sign out' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Sign out' }).click()
-  await page.getByText('Welcome to Parley').waitFor()
+  await page.getByRole('heading', { name: /^Sign in to / }).waitFor()
   expect((await cluster.request<{ devices: unknown[] }>('ann', 'devices')).devices).toEqual([])
   const scopes = await page.evaluate(async () => (await navigator.serviceWorker.getRegistrations()).map((r) => r.scope))
   expect(scopes.filter((scope) => scope.includes('/push/'))).toEqual([])

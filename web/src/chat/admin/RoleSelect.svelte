@@ -4,10 +4,11 @@
   import { t } from '../t'
   import { a } from './strings'
 
-  /** `privileged` adds the roles that only an owner can grant. */
-  let { role = $bindable(), privileged }: { role: Role; privileged: boolean } = $props()
+  /** `highest` is the most privileged role that the user can grant. */
+  let { role = $bindable(), highest }: { role: Role; highest: Role } = $props()
 
-  const roles = $derived<Role[]>(privileged ? ['owner', 'admin', 'member', 'guest'] : ['member', 'guest'])
+  const all: Role[] = ['owner', 'admin', 'member', 'guest']
+  const roles = $derived(all.slice(all.indexOf(highest)))
 </script>
 
 <Select label={a.role} options={roles.map((r) => [r, t.roles[r]])} hint={a.roleHints[role]} bind:value={role} />

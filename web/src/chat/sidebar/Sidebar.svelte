@@ -4,6 +4,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Menu from '../../ui/Menu.svelte'
+  import { goTo, signInPath } from '../auth/location'
   import { isUnread, markAllRead } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
@@ -61,6 +62,7 @@
         ...(guest ? [] : [browse]),
         { label: t.keys, onselect: () => (nav.dialog = 'keys') },
         'line',
+        { label: t.addWorkspace, onselect: () => goTo(signInPath) },
         { label: t.signOut, onselect: signOut },
       ]}
     />

@@ -67,7 +67,7 @@
         bind:value={emails}
       />
     {/if}
-    <RoleSelect privileged={workspace.me.owner} bind:role />
+    <RoleSelect highest={workspace.me.owner ? 'owner' : 'member'} bind:role />
     <ChannelPicker
       {workspace}
       label={t.channels}

@@ -40,7 +40,7 @@
 </script>
 
 <FormDialog title={a.roleOf(name)} action={t.save} disabled={guest && selected.length === 0} onsubmit={save} {onclose}>
-  <RoleSelect privileged={workspace.me.owner || !!member.admin} bind:role />
+  <RoleSelect highest={workspace.me.owner ? 'owner' : 'admin'} bind:role />
   {#if guest}
     <Loaded resource={current}>
       <ChannelPicker {workspace} label={t.channels} hint={a.guestChannelsHint} bind:selected />

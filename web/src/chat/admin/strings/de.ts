@@ -41,7 +41,7 @@ export const de: typeof en = {
   manageIntegrations: 'Integrationen verwalten',
   role: 'Rolle',
   roleHints: {
-    owner: 'Darf alles, auch Admins ernennen, die Anmeldung einrichten und private Nachrichten exportieren.',
+    owner: 'Darf alles, auch Admins verwalten, die Anmeldung einrichten und private Nachrichten exportieren.',
     admin: 'Darf Mitglieder, Gäste, Einladungen, Kanäle und Integrationen verwalten.',
     member: 'Darf öffentlichen Kanälen beitreten, Kanäle erstellen und allen schreiben.',
     guest: 'Sieht nur die ausgewählten Kanäle und deren Mitglieder.',

@@ -41,7 +41,7 @@ export const en = {
   manageIntegrations: 'Manage integrations',
   role: 'Role',
   roleHints: {
-    owner: 'Can do everything, including appointing admins, changing sign-in settings and exporting private messages.',
+    owner: 'Can do everything, including managing admins, changing sign-in settings and exporting private messages.',
     admin: 'Can manage members, guests, invitations, channels and integrations.',
     member: 'Can join public channels, create channels and message everyone.',
     guest: 'Can see only the selected channels and the people in them.',
