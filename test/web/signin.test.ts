@@ -212,7 +212,7 @@ test('single sign-on accepts an invitation across a move, and explains a refusal
   expect(await cluster.run('user', 'list', '--workspace', 'acme')).toMatch(/ida +Ida Provider/)
 })
 
-test('a new colleague signs a terminal in with single sign-on, although a gateway fails', async () => {
+test('a new colleague signs a terminal in with single sign-on, although a response is lost', async () => {
   const env = { ...process.env, PARLEY_CONFIG_DIR: join(cluster.dir, 'config') }
   const login = spawn(parley, ['login', origin, '--workspace', 'acme'], { env, timeout: 4 * timeout })
   const exited = once(login, 'exit')
@@ -249,11 +249,29 @@ test('a new colleague signs a terminal in with single sign-on, although a gatewa
   await other.getByText('started in another browser').waitFor()
 })
 
-test('a server with several workspaces asks for one', async () => {
+test('a user chooses one of several workspaces, adds another, and signs out of it', async () => {
   const page = await visit('/')
   await enter(page, 'Workspace', 'nowhere')
   await page.getByText('no workspace with that name').waitFor()
   await check(page, 'choose-workspace')
   await enter(page, 'Workspace', ' Globex ')
   await heading(page, 'Sign in to Globex')
+
+  const other = cluster.info.workspaces.find(({ slug }) => slug === 'globex')?.users[0]?.name ?? ''
+  await button(page, 'Use a sign-in link').click()
+  await enter(page, 'Sign-in link', (await cluster.run('user', 'link', other, '--workspace', 'globex')).trim())
+  await button(page, 'Sign in to Globex').click()
+  await button(page, 'Menu').click()
+  await page.getByRole('menuitem', { name: 'Sign in to another workspace' }).click()
+  await enter(page, 'Workspace', await cluster.link('ann'))
+  await button(page, 'Sign in to Acme').click()
+  await page.getByRole('navigation', { name: 'Workspaces' }).waitFor()
+  await check(page, 'two-workspaces')
+
+  await button(page, 'Menu').click()
+  await page.getByRole('menuitem', { name: 'Sign out' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Sign out' }).click()
+  await page.waitForURL(/\/w\/globex/)
+  await signedIn(page)
+  expect(await page.getByRole('dialog').count()).toBe(0)
 })
