@@ -47,14 +47,7 @@ func Convert(text string, n Names) string {
 	for s := range markup.Spans(marked) {
 		switch {
 		case s.Kind == markup.Code:
-			inline := !strings.HasPrefix(s.Raw, codeFence)
-			if last, _ := utf8.DecodeLastRuneInString(out.String()); inline && blocksCode(last) {
-				out.WriteString(joiner)
-			}
-			expandReferences(&out, s.Raw, refs, func(r reference, _ string) string { return r.displayText(n) })
-			if inline {
-				codeEnd = out.Len()
-			}
+			codeEnd = writeCode(&out, s.Raw, refs, n)
 			continue
 		case s.Raw[0] == '<' && s.Kind != markup.Plain: // literal text that looks like a reference
 			out.WriteString("<" + joiner)
@@ -73,6 +66,20 @@ func Convert(text string, n Names) string {
 		})
 	}
 	return out.String()
+}
+
+// writeCode writes a code span, in which references become their display text. It returns the offset
+// in out after inline code, or -1 for a code block.
+func writeCode(out *strings.Builder, code string, refs []reference, n Names) (end int) {
+	inline := !strings.HasPrefix(code, codeFence)
+	if last, _ := utf8.DecodeLastRuneInString(out.String()); inline && blocksCode(last) {
+		out.WriteString(joiner)
+	}
+	expandReferences(out, code, refs, func(r reference, _ string) string { return r.displayText(n) })
+	if !inline {
+		return -1
+	}
+	return out.Len()
 }
 
 // blocksCode reports whether backticks next to r are only punctuation. The text that replaces a
