@@ -92,6 +92,7 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 		"{channel_id}": `{"topic":"x"}`, "messages": `{"text":"x"}`, "{message_id}": `{"text":"x"}`, "members": `{"user_ids":["Ucid"]}`, "look": `{"why":"x"}`,
 		"mark_read": `{"last_read_message_id":"` + m + `"}`, "mark_unread": `{"message_id":"` + m + `"}`,
 		"finish_dm": `{"user_ids":["Uann","Ubob"]}`, "notifications": `{}`, "retention": `{"days":30}`,
+		"commands": `{"command":"/deploy"}`, "ephemeral": `{"user_id":"Uann","text":"x"}`,
 		"import": chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
 	}
 	for _, who := range [][2]string{{"Ucid", "1"}, {"Uroot", "1"}, {"Uroot", ""}, {"", "1"}, {"", ""}} { // "" is a legacy token

@@ -31,7 +31,7 @@ func guestRules() map[string]int {
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
 		204: `mark-all-read mute-channel unmute-channel save-message unsave-message`,
-		400: `set-avatar add-device change-password confirm-totp`, // the requests are invalid for any user
+		400: `set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user
 		404: `end-session remove-device`,
 		409: `close-dm delete-file disable-totp replace-recovery-codes`,
 		403: `create-channel update-channel join-channel add-members remove-member list-looks create-session-key
@@ -175,7 +175,7 @@ func TestGuest_EveryOperation(t *testing.T) {
 	t.Parallel()
 	w, rules, bodies := newGuestWorld(t), guestRules(), rights{}
 	for _, area := range []rights{
-		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), accountsRights(), ssoRights(),
+		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), accountsRights(),
 	} {
 		maps.Copy(bodies, area)
 	}

@@ -43,9 +43,6 @@ func (a *API) registerRoles(doc huma.API, _ *http.ServeMux) {
 	route(a, doc, http.MethodGet, "/api/v1/admin/audit", "admin-list-audit", "List the workspace's audit log, newest first", http.StatusOK, 0, a.listAudit)
 }
 
-// roleStore returns the directory with the methods that the Directory interface lacks.
-func (a *API) roleStore() *directory.Cache { return a.roles }
-
 // sessionUser returns a user as a sign-in link or session describes it.
 func sessionUser(u directory.User) chat.SessionUser {
 	return chat.SessionUser{ID: u.ID, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot}

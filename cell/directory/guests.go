@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"parley/internal/problem"
@@ -69,6 +70,34 @@ func (d *Directory) UsersVisibleTo(ctx context.Context, p topology.Place, guest,
 		out[i] = users[id]
 	}
 	return out, nil
+}
+
+// memberScanMax is the largest total size of a guest's channels for which a user search may read all
+// their members. A guest with more sees so many users that a walk of the search index ends early.
+const memberScanMax = 2000
+
+// visibleMatches is like matchingNames, for the users whom guest $3 may see. The query starts from the
+// members of the guest's channels if every prefix has more matches than that, and otherwise from the
+// search index.
+func (d *Directory) visibleMatches(ctx context.Context, prefixes []string, args []any) (string, error) {
+	const (
+		own  = `(SELECT channel FROM members WHERE workspace = $1 AND generation = $2 AND member = $3)`
+		list = ` FROM user_prefixes p WHERE p.workspace = $1 AND p.generation = $2 AND p.prefix = `
+	)
+	var fewer, matched string
+	for _, prefix := range prefixes {
+		fewer += ` AND n <= (SELECT COUNT(*) FROM (SELECT 1` + list + prefix + ` LIMIT ` + strconv.Itoa(memberScanMax) + `) AS some_matches)`
+		matched += ` AND (SELECT 1` + list + prefix + ` AND p.name = users.name) IS NOT NULL`
+	}
+	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }
+	rows, err := queryAll(ctx, d, scan, `SELECT 1 FROM (SELECT COALESCE(SUM(members), 0) AS n FROM channels
+		WHERE workspace = $1 AND generation = $2 AND id IN `+own+`) AS total WHERE true`+fewer, args...)
+	if len(rows) > 0 {
+		return `SELECT name AS candidate FROM (SELECT member AS visible FROM members WHERE workspace = $1 AND generation = $2 AND channel IN ` + own + `
+			UNION SELECT $3) AS known` + d.engine.joinUsers(`id`, `visible`) + matched + ` ORDER BY candidate`, nil
+	}
+	return `SELECT candidate FROM (` + matchingNames(prefixes) + `) AS unfiltered` + d.engine.joinUsers(`name`, `candidate`) +
+		` AND ` + sharesChannel(`users.id`) + ` ORDER BY candidate`, err
 }
 
 // checkGuestsMayTalk returns an error if a new direct conversation would introduce a guest to a user

@@ -3,6 +3,7 @@ package directory_test
 import (
 	"database/sql"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"parley/cell/directory"
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -85,4 +87,73 @@ func TestAudit_Retention(t *testing.T) {
 	}
 	write()
 	check("at the maximum number of entries", 2, 2)
+}
+
+// BenchmarkSQLite_Roles measures the queries of guests and of the member list.
+func BenchmarkSQLite_Roles(b *testing.B) {
+	d, err := directory.Open(b.Context(), filepath.Join(b.TempDir(), "directory.db"), time.Now, nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer func() { _ = d.Close() }() // a close error does not affect the benchmark
+	benchmarkRoles(b, d)
+}
+
+// benchmarkRoles fills d with 100,000 users. Guest U1 is in five small channels, and guest U2 is in a
+// channel with every user but U1.
+func benchmarkRoles(b *testing.B, d *directory.Directory) {
+	b.Helper()
+	ctx := b.Context()
+	check := func(_ any, err error) {
+		b.Helper()
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	check(nil, d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	ids := make([]topology.UserID, 100_000)
+	for start := 0; start < len(ids); start += 1000 {
+		people := make([]directory.Person, 1000)
+		for i := range people {
+			n := strconv.Itoa(start + i)
+			ids[start+i] = topology.UserID("U" + n)
+			people[i] = directory.Person{User: directory.User{ID: ids[start+i], Name: "n" + n, Guest: n == "1" || n == "2"}, Email: n + "@example.org"}
+		}
+		check(d.PutPeople(ctx, place, people, false))
+	}
+	for i := range 6 {
+		members := append([]topology.UserID{"U1"}, ids[1000*i+10:1000*i+30]...)
+		if i == 5 {
+			members = ids[2:]
+		}
+		name := "c" + strconv.Itoa(i)
+		_, _, err := d.CreateChannel(ctx, place, directory.Channel{ID: topology.ChannelID(name), Name: name}, members)
+		check(nil, err)
+	}
+	for _, q := range []struct {
+		name string
+		run  func() (any, error)
+	}{
+		{"member/page", func() (any, error) { return d.Users(ctx, place, "U5", 200) }},
+		{"member/find", func() (any, error) { return d.FindUsers(ctx, place, "n9", 20) }},
+		{"guest/page", func() (any, error) { return d.UsersVisibleTo(ctx, place, "U2", "U5", 200) }},
+		{"guest/find", func() (any, error) { return d.FindUsersAs(ctx, place, "U2", "n9", 20) }},
+		{"guest/find_hidden", func() (any, error) { return d.FindUsersAs(ctx, place, "U1", "n9", 20) }},
+		{"guest/find_everyone", func() (any, error) { return d.FindUsersAs(ctx, place, "U1", "n", 200) }},
+		{"guest/visible_500", func() (any, error) { return d.VisibleUsers(ctx, place, "U1", ids[50_000:50_500]) }},
+		{"admin/page", func() (any, error) { return d.FilterUsers(ctx, place, directory.UserFilter{}, "n5", 100) }},
+		{"admin/search_all", func() (any, error) { return d.FilterUsers(ctx, place, directory.UserFilter{Text: "example"}, "", 100) }},
+		{"admin/search_none", func() (any, error) { return d.FilterUsers(ctx, place, directory.UserFilter{Text: "zz"}, "", 100) }},
+		{"audit/page", func() (any, error) { return d.AuditLog(ctx, place, directory.AuditFilter{}, 0, 100) }},
+		{"audit/filter_none", func() (any, error) { return d.AuditLog(ctx, place, directory.AuditFilter{Action: "zz"}, 0, 100) }},
+		{"audit/write", func() (any, error) { return nil, d.Audit(ctx, place, directory.AuditEntry{Action: "a.b"}) }},
+	} {
+		b.Run(q.name, func(b *testing.B) {
+			for b.Loop() {
+				if _, err := q.run(); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

@@ -31,9 +31,13 @@ func (d *Directory) FindUsersAs(ctx context.Context, p topology.Place, guest top
 	if guest != "" {
 		args = append(args, guest)
 	}
-	matches := matchingNames(strings.Split(placeholders(&args, words), ", "))
+	prefixes := strings.Split(placeholders(&args, words), ", ")
+	matches := matchingNames(prefixes)
 	if guest != "" {
-		matches = `SELECT candidate FROM (` + matches + `) AS unfiltered` + d.engine.joinUsers(`name`, `candidate`) + ` AND ` + sharesChannel(`users.id`) + ` ORDER BY candidate`
+		var err error
+		if matches, err = d.visibleMatches(ctx, prefixes, args); err != nil {
+			return nil, err
+		}
 	}
 	matches += ` LIMIT ` + placeholders(&args, []int{clampLimit(limit)})
 	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+`) AS matches`+

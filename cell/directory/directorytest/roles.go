@@ -84,6 +84,8 @@ func guestVisibility(t *testing.T, w *fixture) {
 	want(t, "second page", "name-U5 name-U6", names(d.UsersVisibleTo(bg(), w.place, "U3", "U3", 3)))
 	want(t, "one word", "name-U2 name-U3 name-U5", names(d.FindUsersAs(bg(), w.place, "U3", "the", 3)))
 	want(t, "two words", "name-U2 name-U3 name-U5 name-U6", names(d.FindUsersAs(bg(), w.place, "U3", "the u", 9)))
+	want(t, "a rare word", "name-U5", names(d.FindUsersAs(bg(), w.place, "U3", "u5", 9)))
+	want(t, "a rare word among others", "name-U5", names(d.FindUsersAs(bg(), w.place, "U3", "the u5", 9)))
 	want(t, "a hidden user", "", names(d.FindUsersAs(bg(), w.place, "U3", "the u4", 9)))
 	_, err = directory.Readable(bg(), d, w.place, "U3", false, "C3")
 	wantKind(t, "another public channel", err, problem.NotFound)
