@@ -1,6 +1,9 @@
 package roles
 
 import (
+	"os"
+	"runtime"
+	"runtime/debug"
 	"time"
 
 	"parley/cell/accounts"
@@ -9,6 +12,23 @@ import (
 	"parley/internal/lifecycle"
 )
 
+// HashWorkerCommand is the subcommand of parley that runs accounts.ServeHashes.
+const HashWorkerCommand = "hash-passwords"
+
+// hashCommand returns the command line of a password hashing process, or nil if this program is not
+// parley, as in tests.
+func hashCommand() []string {
+	info, ok := debug.ReadBuildInfo()
+	self, err := os.Executable()
+	if !ok || err != nil || info.Path != "parley/cmd/parley" {
+		return nil
+	}
+	if runtime.GOOS == "linux" {
+		self = "/proc/self/exe" // stays the running version when a package upgrade replaces the file
+	}
+	return []string{self, HashWorkerCommand}
+}
+
 // addAccounts sets up passwords, second factors and invitations. They use the mail settings of
 // notifications.
 func (w *cell) addAccounts(deps *api.Deps) error {
@@ -16,7 +36,7 @@ func (w *cell) addAccounts(deps *api.Deps) error {
 	if err := w.Notifications.Email.addTo(&providers); err != nil {
 		return inSection("email", err)
 	}
-	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL}, accounts.Deps{
+	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL, HashCommand: hashCommand()}, accounts.Deps{
 		Directory: w.cached, Roster: w.roster, Mail: providers.Mail, Pacer: w.pacer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
 	})
 	w.add(lifecycle.Part{Name: "account mail", Run: deps.Accounts.Run})

@@ -46,6 +46,8 @@ type Roster interface {
 type Config struct {
 	PublicURL string   // base of invitation and reset URLs; required with Deps.Mail
 	HashCost  HashCost // the zero value selects the default; only tests should lower it
+	// HashCommand starts a process that runs ServeHashes. If it is empty, the service hashes in this process.
+	HashCommand []string
 }
 
 // Deps holds a Service's dependencies. Only Directory is required.
@@ -81,13 +83,13 @@ func New(cfg Config, deps Deps) *Service {
 		metrics: newMetrics(deps.Metrics), now: deps.Now, log: deps.Log,
 		invitationMail: make(chan outgoingMail, mailQueueSize), resetMail: make(chan outgoingMail, mailQueueSize),
 	}
-	s.hasher = newHasher(cfg.HashCost, deps.Pacer, s.metrics)
 	if s.now == nil {
 		s.now = time.Now
 	}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.hasher = newHasher(cfg, deps.Pacer, s.metrics, s.log)
 	return s
 }
 

@@ -6,13 +6,12 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	mathrand "math/rand/v2"
 	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/crypto/argon2"
 
 	"parley/cell/pace"
 	"parley/internal/problem"
@@ -42,33 +41,45 @@ const (
 // time, and the pacer inserts delays while users are posting.
 type hasher struct {
 	cost    HashCost
-	slots   chan struct{} // semaphore; waiters are served in order
+	command []string
+	log     *slog.Logger
+	slots   chan *hashWorker // the free slots; waiters are served in order
 	waiting atomic.Int64
 	pacer   *pace.Pacer
 	metrics *metrics
 }
 
-func newHasher(cost HashCost, pacer *pace.Pacer, m *metrics) *hasher {
+func newHasher(cfg Config, pacer *pace.Pacer, m *metrics, log *slog.Logger) *hasher {
+	cost := cfg.HashCost
 	if cost == (HashCost{}) {
 		cost = HashCost{defaultMemoryKiB, defaultPasses}
 	}
-	return &hasher{cost: cost, slots: make(chan struct{}, min(max(1, runtime.GOMAXPROCS(0)/2), maxHashSlots)), pacer: pacer, metrics: m}
+	slots := make(chan *hashWorker, min(max(1, runtime.GOMAXPROCS(0)/2), maxHashSlots))
+	for range cap(slots) {
+		slots <- &hashWorker{}
+	}
+	return &hasher{cost: cost, command: cfg.HashCommand, log: log, slots: slots, pacer: pacer, metrics: m}
 }
 
 // hashSlot is the permission to hash passwords.
-type hashSlot struct{ *hasher }
+type hashSlot struct {
+	*hasher
+
+	worker *hashWorker
+}
 
 // withSlot waits for a slot and calls do. do should also make the queries that precede its hash, so
 // that a burst of requests does not run all of them at once.
 func (h *hasher) withSlot(ctx context.Context, do func(hashSlot) error) error {
-	if err := h.acquire(ctx); err != nil {
+	worker, err := h.acquire(ctx)
+	if err != nil {
 		return err
 	}
-	defer func() { <-h.slots }()
-	return do(hashSlot{h})
+	defer func() { h.slots <- worker }()
+	return do(hashSlot{h, worker})
 }
 
-func (h *hasher) acquire(ctx context.Context) error {
+func (h *hasher) acquire(ctx context.Context) (*hashWorker, error) {
 	h.metrics.hashQueue.Inc()
 	defer h.metrics.hashQueue.Dec()
 	defer h.waiting.Add(-1)
@@ -77,15 +88,15 @@ func (h *hasher) acquire(ctx context.Context) error {
 		timeout := time.NewTimer(hashQueueTimeout - mathrand.N(hashQueueTimeout/2))
 		defer timeout.Stop()
 		select {
-		case h.slots <- struct{}{}:
-			return nil
+		case worker := <-h.slots:
+			return worker, nil
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		case <-timeout.C:
 		}
 	}
 	h.metrics.hashRejections.Inc()
-	return &problem.Error{Kind: problem.Unavailable, Msg: "too many users are signing in at the same time; try again in a few seconds", RetryAfter: time.Second + mathrand.N(2*time.Second)}
+	return nil, &problem.Error{Kind: problem.Unavailable, Msg: "too many users are signing in at the same time; try again in a few seconds", RetryAfter: time.Second + mathrand.N(2*time.Second)}
 }
 
 // hash returns the stored form of a password, in PHC string format.
@@ -117,7 +128,15 @@ func (s hashSlot) derive(ctx context.Context, password string, salt []byte, cost
 	}
 	defer done()
 	defer func(began time.Time) { s.metrics.hashSeconds.Observe(time.Since(began).Seconds()) }(time.Now())
-	return argon2.IDKey([]byte(normalizePassword(password)), salt, cost.Passes, cost.MemoryKiB, 1, keyBytes), nil
+	request := hashRequest{[]byte(normalizePassword(password)), salt, cost}
+	if len(s.command) > 0 {
+		key, err := s.worker.key(s.command, request)
+		if err == nil {
+			return key, nil
+		}
+		s.log.Warn("the password hashing process failed; hashing in the server, which can delay posts", "err", err)
+	}
+	return request.key(), nil
 }
 
 func parseHash(stored string) (cost HashCost, salt, key []byte, ok bool) {

@@ -1,6 +1,9 @@
 package accounts
 
 import (
+	"bytes"
+	"log/slog"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +18,7 @@ import (
 
 func TestHasher_Format(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	slot := hashSlot{newHasher(HashCost{}, nil, newMetrics(registry))}
+	slot := hashSlot{newHasher(Config{}, nil, newMetrics(registry), nil), nil}
 	stored, err := slot.hash(t.Context(), "password")
 	if err != nil || !strings.HasPrefix(stored, "$argon2id$v=19$m=19456,t=2,p=1$") {
 		t.Fatalf("hash = %q, %v", stored, err)
@@ -36,9 +39,37 @@ func TestHasher_Format(t *testing.T) {
 	}
 }
 
+// TestHashWorkerProcess is the child process of TestHasher_Worker.
+func TestHashWorkerProcess(t *testing.T) {
+	if os.Args[len(os.Args)-1] != "serve-hashes" {
+		t.Skip("runs only as a child process")
+	}
+	if err := ServeHashes(os.Stdin, os.Stdout); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestHasher_Worker(t *testing.T) {
+	var log bytes.Buffer
+	cfg := Config{HashCost: HashCost{MemoryKiB: 8, Passes: 1}, HashCommand: []string{os.Args[0], "-test.run=^TestHashWorkerProcess$", "serve-hashes"}}
+	slot := hashSlot{newHasher(cfg, nil, newMetrics(nil), slog.New(slog.NewTextHandler(&log, nil))), &hashWorker{}}
+	defer func() { slot.worker.kill() }()
+	stored, err := slot.hash(t.Context(), "password")
+	verify := func(when string, failures int) {
+		t.Helper()
+		if ok, verifyErr := slot.verify(t.Context(), stored, "password"); !ok || strings.Count(log.String(), "\n") != failures {
+			t.Fatalf("%s: %t, %v, %v; log:\n%s", when, ok, err, verifyErr, &log)
+		}
+	}
+	verify("in the worker", 0)
+	_ = slot.worker.in.Close()
+	verify("in this process, after the worker failed", 1)
+	verify("in a new worker", 1)
+}
+
 func TestHasher_BoundsConcurrencyAndQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(HashCost{}, nil, newMetrics(nil))
+		h := newHasher(Config{}, nil, newMetrics(nil), nil)
 		var running, rejected atomic.Int64
 		var wg sync.WaitGroup
 		release := make(chan struct{})

@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"parley/app/roles"
+	"parley/cell/accounts"
+)
+
+// hashWorkerCommand returns the command that a cell runs as a child process.
+func hashWorkerCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: roles.HashWorkerCommand, Short: "Hash passwords for the parent process", Hidden: true, Args: exactArgs(),
+		Example: "  parley " + roles.HashWorkerCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return accounts.ServeHashes(cmd.InOrStdin(), cmd.OutOrStdout())
+		},
+	}
+}
