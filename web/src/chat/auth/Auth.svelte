@@ -76,9 +76,9 @@
 
 <Card>
   {#if step?.link}
-    {const { link, recovery_codes: codes = [] } = $derived(step)}
+    {const link = $derived(step.link)}
     <h1>{s.saveCodes}</h1>
-    <RecoveryCodes {codes} ondone={() => orRestart(enter(link))} />
+    <RecoveryCodes codes={step.recovery_codes ?? []} ondone={() => orRestart(enter(link))} />
   {:else if step?.totp}
     <h1>{s.enrollTitle}</h1>
     <p>{s.enrollRequired}</p>
