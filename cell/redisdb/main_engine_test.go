@@ -79,7 +79,8 @@ func wipe(tb testing.TB, cfg Config) {
 		c := redis.NewClient(a.options(addr))
 		it := c.Scan(ctx, 0, "{"+cfg.KeyPrefix+":*", 1000).Iterator()
 		for it.Next(ctx) {
-			if err := c.Del(ctx, it.Val()).Err(); err != nil {
+			// After a slot migration, gossip can still reassign the slot. The server then drops its keys.
+			if err := c.Del(ctx, it.Val()).Err(); err != nil && !redis.HasErrorPrefix(err, "MOVED") {
 				tb.Error(err)
 			}
 		}
