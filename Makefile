@@ -55,9 +55,8 @@ test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
 test-all: test-tools unit sim walk test-operations test-adoption e2e-short e2e-upgrade terraform kubernetes test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, Kubernetes, browsers and real engines
 
 .PHONY: test-tools
-test-tools: ## Install mailpit and http_ece, which check notifications independently of Parley's code
-	tools/engines/engines path mailpit
-	tools/engines/engines path http-ece
+test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs and Alertmanager
+	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager; do tools/engines/engines path $$program || exit; done
 
 # SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
 # tests several times slower and checks none of our code.

@@ -9,6 +9,8 @@ import (
 
 // The types of IDs, requests, responses and events. The API reference describes their fields.
 type (
+	AcceptInvitation            = chat.AcceptInvitation
+	Account                     = chat.Account
 	AckEvent                    = chat.AckEvent
 	AdminChannel                = chat.AdminChannel
 	AdminChannelRequest         = chat.AdminChannelRequest
@@ -16,6 +18,8 @@ type (
 	AmendmentEvent              = chat.AmendmentEvent
 	AuditEntry                  = chat.AuditEntry
 	AuditPage                   = chat.AuditPage
+	AuthInfo                    = chat.AuthInfo
+	AuthResult                  = chat.AuthResult
 	Bot                         = chat.Bot
 	BotTokens                   = chat.BotTokens
 	Channel                     = chat.Channel
@@ -32,6 +36,7 @@ type (
 	CreateBotRequest            = chat.CreateBotRequest
 	CreateChannelRequest        = chat.CreateChannelRequest
 	CreateWebhookRequest        = chat.CreateWebhookRequest
+	CreatedInvitations          = chat.CreatedInvitations
 	DND                         = chat.DND
 	DNDRequest                  = chat.DNDRequest
 	DNDSchedule                 = chat.DNDSchedule
@@ -68,6 +73,9 @@ type (
 	ImportsPage                 = chat.ImportsPage
 	Inbox                       = chat.Inbox
 	InboxEvent                  = chat.InboxEvent
+	Invitation                  = chat.Invitation
+	InvitationPreview           = chat.InvitationPreview
+	InvitationRequest           = chat.InvitationRequest
 	LinkResponse                = chat.LinkResponse
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
@@ -84,6 +92,8 @@ type (
 	NotificationPolicy          = chat.NotificationPolicy
 	NotificationSettings        = chat.NotificationSettings
 	NotificationSettingsRequest = chat.NotificationSettingsRequest
+	OwnAccount                  = chat.OwnAccount
+	PolicyResult                = chat.PolicyResult
 	PongEvent                   = chat.PongEvent
 	PostRequest                 = chat.PostRequest
 	Posted                      = chat.Posted
@@ -102,6 +112,7 @@ type (
 	RebuildResponse             = chat.RebuildResponse
 	RegionID                    = topology.RegionID
 	ResetEvent                  = chat.ResetEvent
+	ResetLink                   = chat.ResetLink
 	ResumedEvent                = chat.ResumedEvent
 	Retention                   = chat.Retention
 	RetentionRequest            = chat.RetentionRequest
@@ -111,9 +122,19 @@ type (
 	Role                        = chat.Role
 	RoleRequest                 = chat.RoleRequest
 	RunCommandRequest           = chat.RunCommandRequest
+	SSOFinishRequest            = chat.SSOFinishRequest
+	SSOSettings                 = chat.SSOSettings
+	SSOSettingsRequest          = chat.SSOSettingsRequest
+	SSOStart                    = chat.SSOStart
 	SearchPage                  = chat.SearchPage
 	Seq                         = topology.Seq
+	Session                     = chat.Session
+	SessionUser                 = chat.SessionUser
+	SessionWorkspace            = chat.SessionWorkspace
+	SignInPolicy                = chat.SignInPolicy
+	SkippedEmail                = chat.SkippedEmail
 	Storage                     = chat.Storage
+	TOTPEnrollment              = chat.TOTPEnrollment
 	ThreadState                 = chat.ThreadState
 	ThreadStateEvent            = chat.ThreadStateEvent
 	TicketResponse              = chat.TicketResponse

@@ -47,6 +47,8 @@ func sources() map[string]source {
 			"users":      rows, "channels": rows, "members": rows, "outbox": rows, "user_changes": rows, "origins": rows, "addresses": rows, "looks": rows, "purges": purges,
 			"links": rows, "signins": rows, "signin_keys": rows, "user_prefixes": rows, "row_changes": rows,
 			"settings": rows, "files": rows, "file_usage": rows,
+			"audit_log": rows, "accounts": rows, "auth_tokens": rows, "auth_attempts": rows, "invitations": rows, "sso_providers": rows, "sso_identities": rows,
+			"bots": rows, "webhooks": rows, "bot_tickets": rows, "bot_sockets": rows, "bot_leases": rows, "bot_commands": rows, "command_runs": rows,
 			"file_chunks": {"the directory's ForgetRows, and the purger deletes their blobs", "copied with their blobs: package replica"},
 			"counters":    kept, "leases": kept,
 		}},

@@ -182,7 +182,7 @@ command_logs() {
 command_path() {
   local home=/
   engine=$1
-  has_hook program || usage_error "path requires mailpit, seaweedfs, valkey or http-ece, got '$1'"
+  has_hook program || usage_error "'$1' is not a program; see the help of the path command"
   (hook program) 2>/dev/null || { install_engines "$1" >&2; hook program; }
 }
 command_env() { read_layout; print_env; }
