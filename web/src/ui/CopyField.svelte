@@ -10,6 +10,9 @@
   let input = $state<HTMLInputElement>()
   let outcome = $state<'copied' | 'selected'>()
 
+  // An input drops line breaks, which would join the lines of a value that is copied by hand.
+  const oneLine = $derived(value.replaceAll('\n', ' '))
+
   async function copy() {
     try {
       await navigator.clipboard.writeText(value)
@@ -27,7 +30,7 @@
   <div class="row" onfocusout={() => (outcome = undefined)}>
     <input
       {id}
-      {value}
+      value={oneLine}
       readonly
       dir="ltr"
       bind:this={input}

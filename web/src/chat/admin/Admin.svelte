@@ -61,7 +61,8 @@
             href={formatRoute({ ...emptyRoute, slug: workspace.slug, admin: name })}
             aria-current={name === page ? 'page' : undefined}
             onclick={(event) => open(event, name)}
-            {@attach (link) => void (name === page && link.scrollIntoView({ block: 'nearest', inline: 'center' }))}
+            {@attach (link) =>
+              void (nav.phone && name === page && link.scrollIntoView({ block: 'nearest', inline: 'center' }))}
           >
             <Icon icon={pages[name].icon} size={16} />{a.pages[name]}
           </a>

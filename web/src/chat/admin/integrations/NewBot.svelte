@@ -32,7 +32,7 @@
 </script>
 
 <FormDialog title={a.newBot} action={t.create} disabled={!name || granted.length === 0} onsubmit={create} {onclose}>
-  <Field label={t.name} hint={name && t.displayNameHint(name)} autofocus maxlength={80} bind:value={displayName} />
+  <Field label={t.name} hint={name && a.botNameHint(name)} autofocus maxlength={80} bind:value={displayName} />
   <ChannelPicker {workspace} label={t.channels} hint={a.botChannelsHint} bind:selected={channels} />
   <Scopes {scopes} bind:granted />
 </FormDialog>

@@ -41,6 +41,7 @@ export const auditActions: Record<keyof typeof en.auditActions, en.Sentence> = {
     `${actor} hat für ${target} einen Link zum Zurücksetzen des Passworts erstellt`,
   'second_factor.enable': (_, target) => `${target} hat einen zweiten Faktor eingerichtet`,
   'second_factor.disable': (_, target) => `${target} hat den zweiten Faktor ausgeschaltet`,
+  'second_factor.reject_code': (_, target) => `Für ${target} wurde ein falscher Bestätigungscode eingegeben`,
   'second_factor.reset': (actor, target) => `${actor} hat den zweiten Faktor von ${target} zurückgesetzt`,
   'second_factor.replace_recovery_codes': (_, target) => `${target} hat die Wiederherstellungscodes ersetzt`,
   'sign_in_policy.set': (actor) => `${actor} hat die Anmeldevorgaben geändert`,

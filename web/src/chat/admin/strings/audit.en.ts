@@ -41,6 +41,7 @@ export const auditActions = {
   'password.create_reset_link': (actor, target) => `${actor} created a password reset link for ${target}`,
   'second_factor.enable': (_, target) => `${target} set up a second factor`,
   'second_factor.disable': (_, target) => `${target} turned off their second factor`,
+  'second_factor.reject_code': (_, target) => `A wrong second-factor code was entered for ${target}`,
   'second_factor.reset': (actor, target) => `${actor} reset the second factor of ${target}`,
   'second_factor.replace_recovery_codes': (_, target) => `${target} replaced their recovery codes`,
   'sign_in_policy.set': (actor) => `${actor} changed the sign-in requirements`,

@@ -205,6 +205,7 @@ export const de: typeof en = {
   botsHint: 'Für Slack geschriebene Software funktioniert mit den Tokens eines Bots und dieser Basis-URL.',
   noBots: 'Noch keine Bots',
   newBot: 'Neuer Bot',
+  botNameHint: (name) => `Der Bot wird mit @${name} erwähnt.`,
   botChannelsHint: 'Optional. Der Bot empfängt die Nachrichten dieser Kanäle.',
   baseUrl: 'Basis-URL der API',
   baseUrlHint: 'Verwende sie anstelle von https://slack.com/api/, zum Beispiel in SLACK_API_URL.',
@@ -253,7 +254,7 @@ export const de: typeof en = {
   downloadExport: 'Export herunterladen',
   exportStarted: 'Der Export läuft. Den Fortschritt siehst du in den Downloads deines Browsers.',
   exportCli: 'Im Terminal exportieren',
-  exportCliHint: 'Nutze für große Workspaces oder regelmäßige Exporte die Kommandozeile.',
+  exportCliHint: 'Für große Workspaces oder regelmäßige Exporte können Betreiber die Kommandozeile nutzen.',
 
   // Audit log
   auditHint: 'Administrative Änderungen und Sicherheitsereignisse, neueste zuerst.',

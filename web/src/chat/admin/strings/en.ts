@@ -204,6 +204,7 @@ export const en = {
   botsHint: 'Software that was written for Slack works with a bot’s tokens and this base URL.',
   noBots: 'No bots yet',
   newBot: 'New bot',
+  botNameHint: (name: string) => `People mention the bot as @${name}.`,
   botChannelsHint: 'Optional. The bot receives the messages of these channels.',
   baseUrl: 'API base URL',
   baseUrlHint: 'Use it instead of https://slack.com/api/, for example in SLACK_API_URL.',
@@ -250,7 +251,7 @@ export const en = {
   downloadExport: 'Download export',
   exportStarted: 'The export has started. Your browser’s downloads show its progress.',
   exportCli: 'Export from a terminal',
-  exportCliHint: 'For a large workspace or a scheduled export, use the command line.',
+  exportCliHint: 'For a large workspace or a scheduled export, an operator can use the command line.',
 
   // Audit log
   auditHint: 'Administrative changes and security events, newest first.',
