@@ -19,7 +19,7 @@ export const categories: typeof en.categories = {
   service_token: 'Service-Tokens',
 }
 
-export const auditActions: Record<keyof typeof en.auditActions, en.Sentence> = {
+export const auditActions: typeof en.auditActions = {
   'user.create': (actor, target) => `${actor} hat ${target} hinzugefügt`,
   'user.set_role': (actor, target) => `${actor} hat die Rolle von ${target} geändert`,
   'user.set_channels': (actor, target) => `${actor} hat die Kanäle von ${target} geändert`,

@@ -1,4 +1,4 @@
-export type Sentence = (actor: string, target: string) => string
+type Sentence = (actor: string, target: string) => string
 
 /** The categories of the audit log, by the noun of their actions. */
 export const categories = {
@@ -20,7 +20,7 @@ export const categories = {
   service_token: 'Service tokens',
 }
 
-export const auditActions = {
+const sentences = {
   'user.create': (actor, target) => `${actor} added ${target}`,
   'user.set_role': (actor, target) => `${actor} changed the role of ${target}`,
   'user.set_channels': (actor, target) => `${actor} changed the channels of ${target}`,
@@ -70,3 +70,5 @@ export const auditActions = {
   'export.start_private': (actor) => `${actor} started an export that includes private conversations`,
   'service_token.revoke': (actor) => `${actor} revoked all service tokens`,
 } satisfies Record<string, Sentence>
+
+export const auditActions: Record<keyof typeof sentences, Sentence> = sentences
