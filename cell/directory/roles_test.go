@@ -3,6 +3,7 @@ package directory_test
 import (
 	"database/sql"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -127,8 +128,11 @@ func benchmarkRoles(b *testing.B, d *directory.Directory) {
 			members = ids[2:]
 		}
 		name := "c" + strconv.Itoa(i)
-		_, _, err := d.CreateChannel(ctx, place, directory.Channel{ID: topology.ChannelID(name), Name: name}, members)
+		_, _, err := d.CreateChannel(ctx, place, directory.Channel{ID: topology.ChannelID(name), Name: name}, nil)
 		check(nil, err)
+		for part := range slices.Chunk(members, 1000) {
+			check(d.AddMembers(ctx, place, topology.ChannelID(name), part, "", time.Now()))
+		}
 	}
 	for _, q := range []struct {
 		name string
