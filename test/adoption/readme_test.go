@@ -42,7 +42,7 @@ func TestREADME(t *testing.T) {
 		return c
 	}
 	tokenOf := func(url string) string { return url[strings.Index(url, "=")+1:] }
-	const password = "correct horse battery staple"
+	const password = "nine lanterns above the quay"
 
 	setup := s.callSetup(&http.Client{}, "", s.setupLink, "Acme")
 	owner := signIn(valueOf(anonymous.AcceptInvitation(ctx, chat.AcceptInvitation{Token: tokenOf(setup.InvitationURL), Email: "olga@example.com", Password: password})).Link)
