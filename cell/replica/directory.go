@@ -38,9 +38,13 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 }
 
 // hasOutdatedProcess reports whether this cell has a process that is too old for the source cell's
-// format. It would drop attachments, or serve direct conversations as ordinary private channels.
+// format. It would treat guests as members, drop attachments, or serve direct conversations as
+// ordinary private channels.
 func (c *copier) hasOutdatedProcess(format int) bool {
 	if cluster, ok := c.Channels.(*channel.Cluster); ok && format > 1 {
+		if format > 2 {
+			return cluster.CheckLevel(channel.LevelRich) != nil
+		}
 		return cluster.CheckLevel(channel.LevelFiles) != nil
 	}
 	cluster, ok := c.Channels.(interface{ CheckUpgraded() error })
@@ -95,7 +99,8 @@ func (c *copier) copyTable(ctx context.Context, name string, format int) error {
 // newer process has migrated the source cell's schema.
 func migratedBeyond(format int, page directory.TablePage) bool {
 	return format < 1 && page.Table == "channels" && slices.Contains(page.Columns, "participants") ||
-		format < 2 && page.Table == "users" && slices.Contains(page.Columns, "avatar")
+		format < 2 && page.Table == "users" && slices.Contains(page.Columns, "avatar") ||
+		format < 3 && page.Table == "users" && slices.Contains(page.Columns, "owner")
 }
 
 // copyChangedRows copies the rows last changed by the writes in (c.dirWrites, upTo].

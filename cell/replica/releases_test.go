@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/wire/cellapi"
 )
@@ -23,7 +24,7 @@ func (c *cell) serveWith(i interceptor) { c.intercept.Store(&i) }
 
 // addedColumns returns some directory columns that cells of format 0 lack.
 func addedColumns() []string {
-	return []string{"participants", "archived", "closed", "title", "avatar"}
+	return []string{"participants", "archived", "closed", "title", "avatar", "owner", "guest", "bot", "role_changed"}
 }
 
 // olderRelease responds like a cell of format 0 that cannot stream and lacks a table and the given
@@ -99,6 +100,13 @@ func TestIncompatibleReleases(t *testing.T) {
 			next.ServeHTTP(w, r)
 		},
 		"the source cell run different releases": olderRelease(t, nil),
+		"finish upgrading it": func(w http.ResponseWriter, r *http.Request, next http.Handler) { // it would omit accounts and bots
+			if path.Base(r.URL.Path) != cellapi.CopyState {
+				next.ServeHTTP(w, r)
+				return
+			}
+			editResponse(t, w, r, next, func(s *cellapi.CopySource) { s.Format = 2 })
+		},
 		`has column "future" in table users`: func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 			if path.Base(r.URL.Path) != cellapi.CopyRows {
 				next.ServeHTTP(w, r)
@@ -119,13 +127,19 @@ func TestIncompatibleReleases(t *testing.T) {
 	}
 }
 
-// An older process in the target cell would serve direct conversations as ordinary private channels.
+// An older process in the target cell would serve direct conversations as ordinary private channels,
+// or treat guests as members.
 func TestPartlyUpgradedTarget(t *testing.T) {
 	t.Parallel()
-	from, to, copyTo := pair(t)
-	defer to.servers.TrackOutdated()()
-	from.order("lend", 7)
-	if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, "the target cell run different releases") || p.Rows != 0 {
-		t.Errorf("progress = %+v, want a permanent failure", p)
+	for name, level := range map[string]channel.Level{"without conversations": 0, "without guests": channel.LevelFiles} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			from, to, copyTo := pair(t)
+			defer to.servers.TrackLevel(level)()
+			from.order("lend", 7)
+			if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, "the target cell run different releases") || p.Rows != 0 {
+				t.Errorf("progress = %+v, want a permanent failure", p)
+			}
+		})
 	}
 }

@@ -40,8 +40,9 @@ const (
 // CopyFormat is the version of the workspace data that this release stores. The target cell sends
 // it in ?format=, and the source cell refuses a lower one. Increment it when an older cell would
 // drop or misread data. Format 0 has no message amendments or direct messages, and does not serve
-// CopyChanged, CopyChangedRows or CopyDigests. Format 1 has no files or retention.
-const CopyFormat = 2
+// CopyChanged, CopyChangedRows or CopyDigests. Format 1 has no files or retention. Format 2 has no
+// roles, accounts, bots, audit log or rich content.
+const CopyFormat = 3
 
 // CopyInline is a query parameter for CopyChanged. It requests the changes in the last page's
 // ranges, up to a size limit, as further chunks of the response.
