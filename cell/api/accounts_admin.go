@@ -109,6 +109,9 @@ func (a *API) createInvitations(ctx context.Context, in *body[chat.InvitationReq
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkRoleEnforced(in.Body.Role); err != nil {
+		return nil, err
+	}
 	out, err := a.accounts.Invite(ctx, c.account(), in.Body)
 	return respond(out), err
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 		if err := errors.Join(u.Check(), u.CheckOrigin()); err != nil {
 			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
-		if err := a.checkMayPut(ctx, c, u); err != nil {
+		if err := cmp.Or(a.checkMayPut(ctx, c, u), a.checkRoleEnforced(chat.RoleOf(u.Owner, u.Admin, u.Guest))); err != nil {
 			return nil, err
 		}
 		users[i] = directory.Person{

@@ -7,9 +7,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // guestMayCall reports whether guests may call an operation. An operation that can return other
@@ -58,6 +60,15 @@ func (a *API) checkGuest(ctx context.Context, c caller, operation string, ch top
 	}
 	_, err := directory.Readable(ctx, a.directory, c.Place, c.User, false, ch)
 	return err
+}
+
+// checkRoleEnforced refuses the guest role while the cell has a process of an earlier release, which
+// would treat a guest as a member. Guests were introduced together with channel.LevelRich.
+func (a *API) checkRoleEnforced(role chat.Role) error {
+	if cluster, ok := a.channels.(interface{ CheckLevel(channel.Level) error }); ok && role == chat.RoleGuest {
+		return cluster.CheckLevel(channel.LevelRich)
+	}
+	return nil
 }
 
 // visibleIDs returns the first limit of the given users whom the caller may see.

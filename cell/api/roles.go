@@ -74,6 +74,9 @@ func (a *API) setRole(ctx context.Context, in *setRoleIn) (*body[chat.User], err
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkRoleEnforced(in.Body.Role); err != nil {
+		return nil, err
+	}
 	u, changed, err := a.roles.SetRole(ctx, c.Place, directory.RoleChange{
 		User: in.User, Role: in.Body.Role, Channels: in.Body.ChannelIDs, By: c.User, ByOwner: c.Owner, DryRun: in.Body.DryRun,
 	})
