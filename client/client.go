@@ -5,6 +5,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -105,7 +106,8 @@ type call struct {
 }
 
 // do sends a request and decodes the response into out, or discards it if out is nil. It retries
-// transient errors when that is safe.
+// transient errors when that is safe. If the retries run out after an attempt of a write had an
+// unknown outcome, it returns that attempt's error, because the write may have been applied.
 func (c *Client) do(ctx context.Context, r call, out any) error {
 	var body []byte
 	if r.body != nil {
@@ -114,13 +116,17 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 			return problem.Wrap(err, problem.Invalid, "cannot encode the request")
 		}
 	}
+	var unknown error
 	for attempt := 0; ; attempt++ {
 		wait, err := c.doOnce(ctx, r, body, out)
-		if err == nil || attempt+1 == maxAttempts || !retryable(err, r.idempotent) {
+		if err == nil || !retryable(err, r.idempotent) {
 			return err
 		}
-		if sleep.For(ctx, max(wait, backoff(attempt))) != nil {
-			return err // more informative than the context's error
+		if r.method != http.MethodGet && problem.Is(err, problem.Unknown) {
+			unknown = err
+		}
+		if attempt+1 == maxAttempts || sleep.For(ctx, max(wait, backoff(attempt))) != nil {
+			return cmp.Or(unknown, err) // more informative than the context's error
 		}
 	}
 }

@@ -118,6 +118,26 @@ func TestPost_IsRepeatedUnderOneKey(t *testing.T) {
 	}
 }
 
+func TestPost_KeepsAnUnknownOutcomeAfterRejectedRetries(t *testing.T) {
+	for _, last := range []problem.Kind{problem.Exhausted, problem.Unavailable} {
+		t.Run(string(last), func(t *testing.T) {
+			t.Parallel()
+			var tried atomic.Bool
+			c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				kind := problem.Unknown
+				if tried.Swap(true) {
+					kind = last
+				}
+				w.WriteHeader(http.StatusServiceUnavailable) // without Retry-After, to keep the test short
+				_ = json.NewEncoder(w).Encode(problem.Document{Kind: kind})
+			}))
+			if _, err := c.Post(t.Context(), "C1", chat.PostRequest{Text: "x"}); !problem.Is(err, problem.Unknown) {
+				t.Errorf("got %s, want an unknown outcome", problem.KindOf(err))
+			}
+		})
+	}
+}
+
 func TestCalls_AreNotRepeatedInVain(t *testing.T) {
 	var tries atomic.Int64
 	c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
