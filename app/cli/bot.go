@@ -187,7 +187,7 @@ func botRotate() *cobra.Command {
 func botRevoke() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke BOT", Short: "Revoke a bot's tokens and webhooks, and close its sockets", Args: exactArgs("BOT"),
-		Long:    "Revoke a bot's tokens and webhooks, close its sockets and deactivate its user. Its messages remain.\nCreating a bot with the same name restores the user, with its channels and new tokens.",
+		Long:    "Revoke a bot's tokens and webhooks, close its sockets and deactivate its user. Its messages remain.\nIts slash commands are deleted, and its name cannot be used again. To replace leaked tokens, use \"parley bot rotate\".",
 		Example: "  parley bot revoke deploybot --workspace acme",
 	}
 	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) error {

@@ -32,7 +32,7 @@ type Service struct {
 // New returns a Service.
 func New(d *directory.Cache, r Roster) *Service { return &Service{directory: d, roster: r} }
 
-// Create creates a bot. It reuses the user of a revoked bot or a webhook with the same name.
+// Create creates a bot. It returns Conflict if any user has the name, including a revoked bot.
 func (s *Service) Create(ctx context.Context, p topology.Place, by topology.UserID, r chat.CreateBotRequest) (chat.BotTokens, error) {
 	scopes := chat.BotScopes()
 	var err error
@@ -41,12 +41,13 @@ func (s *Service) Create(ctx context.Context, p topology.Place, by topology.User
 			return chat.BotTokens{}, err
 		}
 	}
-	id, hasTokens, err := s.ensureUser(ctx, p, chat.NewUser{Name: r.Name, DisplayName: r.DisplayName}, r.ChannelIDs)
+	name, err := s.validate(ctx, p, chat.NewUser{Name: r.Name, DisplayName: r.DisplayName}, r.ChannelIDs)
 	if err != nil {
 		return chat.BotTokens{}, err
 	}
-	if hasTokens {
-		return chat.BotTokens{}, directory.ErrBotExists()
+	id, err := s.directory.ReserveBot(ctx, p, name, r.DisplayName)
+	if err != nil {
+		return chat.BotTokens{}, err
 	}
 	if err := s.join(ctx, p, id, by, r.ChannelIDs); err != nil {
 		return chat.BotTokens{}, err
@@ -56,31 +57,51 @@ func (s *Service) Create(ctx context.Context, p topology.Place, by topology.User
 	})
 }
 
-// ensureUser validates a bot user and the channels that it will join, and then finds or creates it.
-func (s *Service) ensureUser(ctx context.Context, p topology.Place, u chat.NewUser, channels []topology.ChannelID) (id topology.UserID, hasTokens bool, err error) {
+// validate checks a bot user and the channels that it will join, and returns its name without "@".
+func (s *Service) validate(ctx context.Context, p topology.Place, u chat.NewUser, channels []topology.ChannelID) (string, error) {
 	u.Name = strings.TrimPrefix(u.Name, "@")
 	if err := u.Check(); err != nil {
-		return "", false, err
+		return "", err
 	}
 	for _, ch := range channels {
 		row, err := directory.Readable(ctx, s.directory, p, "", true, ch)
 		if err != nil {
-			return "", false, err
+			return "", err
 		}
 		if row.Archived {
-			return "", false, problem.New(problem.Conflict, "#%s is archived; unarchive it or choose another channel", row.Name)
+			return "", problem.New(problem.Conflict, "#%s is archived; unarchive it or choose another channel", row.Name)
 		}
 	}
-	return s.directory.EnsureBotUser(ctx, p, u.Name, u.DisplayName)
+	return u.Name, nil
 }
 
 func (s *Service) join(ctx context.Context, p topology.Place, id, by topology.UserID, channels []topology.ChannelID) error {
 	for _, ch := range channels {
+		if err := s.auditPrivateJoin(ctx, p, id, ch); err != nil {
+			return err
+		}
 		if _, err := s.roster.Add(ctx, p, ch, []topology.UserID{id}, by); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// auditPrivateJoin audits that a bot user is about to be added to a private channel.
+func (s *Service) auditPrivateJoin(ctx context.Context, p topology.Place, id topology.UserID, ch topology.ChannelID) error {
+	row, err := s.directory.Channel(ctx, p, ch)
+	if err != nil || !row.Private || row.IsDirect() || row.Importing { // the roster rejects the last two
+		return err
+	}
+	// Bypass the cache, which could still list a member that has been removed.
+	if _, member, err := s.directory.Directory.Member(ctx, p, ch, id); err != nil || member {
+		return err
+	}
+	u, err := s.directory.User(ctx, p, id)
+	if err != nil {
+		return err
+	}
+	return s.directory.Audit(ctx, p, directory.AuditEntry{Action: "channel.add_members", Target: string(ch), Detail: u.Name})
 }
 
 // normalizeScopes validates and sorts scopes. It accepts connections:write, which a Slack app's
@@ -135,7 +156,8 @@ func (s *Service) Rotate(ctx context.Context, p topology.Place, id topology.User
 	return issueTokens(p, id, func(h directory.BotHashes) (directory.Bot, error) { return s.directory.RotateBot(ctx, p, id, h) })
 }
 
-// Revoke revokes a bot's tokens and webhooks, closes its sockets and deactivates its user.
+// Revoke revokes a bot's tokens and webhooks, deletes its slash commands, closes its sockets and
+// deactivates its user.
 func (s *Service) Revoke(ctx context.Context, p topology.Place, id topology.UserID) error {
 	return s.directory.RevokeBot(ctx, p, id)
 }

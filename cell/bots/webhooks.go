@@ -17,7 +17,11 @@ const webhookKind ids.Kind = 'H'
 // CreateWebhook creates a webhook, and adds its user to the channel.
 func (s *Service) CreateWebhook(ctx context.Context, p topology.Place, by topology.UserID, r chat.CreateWebhookRequest) (chat.NewWebhook, error) {
 	channels := []topology.ChannelID{r.ChannelID}
-	user, _, err := s.ensureUser(ctx, p, chat.NewUser{Name: cmp.Or(r.Name, chat.DefaultWebhookName)}, channels)
+	name, err := s.validate(ctx, p, chat.NewUser{Name: cmp.Or(r.Name, chat.DefaultWebhookName)}, channels)
+	if err != nil {
+		return chat.NewWebhook{}, err
+	}
+	user, err := s.directory.EnsureWebhookUser(ctx, p, name)
 	if err != nil {
 		return chat.NewWebhook{}, err
 	}

@@ -32,8 +32,11 @@ type Bot struct {
 	Hashes    BotHashes
 	CreatedBy topology.UserID
 	Created   int64 // µs
-	Revoked   int64 // µs, or 0
+	Revoked   int64 // µs, or 0; also set while the bot is reserved
 }
+
+// reserved reports whether the row is from ReserveBot and has never had tokens.
+func (b Bot) reserved() bool { return b.Revoked > 0 && b.Hashes.Token == "" }
 
 const (
 	botUserColumns = `u.id, u.name, u.display_name, u.inactive, u.signed_out`
@@ -80,45 +83,61 @@ func loadBot(ctx context.Context, db querier, p topology.Place, id topology.User
 	return rows[0], nil
 }
 
-// EnsureBotUser returns the bot user with this name, in any letter case. It creates the user if the
-// name is free, and restores the user of a revoked bot. hasTokens reports whether it is a Bot that is
-// not revoked.
-func (d *Directory) EnsureBotUser(ctx context.Context, p topology.Place, name, displayName string) (id topology.UserID, hasTokens bool, err error) {
+// ReserveBot creates the user of a new bot, and a row in bots that counts as revoked until CreateBot
+// stores the tokens. The row lets an interrupted request be repeated. Any other user with the name
+// causes Conflict, because the tokens would expose its direct messages and private channels.
+func (d *Directory) ReserveBot(ctx context.Context, p topology.Place, name, displayName string) (id topology.UserID, err error) {
 	if err := validateKey("name", name); err != nil {
-		return "", false, err
+		return "", err
 	}
 	err = d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		users, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users
-			WHERE workspace = $1 AND generation = $2 AND folded = $3 AND bot = 1 ORDER BY id LIMIT 1`, p.Workspace, p.Generation, markup.Fold(name))
+		u, err := findBotUser(ctx, tx, p, name)
 		if err != nil {
 			return err
 		}
-		if len(users) == 0 {
-			u, err := d.createUser(ctx, tx, p, newUser{User: User{Name: name, DisplayName: displayName, Bot: true}})
-			id, hasTokens = u.ID, false
+		if id = u.ID; id != "" {
+			return checkReserved(ctx, tx, p, u)
+		}
+		if u, err = d.createUser(ctx, tx, p, newUser{User: User{Name: name, DisplayName: displayName, Bot: true}}); err != nil {
 			return err
 		}
-		id = users[0].ID
-		hasTokens, err = reuseBotUser(ctx, tx, p, users[0])
+		id = u.ID
+		_, err = tx.ExecContext(ctx, `INSERT INTO bots (workspace, generation, id, scopes, token_hash, app_hash, created_by, created, revoked)
+			VALUES ($1, $2, $3, '', '', '', '', 0, 1)`, p.Workspace, p.Generation, id)
 		return err
 	})
-	return id, hasTokens, err
+	return id, err
 }
 
-func reuseBotUser(ctx context.Context, tx *txn, p topology.Place, u User) (hasTokens bool, err error) {
+// findBotUser returns the bot user with this name, in any letter case, or the zero User.
+func findBotUser(ctx context.Context, tx *txn, p topology.Place, name string) (User, error) {
+	users, err := queryRows(ctx, tx, scanUser, `SELECT `+userColumns+` FROM users
+		WHERE workspace = $1 AND generation = $2 AND folded = $3 AND bot = 1 ORDER BY id LIMIT 1`, p.Workspace, p.Generation, markup.Fold(name))
+	if err != nil || len(users) == 0 {
+		return User{}, err
+	}
+	return users[0], nil
+}
+
+// checkReserved returns Conflict unless u is an active user that ReserveBot created.
+func checkReserved(ctx context.Context, tx *txn, p topology.Place, u User) error {
 	bot, err := loadBot(ctx, tx, p, u.ID)
 	switch {
-	case err != nil && !problem.Is(err, problem.NotFound):
-		return false, err
-	case !u.Inactive:
-		return err == nil && bot.Revoked == 0, nil
+	case problem.Is(err, problem.NotFound):
+		return problem.New(problem.Conflict, "the name %q belongs to an imported bot or a webhook's user; choose another name", u.Name)
+	case err != nil:
+		return err
 	case bot.Revoked == 0:
-		return false, problem.New(problem.Conflict, "the bot user %q is deactivated; restore it or choose another name", u.Name)
+		return errBotExists()
+	case !bot.reserved():
+		return errBotRevoked(u.Name)
+	case u.Inactive:
+		return errBotDeactivated(u.Name)
 	default:
-		return false, signOutBot(ctx, tx, p, u.ID, false)
+		return nil
 	}
 }
 
@@ -134,12 +153,19 @@ func signOutBot(ctx context.Context, tx *txn, p topology.Place, id topology.User
 	return err
 }
 
-// ErrBotExists returns the error for creating a bot twice.
-func ErrBotExists() error {
-	return problem.New(problem.Conflict, "a bot with this name exists; rotate its tokens, revoke it or choose another name")
+func errBotExists() error {
+	return problem.New(problem.Conflict, "a bot with this name exists; rotate its tokens or choose another name")
 }
 
-// CreateBot gives scopes and tokens to a user from EnsureBotUser.
+func errBotRevoked(name string) error {
+	return problem.New(problem.Conflict, "the name %q belongs to a revoked bot; choose another name", name)
+}
+
+func errBotDeactivated(name string) error {
+	return problem.New(problem.Conflict, "the bot user %q is deactivated; restore it or choose another name", name)
+}
+
+// CreateBot gives scopes and tokens to a user from ReserveBot.
 func (d *Directory) CreateBot(ctx context.Context, p topology.Place, id, by topology.UserID, scopes []string, h BotHashes) (bot Bot, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -148,15 +174,14 @@ func (d *Directory) CreateBot(ctx context.Context, p topology.Place, id, by topo
 		if err := checkRoom(ctx, tx, p, `bots WHERE revoked = 0 AND`, "bots", chat.BotsMax); err != nil {
 			return err
 		}
-		created, err := exists(ctx, tx, `INSERT INTO bots (workspace, generation, id, scopes, token_hash, app_hash, created_by, created, revoked)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0) ON CONFLICT (workspace, generation, id) DO UPDATE SET scopes = excluded.scopes,
-			token_hash = excluded.token_hash, app_hash = excluded.app_hash, created_by = excluded.created_by, created = excluded.created, revoked = 0
-			WHERE bots.revoked > 0 RETURNING 1`, p.Workspace, p.Generation, id, strings.Join(scopes, " "), h.Token, h.AppToken, by, tx.now().UnixMicro())
+		created, err := exists(ctx, tx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, created_by = $7, created = $8, revoked = 0
+			WHERE workspace = $1 AND generation = $2 AND id = $3 AND revoked > 0 AND token_hash = '' RETURNING 1`,
+			p.Workspace, p.Generation, id, strings.Join(scopes, " "), h.Token, h.AppToken, by, tx.now().UnixMicro())
 		if err != nil {
 			return err
 		}
 		if !created {
-			return ErrBotExists()
+			return errBotExists()
 		}
 		if bot, err = loadBot(ctx, tx, p, id); err != nil {
 			return err
@@ -200,13 +225,17 @@ func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology
 	})
 }
 
-// RevokeBot revokes a bot's tokens and claims, deletes its webhooks and deactivates its user. It does
-// nothing if the bot is already revoked.
+// RevokeBot revokes a bot's tokens and claims, deletes its webhooks and slash commands, and
+// deactivates its user. It does nothing if the bot is already revoked.
 func (d *Directory) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
 	bot, err := d.updateBot(ctx, p, id, func(tx *txn, b *Bot) (AuditEntry, error) {
 		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
-		_, err := tx.ExecContext(ctx, `DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id)
-		return AuditEntry{Action: "bot.revoke", Detail: b.Name}, err
+		for _, name := range []string{"webhooks", "bot_commands"} {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id); err != nil {
+				return AuditEntry{}, err
+			}
+		}
+		return AuditEntry{Action: "bot.revoke", Detail: b.Name}, nil
 	})
 	if problem.Is(err, problem.NotFound) && bot.Revoked > 0 {
 		return nil
@@ -245,14 +274,25 @@ func (d *Directory) updateBot(ctx context.Context, p topology.Place, id topology
 	return bot, err
 }
 
-// EnsureBotUser finds, creates or restores a bot user.
-func (c *Cache) EnsureBotUser(ctx context.Context, p topology.Place, name, displayName string) (id topology.UserID, hasTokens bool, err error) {
-	id, hasTokens, err = c.Directory.EnsureBotUser(ctx, p, name, displayName)
+// ReserveBot creates the user of a new bot.
+func (c *Cache) ReserveBot(ctx context.Context, p topology.Place, name, displayName string) (topology.UserID, error) {
+	id, err := c.Directory.ReserveBot(ctx, p, name, displayName)
+	c.botUserCreated(err, p, id)
+	return id, err
+}
+
+// EnsureWebhookUser finds or creates the user that a webhook posts as.
+func (c *Cache) EnsureWebhookUser(ctx context.Context, p topology.Place, name string) (topology.UserID, error) {
+	id, err := c.Directory.EnsureWebhookUser(ctx, p, name)
+	c.botUserCreated(err, p, id)
+	return id, err
+}
+
+func (c *Cache) botUserCreated(err error, p topology.Place, id topology.UserID) {
 	c.userCreated(err, p, id, nil)
 	if id != "" {
 		c.invalidateAfter(err, userChanged(p, id))
 	}
-	return id, hasTokens, err
 }
 
 // SetBotScopes replaces a bot's scopes.

@@ -60,7 +60,68 @@ func loadWebhook(ctx context.Context, db querier, p topology.Place, id string) (
 	return rows[0], nil
 }
 
-// CreateWebhook stores a webhook for a user from EnsureBotUser. It fills in the names and the time.
+// EnsureWebhookUser returns the bot user with this name, in any letter case, and creates it if the
+// name is free. It returns Conflict for an imported, revoked or deactivated bot.
+func (d *Directory) EnsureWebhookUser(ctx context.Context, p topology.Place, name string) (id topology.UserID, err error) {
+	if err := validateKey("name", name); err != nil {
+		return "", err
+	}
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockForWrite(ctx, tx, p); err != nil {
+			return err
+		}
+		u, err := findWebhookUser(ctx, tx, p, name)
+		switch {
+		case err != nil:
+			return err
+		case u.ID == "":
+			u, err = d.createUser(ctx, tx, p, newUser{User: User{Name: u.Name, Bot: true}})
+		default:
+			err = checkWebhookUser(ctx, tx, p, u.ID, u.Name, u.Inactive)
+		}
+		id = u.ID
+		return err
+	})
+	return id, err
+}
+
+// findWebhookUser returns the bot user for a webhook, or a User with only a name if it must be
+// created. Slack exports often contain a bot with the default name, so that name gets the first
+// numeric suffix that no imported bot has.
+func findWebhookUser(ctx context.Context, tx *txn, p topology.Place, name string) (User, error) {
+	for n, candidate := 2, name; ; n, candidate = n+1, numbered(name, n) {
+		u, err := findBotUser(ctx, tx, p, candidate)
+		if err != nil || u.ID == "" {
+			return User{Name: candidate}, err
+		}
+		imported, err := exists(ctx, tx, `SELECT 1 FROM origins WHERE workspace = $1 AND generation = $2 AND person = $3 LIMIT 1`, p.Workspace, p.Generation, u.ID)
+		if err != nil || !imported {
+			return u, err
+		}
+		if name != chat.DefaultWebhookName {
+			return User{}, problem.New(problem.Conflict, "the name %q belongs to an imported bot; choose another name", u.Name)
+		}
+	}
+}
+
+// checkWebhookUser returns Conflict if the user is deactivated, or is a bot without valid tokens.
+func checkWebhookUser(ctx context.Context, tx *txn, p topology.Place, id topology.UserID, name string, inactive bool) error {
+	bot, err := loadBot(ctx, tx, p, id)
+	switch {
+	case err != nil && !problem.Is(err, problem.NotFound):
+		return err
+	case bot.reserved():
+		return problem.New(problem.Conflict, "the bot %q has no tokens yet; create it again or choose another name", name)
+	case bot.Revoked > 0:
+		return errBotRevoked(name)
+	case inactive:
+		return errBotDeactivated(name)
+	default:
+		return nil
+	}
+}
+
+// CreateWebhook stores a webhook for a user from EnsureWebhookUser. It fills in the names and the time.
 func (d *Directory) CreateWebhook(ctx context.Context, p topology.Place, w Webhook) (stored Webhook, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -75,6 +136,10 @@ func (d *Directory) CreateWebhook(ctx context.Context, p topology.Place, w Webho
 			return err
 		}
 		if stored, err = loadWebhook(ctx, tx, p, w.ID); err != nil {
+			return err
+		}
+		// The bot may have been revoked since EnsureWebhookUser.
+		if err := checkWebhookUser(ctx, tx, p, stored.User.ID, stored.User.Name, stored.User.Inactive); err != nil {
 			return err
 		}
 		return insertAudit(ctx, tx, p, stored.auditEntry("webhook.create"))

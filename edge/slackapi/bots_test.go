@@ -66,19 +66,76 @@ func TestBot_Lifecycle(t *testing.T) {
 		t.Fatalf("revoke: %v", err)
 	}
 	rotated.wantResult("token_revoked", "auth.test")
-	again := w.newBot("deploy")
-	if again.wantResult("", "chat.postMessage", "channel", general, "text", "back"); again.ID != b.ID {
-		t.Errorf("the new bot has the user %s, want %s", again.ID, b.ID)
-	}
-	rotated.wantResult("invalid_auth", "auth.test")
 	wantReply(t, hook, `{"text":"x"}`, "404 no_service")
 
 	var actions []string
 	for _, e := range must(w.admin.AuditLog(ctx, client.AuditQuery{Action: "bot", Limit: 10})).Entries {
 		actions = append(actions, e.Action)
 	}
-	if want := []string{"bot.create", "bot.revoke", "bot.rotate", "bot.set_scopes", "bot.create"}; !slices.Equal(actions, want) {
+	if want := []string{"bot.revoke", "bot.rotate", "bot.set_scopes", "bot.create"}; !slices.Equal(actions, want) {
 		t.Errorf("audit log: %v, want %v", actions, want)
+	}
+}
+
+func TestBot_CannotTakeOverAnExistingUser(t *testing.T) {
+	w, ctx := newWorkspace(t), t.Context()
+	must(w.admin.PutUsers(ctx, []chat.NewUser{{Name: "slackbot", Bot: true, Origin: "slack:T1/USLACKBOT"}}))
+	first := must(w.admin.CreateWebhook(ctx, chat.CreateWebhookRequest{ChannelID: w.secret}))
+	old := w.newBot("old")
+	must(w.admin.PutCommand(ctx, "old", chat.PutCommandRequest{BotUserID: old.ID}))
+	if err := w.admin.RevokeBot(ctx, old.ID); err != nil {
+		t.Fatal(err)
+	}
+	wantRefused := func(what string, err error) {
+		t.Helper()
+		if !problem.Is(err, problem.Conflict) || !strings.Contains(err.Error(), "choose another name") {
+			t.Errorf("%s: %v, want a conflict with its remedy", what, err)
+		}
+	}
+	checkNames := func() {
+		for _, name := range []string{"Slackbot", "old", chat.DefaultWebhookName} {
+			_, err := w.admin.CreateBot(ctx, chat.CreateBotRequest{Name: name})
+			wantRefused("bot "+name, err)
+		}
+		for _, name := range []string{"Slackbot", "old"} {
+			_, err := w.admin.CreateWebhook(ctx, chat.CreateWebhookRequest{ChannelID: w.general, Name: name})
+			wantRefused("webhook "+name, err)
+		}
+	}
+	checkNames()
+	must(w.admin.SetAccountStatus(ctx, old.ID, "restore"))
+	checkNames()
+	if got := must(w.bob.Commands(ctx)); len(got) != 0 {
+		t.Errorf("commands of a revoked bot whose user was restored: %v", got)
+	}
+	if second := must(w.admin.CreateWebhook(ctx, chat.CreateWebhookRequest{ChannelID: w.general})); second.UserID != first.UserID {
+		t.Errorf("the second webhook has the user %s, want %s", second.UserID, first.UserID)
+	}
+}
+
+func TestWebhook_DefaultNameAvoidsAnImportedBot(t *testing.T) {
+	w, ctx := newWorkspace(t), t.Context()
+	must(w.admin.PutUsers(ctx, []chat.NewUser{{Name: chat.DefaultWebhookName, Bot: true, Origin: "slack:T1/B1"}}))
+	for range 2 {
+		if hook := must(w.admin.CreateWebhook(ctx, chat.CreateWebhookRequest{ChannelID: w.general})); hook.Name != "incoming-webhook-2" {
+			t.Errorf("the webhook posts as %s", hook.Name)
+		}
+	}
+}
+
+func TestBot_JoiningAPrivateChannelIsAudited(t *testing.T) {
+	w, ctx := newWorkspace(t), t.Context()
+	must(w.admin.CreateBot(ctx, chat.CreateBotRequest{Name: "first", ChannelIDs: []client.ChannelID{w.general, w.secret}}))
+	w.newBot("second")
+	for range 2 { // the second webhook adds no member
+		w.newWebhook(chat.CreateWebhookRequest{ChannelID: w.secret, Name: "second"})
+	}
+	var got []string
+	for _, e := range must(w.admin.AuditLog(ctx, client.AuditQuery{Action: "channel.add_members", Limit: 10})).Entries {
+		got = append(got, e.Target+" "+e.Detail)
+	}
+	if want := []string{string(w.secret) + " second", string(w.secret) + " first"}; !slices.Equal(got, want) {
+		t.Errorf("audit log: %v, want %v", got, want)
 	}
 }
 

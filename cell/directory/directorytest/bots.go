@@ -14,7 +14,7 @@ import (
 func bots(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.addUsers(t, w.place, "U1")
-	_, _, err := d.EnsureBotUser(bg(), w.place, "NAME-U1", "")
+	_, err := d.ReserveBot(bg(), w.place, "NAME-U1", "")
 	wantKind(t, "the name of a person", err, problem.Conflict)
 	id := w.addBot(t, "deploy")
 	_, err = d.CreateBot(bg(), w.place, id, "", nil, directory.BotHashes{})
@@ -42,7 +42,16 @@ func bots(t *testing.T, w *fixture) {
 	}
 	_, err = d.Webhook(bg(), w.place, "H1")
 	wantKind(t, "the revoked bot's webhook", err, problem.NotFound)
-	want(t, "the user of the same name", id, w.addBot(t, "Deploy"))
+	_, err = d.CreateWebhook(bg(), w.place, directory.Webhook{ID: "H2", User: directory.BotUser{ID: id}, Channel: "C1"})
+	wantKind(t, "a new webhook for the revoked bot", err, problem.Conflict)
+	_, err = d.CreateBot(bg(), w.place, id, "", nil, directory.BotHashes{Token: "t3"})
+	wantKind(t, "new tokens for the revoked bot", err, problem.Conflict)
+
+	reserved, err := d.ReserveBot(bg(), w.place, "interrupted", "")
+	if all, listErr := d.Bots(bg(), w.place); err != nil || listErr != nil || len(all) != 0 {
+		t.Errorf("Bots after ReserveBot: %+v, %v, %v", all, err, listErr)
+	}
+	want(t, "the user after a repeated request", reserved, w.addBot(t, "Interrupted"))
 	if all, err := d.Bots(bg(), w.place); err != nil || len(all) != 1 || all[0].Inactive || all[0].Hashes.Token != "t" {
 		t.Errorf("Bots: %+v, %v", all, err)
 	}
@@ -50,7 +59,11 @@ func bots(t *testing.T, w *fixture) {
 
 func webhooks(t *testing.T, w *fixture) {
 	d, user := w.Directory(), directory.BotUser{ID: w.addBot(t, "alerts")}
-	_, err := d.CreateWebhook(bg(), w.place, directory.Webhook{ID: "H1", User: user, Channel: "C1"})
+	found, err := d.EnsureWebhookUser(bg(), w.place, "Alerts")
+	if err != nil || found != user.ID {
+		t.Errorf("EnsureWebhookUser: %s, %v", found, err)
+	}
+	_, err = d.CreateWebhook(bg(), w.place, directory.Webhook{ID: "H1", User: user, Channel: "C1"})
 	wantKind(t, "an unknown channel", err, problem.NotFound)
 	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
@@ -70,7 +83,7 @@ func webhooks(t *testing.T, w *fixture) {
 
 func (w *fixture) addBot(t tb, name string) topology.UserID {
 	t.Helper()
-	id, _, err := w.Directory().EnsureBotUser(bg(), w.place, name, "")
+	id, err := w.Directory().ReserveBot(bg(), w.place, name, "")
 	if err == nil {
 		_, err = w.Directory().CreateBot(bg(), w.place, id, "", []string{"a"}, directory.BotHashes{Token: "t", AppToken: "a"})
 	}

@@ -1,5 +1,6 @@
 -- Bots and incoming webhooks. Each acts as a user with the bot flag. Secrets are stored as SHA-256 hashes, scopes are
 -- separated by spaces, and times are in µs. A revoked bot keeps its row, so that its tokens get a specific error.
+-- A bot that is being created counts as revoked and has empty hashes.
 
 -- +goose Up
 CREATE TABLE bots (
