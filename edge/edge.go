@@ -202,7 +202,9 @@ func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
 // fails as soon as Drain starts, but requests and existing sockets are still served.
 func (e *Edge) Drain(ctx context.Context) error {
 	e.draining.Store(true)
-	e.slack.Drain(ctx)
+	var bots sync.WaitGroup
+	defer bots.Wait()
+	bots.Go(func() { e.slack.Drain(ctx) })
 	return e.sockets.drain(ctx, e.cfg.DrainSpread)
 }
 

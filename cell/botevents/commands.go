@@ -79,7 +79,7 @@ func (s *Service) start(ctx context.Context, p topology.Place, e chat.CommandEve
 		return err
 	}
 	if sockets == 0 {
-		return problem.New(problem.Conflict, "/%s did not run because its bot is offline; try again later or tell a workspace admin", e.Command)
+		return problem.New(problem.Conflict, "the command /%s did not run because its bot is offline; try again later or tell a workspace admin", e.Command)
 	}
 	return s.Directory.StartCommandRun(ctx, p, directory.CommandRun{
 		ID: e.CommandID, Bot: c.BotUserID, User: e.UserID, Channel: e.ChannelID, ThreadRoot: e.ThreadRoot, Started: s.Now().UnixMicro(),
@@ -94,7 +94,7 @@ func (s *Service) awaitAck(ctx context.Context, p topology.Place, e chat.Command
 		case err != nil, r.State == directory.CommandAcknowledged:
 			return err
 		case r.State == directory.CommandCanceled:
-			return problem.New(problem.Conflict, "/%s did not run because its bot is offline, overloaded or lacks the commands scope; try again later or tell a workspace admin", e.Command)
+			return problem.New(problem.Conflict, "the command /%s did not run because its bot is offline, overloaded or lacks the commands scope; try again later or tell a workspace admin", e.Command)
 		case r.State == directory.CommandClaimed && now.Sub(time.UnixMicro(r.Claimed)) > ackTimeout:
 			return problem.New(problem.Conflict, "the bot did not acknowledge /%s within %s; it may still run the command, so check before you try again", e.Command, cellapi.CommandAckTimeout)
 		case r.State == directory.CommandPending && now.Sub(published) >= republishInterval:

@@ -26,7 +26,7 @@ func (d *Directory) Commands(ctx context.Context, p topology.Place) ([]chat.Comm
 
 // Command returns the slash command of an active bot.
 func (d *Directory) Command(ctx context.Context, p topology.Place, name string) (chat.Command, error) {
-	return queryOne(ctx, d, scanCommand, "/"+name+" is not a command in this workspace", activeCommands+` AND c.name = $3`, p.Workspace, p.Generation, name)
+	return queryOne(ctx, d, scanCommand, "this workspace has no command /"+name, activeCommands+` AND c.name = $3`, p.Workspace, p.Generation, name)
 }
 
 // PutCommand registers or updates a slash command. It returns Conflict if another active bot has the
@@ -81,7 +81,7 @@ func (d *Directory) DeleteCommand(ctx context.Context, p topology.Place, name st
 			return err
 		}
 		if len(bots) == 0 {
-			return problem.New(problem.NotFound, "/%s is not a command in this workspace", name)
+			return problem.New(problem.NotFound, "this workspace has no command /%s", name)
 		}
 		return insertAudit(ctx, tx, p, AuditEntry{Action: "command.delete", Target: bots[0], Detail: "/" + name})
 	})

@@ -18,14 +18,18 @@ const (
 	// lateAckMax is how long an acknowledgement is accepted. After CommandAckTimeout the user has seen an
 	// error, but still wants the response.
 	lateAckMax = 30 * time.Second
+	// commandsCloseTimeout is how long the responses in progress may delay a drain or a shutdown.
+	commandsCloseTimeout = 2 * time.Second
 )
 
 // commands delivers slash commands to one app and handles their acknowledgements. A command is never
 // retried, because it may have an effect.
 type commands struct {
-	mode *socketMode
-	app  *app
-	work sync.WaitGroup
+	mode   *socketMode
+	app    *app
+	work   sync.WaitGroup
+	ctx    context.Context //nolint:containedctx // of the background work; canceled by close
+	cancel context.CancelFunc
 
 	mu      sync.Mutex
 	pending map[string]*command // by command ID, which is also the envelope ID
@@ -40,7 +44,9 @@ type command struct {
 }
 
 func newCommands(m *socketMode, a *app) *commands {
-	return &commands{mode: m, app: a, pending: map[string]*command{}}
+	cs := &commands{mode: m, app: a, pending: map[string]*command{}}
+	cs.ctx, cs.cancel = context.WithCancel(context.Background())
+	return cs
 }
 
 // deliver starts the delivery of a command, unless it is a repetition. If the bot cannot take the
@@ -68,7 +74,7 @@ func (cs *commands) deliver(e chat.CommandEvent) error {
 // send claims a command and sends it on one socket, trying them from index first.
 func (cs *commands) send(c *command, first int) bool {
 	b := cs.app.bot
-	ctx, cancel := context.WithTimeout(context.Background(), cellapi.CommandAckTimeout)
+	ctx, cancel := context.WithTimeout(cs.ctx, cellapi.CommandAckTimeout)
 	defer cancel()
 	claim := cellapi.CommandClaim{CommandSecret: c.secret, App: cellapi.SocketApp{Bot: b.BotIdentity, BaseURL: b.baseURL}}
 	if cs.app.edge.CallCell(ctx, b.Workspace.ID, cellapi.PathCommandClaim, claim, nil) != nil {
@@ -119,7 +125,7 @@ func (cs *commands) acknowledge(envelopeID string, payload json.RawMessage) bool
 
 // finish reports an acknowledgement to the user's request, and shows its payload as a response.
 func (cs *commands) finish(c *command, payload json.RawMessage) {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	ctx, cancel := context.WithTimeout(cs.ctx, requestTimeout)
 	defer cancel()
 	ws := cs.app.bot.Workspace.ID
 	if err := cs.app.edge.CallCell(ctx, ws, cellapi.PathCommandAck, c.secret, nil); err != nil {
@@ -162,5 +168,10 @@ func (cs *commands) awaitsAck(now time.Time) bool {
 	return false
 }
 
-// close waits for the background work. The app's delivery and sockets must have ended.
-func (cs *commands) close() { cs.work.Wait() }
+// close waits for the background work, and cancels it after commandsCloseTimeout. The app's delivery
+// and sockets must have ended.
+func (cs *commands) close() {
+	defer cs.cancel()
+	defer time.AfterFunc(commandsCloseTimeout, cs.cancel).Stop()
+	cs.work.Wait()
+}

@@ -156,7 +156,7 @@ func TestCommands_OfflineAndSlowBots(t *testing.T) {
 	_, err := w.ann.RunCommand(t.Context(), w.general, chat.RunCommandRequest{Command: "/deploy"})
 	wantError(err, problem.Conflict, "its bot is offline")
 	_, err = w.ann.RunCommand(t.Context(), w.general, chat.RunCommandRequest{Command: "deplyo"})
-	wantError(err, problem.NotFound, "/deplyo is not a command")
+	wantError(err, problem.NotFound, "has no command /deplyo")
 
 	in.connect(0)
 	ann := w.listen(w.ann)

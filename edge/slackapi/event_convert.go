@@ -45,18 +45,21 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 		c.refs = references{authors: map[topology.UserID]chat.User{}, names: map[string]topology.UserID{}, roots: map[topology.MessageID]chat.Message{}}
 	}
 	var at chat.Timestamp
+	var content topology.MessageID
 	var events []object
 	var err error
 	switch e.Type {
 	case chat.TypeMessage:
 		err = decodeEvent(e, func(m chat.MessageEvent) (err error) {
-			at = m.Message.TS
+			at, content = m.Message.TS, m.Message.MessageID
 			events, err = c.posted(ctx, m.Message)
 			return err
 		})
 	case chat.TypeMessageEdited, chat.TypeMessageDeleted, chat.TypeReactionAdded, chat.TypeReactionRemoved:
 		err = decodeEvent(e, func(a chat.AmendmentEvent) (err error) {
-			at = a.TS
+			if at = a.TS; a.Type == chat.TypeMessageEdited {
+				content = a.MessageID
+			}
 			events, err = c.amended(ctx, a)
 			return err
 		})
@@ -69,6 +72,7 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 		if out[i], err = c.wrap(position{e.ChannelID, e.Rev}, at, event); err != nil {
 			return nil, err
 		}
+		out[i].message = content
 	}
 	return out, nil
 }

@@ -201,6 +201,10 @@ func (s *session) handleCaughtUp(e client.Event) error {
 }
 
 func (s *session) handleChange(ctx context.Context, e client.Event) error {
+	var deleted chat.AmendmentEvent
+	if e.Type == chat.TypeMessageDeleted && json.Unmarshal(e.Raw, &deleted) == nil {
+		s.queue.erase(e.ChannelID, deleted.MessageID)
+	}
 	p := position{e.ChannelID, e.Rev}
 	if !s.queue.wants(p) {
 		return nil

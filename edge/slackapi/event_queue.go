@@ -61,6 +61,7 @@ type unacked struct {
 type queuedEvent struct {
 	unacked
 	payload json.RawMessage
+	message topology.MessageID // the message whose content is in the payload, if any
 	// The last attempt. socket is nil if the event is due.
 	socket *botSocket
 	number int       // position among all attempts
@@ -264,6 +265,17 @@ func (q *eventQueue) acknowledge(envelopeID string, now time.Time) {
 	for _, e := range q.events {
 		if e.socket == done.socket && e.number > done.number && e.inFlight(now) {
 			e.sentAt = now
+		}
+	}
+}
+
+// erase removes the events that hold the content of a deleted message.
+func (q *eventQueue) erase(ch topology.ChannelID, m topology.MessageID) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := len(q.events) - 1; i >= 0; i-- {
+		if e := q.events[i]; e.Channel == ch && e.message == m {
+			q.removeAt(i, "deleted")
 		}
 	}
 }

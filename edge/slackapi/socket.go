@@ -213,7 +213,7 @@ func newSocketMetrics(r prometheus.Registerer) *socketMetrics {
 	m := &socketMetrics{
 		sockets: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_edge_slack_sockets", Help: "Open Socket Mode connections."}),
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_edge_slack_events_total", Help: "Socket Mode events by result: sent, retried, acknowledged, abandoned (never acknowledged) or expired (too old to send).",
+			Name: "parley_edge_slack_events_total", Help: "Socket Mode events by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message).",
 		}, []string{"result"}),
 		commands: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_edge_slack_commands_total", Help: "Slash commands by result: sent or acknowledged.",

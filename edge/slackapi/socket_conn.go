@@ -91,6 +91,15 @@ func (s *botSocket) serve(ws *websocket.Conn) {
 		defer func() { _ = ws.Close() }() // unblocks the reader
 		s.write(ws, readDone)
 	})
+	writer.Go(func() { // a write to a bot that does not read must not delay the disconnect
+		select {
+		case <-readDone:
+		case <-s.closing:
+			timer := time.AfterFunc(2*disconnectGrace, func() { _ = ws.Close() })
+			<-readDone
+			timer.Stop()
+		}
+	})
 	s.open.Store(true)
 	signal(s.app.changed)
 	s.read(ws)

@@ -245,6 +245,24 @@ func TestSocketMode_AnotherEdgeResendsOnlyUnacknowledgedEvents(t *testing.T) {
 	in.wantEvent("text", "while offline")
 }
 
+func TestSocketMode_DeletedTextIsNotSentAgain(t *testing.T) {
+	w := newWorkspace(t)
+	in := w.newBot("slow").inbox()
+	in.connect(0)
+	m := w.say(w.general, "@slow a password")
+	must(w.ann.Edit(t.Context(), w.general, m.MessageID, chat.EditRequest{Text: "another password"}))
+	in.next("the edit", func(f socketFrame) bool { return f.field("subtype") == "message_changed" })
+	must(w.ann.DeleteMessage(t.Context(), w.general, m.MessageID))
+	w.say(w.general, "kept")
+	in.next("the later message", func(f socketFrame) bool { return f.field("text") == "kept" })
+	in.next("its retry, which would follow the others", func(f socketFrame) bool {
+		if strings.Contains(fmt.Sprint(f.Payload.Event), "password") {
+			t.Errorf("deleted text in %v", f.Payload.Event)
+		}
+		return f.field("text") == "kept"
+	})
+}
+
 func TestSocketMode_TenSocketsShareTheEvents(t *testing.T) {
 	w := newWorkspace(t)
 	in := w.newBot("many").inbox()

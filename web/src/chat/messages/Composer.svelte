@@ -3,12 +3,14 @@
   import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
-  import { toast, toastOnError } from '../../ui/toasts.svelte'
+  import Notice from '../../ui/Notice.svelte'
+  import { toast } from '../../ui/toasts.svelte'
   import { channelLabel } from '../channels'
   import DropTarget from '../files/DropTarget.svelte'
   import Uploads from '../files/Uploads.svelte'
   import type { Commands } from '../model/command-types'
   import { filesPerMessage } from '../model/file-types'
+  import { toApiError } from '../model/problem'
   import type { Timeline, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -42,6 +44,8 @@
   let broadcast = $state(false)
   /** The name of the command that awaits its bot's acknowledgement. */
   let running = $state('')
+  /** Why the last command failed. Typing or sending clears it. */
+  let failure = $state('')
   const { attachments } = $derived(timeline)
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
@@ -63,8 +67,13 @@
   function submit() {
     if (!sendable) return
     const command = parseCommand(timeline.draft)
-    if (command && workspace.commands) toastOnError(runOrPost(workspace.commands, command.name, command.text))
-    else confirmAndPost()
+    failure = ''
+    if (!command || !workspace.commands) return confirmAndPost()
+    runOrPost(workspace.commands, command.name, command.text).catch((err: unknown) => {
+      const { message } = toApiError(err)
+      if (editor) failure = message
+      else toast(message, { bad: true })
+    })
   }
 
   /** Runs the draft as a command, or posts it if the workspace has no such command. */
@@ -111,6 +120,7 @@
   }
 
   function onInput() {
+    failure = ''
     attachments.stopWaiting()
     timeline.typing()
   }
@@ -133,6 +143,7 @@
 
 <div class="composer">
   {#if timeline.nonMembers.length > 0}<NonMembers {workspace} {channelId} {timeline} />{/if}
+  {#if failure}<div class="failure"><Notice kind="bad">{failure}</Notice></div>{/if}
   <Editor
     bind:this={editor}
     bind:value={timeline.draft}
@@ -166,6 +177,10 @@
   .composer {
     flex: none;
     padding: 0 var(--s4);
+  }
+
+  .failure {
+    padding-bottom: var(--s2);
   }
 
   .broadcast {

@@ -47,7 +47,7 @@
   const groupWindowMs = 5 * 60_000
 
   const items = $derived(timeline.items)
-  const ephemerals = $derived(nav.workspace.commands?.ephemerals(timeline) ?? [])
+  const ephemerals = $derived(nav.workspace?.commands?.ephemerals(timeline) ?? [])
 
   // The list is virtualized. It renders the messages from `head` to `tail`, or to the end if there is no `tail`.
   const begin = untrack(() => around(indexOf(target?.messageId || firstUnread)))
@@ -281,7 +281,7 @@
   }
 
   function dismiss(id: string) {
-    nav.workspace.commands?.dismiss(id)
+    nav.workspace?.commands?.dismiss(id)
     onleave?.()
   }
 
