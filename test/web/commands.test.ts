@@ -81,7 +81,7 @@ test(
 
     await notes.last().getByRole('button', { name: 'Dismiss' }).click()
     await notes.getByRole('link').waitFor({ state: 'detached' })
-    expect(await ann.texts(/v2/)).toEqual([])
+    expect(await ann.texts(/^\//)).toEqual(['/etc/hosts is wrong', '/tmp is full'])
   },
   8 * timeout,
 )
