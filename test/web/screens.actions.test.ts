@@ -205,6 +205,19 @@ test('messages can be reacted to, pinned, saved and deleted by keyboard', async 
   await button(/^2 replies/, row('This message was deleted')).waitFor()
 })
 
+test('a dismissed menu does not take the focus back', async () => {
+  await open()
+  await row('Thanks @Ann').hover()
+  await button('More actions').click()
+  const next = await composer().elementHandle()
+  await page.getByRole('menu').evaluate((menu, field) => {
+    menu.closest<HTMLElement>('[popover]')?.hidePopover()
+    field?.focus()
+  }, next)
+  await gone(page.locator('[role=menu]'))
+  expect(await composer().evaluate((field) => field === document.activeElement)).toBe(true)
+})
+
 test('a tap shows the message toolbar on a phone', async () => {
   await open({ hasTouch: true, isMobile: true, viewport: { width: 360, height: 740 } })
   await page.getByText('The release checklist').tap()

@@ -37,7 +37,6 @@
   let open = $state(false)
 
   function close() {
-    if (!open) return
     open = false
     button?.focus()
   }
@@ -70,7 +69,8 @@
 />
 
 {#if open && button}
-  <Popover anchor={button} {align} onclose={close}>
+  <!-- The browser reports a dismissal late, when the focus may have moved on, so this must not take it back. -->
+  <Popover anchor={button} {align} onclose={() => (open = false)}>
     <div role="menu" tabindex="-1" aria-label={label} onkeydown={onKeydown}>
       {#each items as item, i (i)}
         {#if item === 'line'}
