@@ -51,10 +51,12 @@ func passwordLimits(login, address string) limits {
 	}}
 }
 
-func loginSubject(login string) string { return "login " + foldLogin(login) }
+// loginSubject folds twice, as findByLogin and the directory together do, so that all spellings that find
+// an account share a counter.
+func loginSubject(login string) string { return "login " + markup.Fold(foldLogin(login)) }
 
 func foldLogin(login string) string {
-	return markup.Fold(strings.TrimPrefix(strings.TrimSpace(login), "@"))
+	return markup.Fold(strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(login), "@")))
 }
 
 // currentPasswordLimits returns the limit for a signed-in user who confirms the password.

@@ -235,3 +235,11 @@ func TestSecretsAreNotStored(t *testing.T) {
 		}
 	}
 }
+
+func TestLimits_SpellingsShareACounter(t *testing.T) {
+	f := newFixture(t)
+	for n := range 10 {
+		f.fails(errOf(f.signIn("@"+strings.Repeat(" ", n)+"Ann", "wrong")), problem.Unauthentic, "wrong")
+	}
+	f.fails(errOf(f.signIn("ann", "wrong")), problem.Exhausted, "too many")
+}
