@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"unicode"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -25,7 +26,8 @@ type External struct {
 // safe to repeat.
 func (s *Service) Admit(ctx context.Context, p topology.Place, e External) (topology.UserID, error) {
 	email, err := parseEmail(e.Email)
-	if err != nil {
+	// The parser repairs pasted text, which could turn the verified address into another user's.
+	if err != nil || email != strings.Map(lowerASCII, e.Email) {
 		return "", problem.New(problem.Denied, "the identity provider reported an invalid email address; ask its administrator to correct it")
 	}
 	e.Email = email
@@ -44,6 +46,13 @@ func (s *Service) Admit(ctx context.Context, p topology.Place, e External) (topo
 	}
 	s.applyJoins(ctx, p, x.invitation.Channels)
 	return x.account.ID, nil
+}
+
+func lowerASCII(r rune) rune {
+	if r > unicode.MaxASCII {
+		return r
+	}
+	return unicode.ToLower(r)
 }
 
 func (s *Service) checkExternal(ctx context.Context, r *directory.AccountReader, e External) (x acceptance, err error) {

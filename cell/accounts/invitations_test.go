@@ -181,3 +181,11 @@ func TestAdmit(t *testing.T) {
 	f.wantActive(false, squatter)
 	f.fails(errOf(f.signIn("ceo@example.com", password)), problem.Unauthentic, "wrong")
 }
+
+func TestAdmit_NeedsTheExactAddress(t *testing.T) {
+	f := newFixture(t)
+	f.imported("kim", chat.RoleOwner)
+	for _, email := range []string{"'kim@example.com", "k\u0130m@example.com", "\u212aim@example.com", "x:kim@example.com"} {
+		f.fails(errOf(f.Admit(f.ctx, place, accounts.External{Email: email})), problem.Denied, "invalid email address")
+	}
+}
