@@ -106,6 +106,14 @@ func (s *Service) setPassword(ctx context.Context, t *directory.AccountTx, a *di
 	return t.EndSessions(ctx, a.ID, keep, s.now())
 }
 
+// callerAccount returns the caller's account, unless the caller's session has ended since the request began.
+func callerAccount(ctx context.Context, t *directory.AccountTx, c Caller) (directory.Account, error) {
+	if _, err := t.IsSSOSession(ctx, c.Session); err != nil {
+		return directory.Account{}, err
+	}
+	return t.Account(ctx, c.User)
+}
+
 // withCurrentPassword calls prepare with a hash slot. It then calls change in a transaction, if password
 // is the caller's or the caller has none.
 func (s *Service) withCurrentPassword(ctx context.Context, c Caller, password string,
@@ -133,7 +141,7 @@ func (s *Service) withCurrentPassword(ctx context.Context, c Caller, password st
 		return err
 	}
 	return s.update(ctx, c.Place, func(t *directory.AccountTx) error {
-		a, err := t.Account(ctx, c.User)
+		a, err := callerAccount(ctx, t, c)
 		if err != nil {
 			return err
 		}

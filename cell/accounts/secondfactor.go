@@ -68,7 +68,7 @@ func (s *Service) BeginTOTP(ctx context.Context, c Caller, currentPassword strin
 // ConfirmTOTP completes the caller's enrollment, and returns recovery codes.
 func (s *Service) ConfirmTOTP(ctx context.Context, c Caller, code string) (codes []string, err error) {
 	err = s.update(ctx, c.Place, func(t *directory.AccountTx) error {
-		a, err := t.Account(ctx, c.User)
+		a, err := callerAccount(ctx, t, c)
 		if err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (s *Service) ReplaceRecoveryCodes(ctx context.Context, c Caller, code strin
 // withCode checks a code of the caller, and then applies, stores and audits a change of the account.
 func (s *Service) withCode(ctx context.Context, c Caller, code, action string, change func(*directory.AccountTx, *directory.Account) error) error {
 	return s.update(ctx, c.Place, func(t *directory.AccountTx) error {
-		a, err := t.Account(ctx, c.User)
+		a, err := callerAccount(ctx, t, c)
 		if err != nil {
 			return err
 		}

@@ -243,3 +243,18 @@ func TestLimits_SpellingsShareACounter(t *testing.T) {
 	}
 	f.fails(errOf(f.signIn("ann", "wrong")), problem.Exhausted, "too many")
 }
+
+func TestEndedSession_CreatesNoCredential(t *testing.T) {
+	f := newFixture(t)
+	u := f.imported("ann", chat.RoleMember)
+	signedOut := f.sessionFrom(u, "")
+	f.check(errOf(f.dir.PutStanding(f.ctx, place, u, directory.SignOut, f.now())))
+	revoked := f.sessionFrom(u, "")
+	f.session(f.reset(must(f.CreateReset(f.ctx, operator, u, false)).Token))
+	for _, c := range []accounts.Caller{signedOut, revoked} {
+		link := directory.Link{Person: u, Until: f.now().Add(time.Hour).UnixMicro(), From: c.Session}
+		f.fails(f.dir.PutLink(f.ctx, place, "secret", link), problem.Unauthentic, "signed out")
+		f.fails(f.dir.ApproveTerminal(f.ctx, place, "code", link), problem.Unauthentic, "signed out")
+		f.fails(f.ChangePassword(f.ctx, c, chat.ChangePassword{CurrentPassword: otherPassword, Password: password}), problem.Unauthentic, "signed out")
+	}
+}

@@ -73,7 +73,8 @@ func violates(policy chat.SignInPolicy, table string) string {
 	return `sso = 0 AND (` + condition + `)`
 }
 
-// IsSSOSession reports whether the identity provider authenticated a session.
+// IsSSOSession reports whether the identity provider authenticated a session. It returns Unauthentic if
+// the session has ended, and false for an empty ID.
 func (t *AccountTx) IsSSOSession(ctx context.Context, id string) (bool, error) {
 	return isSSOSession(ctx, t.tx, t.p, id)
 }

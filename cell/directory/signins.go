@@ -80,11 +80,21 @@ func (d *Directory) PutLink(ctx context.Context, p topology.Place, secret string
 	})
 }
 
-func isSSOSession(ctx context.Context, tx *txn, p topology.Place, id string) (bool, error) {
-	if id == "" || !storable(id) {
+// isSSOSession reports whether the identity provider authenticated the caller's session. It fails if the
+// session has ended, so that a request in flight cannot create a credential that survives a sign-out or a
+// password reset. id is empty for a caller with a token.
+func isSSOSession(ctx context.Context, tx *txn, p topology.Place, id string) (sso bool, err error) {
+	if id == "" {
 		return false, nil
 	}
-	return exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND sso = 1`, p.Workspace, p.Generation, id)
+	err = sql.ErrNoRows
+	if storable(id) {
+		err = tx.QueryRowContext(ctx, `SELECT sso FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND ended = 0`, p.Workspace, p.Generation, id).Scan(&sso)
+	}
+	if errors.Is(err, sql.ErrNoRows) {
+		err = errSignIn()
+	}
+	return sso, err
 }
 
 func putLink(ctx context.Context, tx *txn, p topology.Place, secret string, l Link, sso bool) error {
