@@ -139,8 +139,8 @@ func (s *Service) checkAcceptance(ctx context.Context, r *directory.AccountReade
 	return acceptance{v, a}, err
 }
 
-// checkEmailFree keeps the holder of an open link from claiming an account by typing its address. The
-// error reveals that the account exists, so it counts as a failed attempt.
+// checkEmailFree keeps the holder of an open link from taking the address of an account or of another
+// invitation. The error reveals that it is in use, so it counts as a failed attempt.
 func (s *Service) checkEmailFree(ctx context.Context, t *directory.AccountTx, c Caller, x acceptance) error {
 	if x.invitation.Email != "" {
 		return nil
@@ -153,11 +153,31 @@ func (s *Service) checkEmailFree(ctx context.Context, t *directory.AccountTx, c 
 		Kind: problem.Conflict, Field: "email",
 		Msg: "an account with this email address already exists; sign in, or ask a workspace admin for an invitation to that address",
 	}
+	invited, err := s.isInvited(ctx, &t.AccountReader, x.account.Email)
+	if err != nil {
+		return err
+	}
+	if invited {
+		taken.Msg = "this email address has its own invitation; use that link, or ask a workspace admin to resend it"
+	}
 	limits := limits{"failed attempts", []limit{addressLimit(c.Address)}}
-	if err := limits.check(ctx, &t.AccountReader, s.now()); err != nil || len(holders) == 0 {
+	if err := limits.check(ctx, &t.AccountReader, s.now()); err != nil || len(holders) == 0 && !invited {
 		return err
 	}
 	return limits.judge(ctx, t, s.now(), func() bool { return false }, taken)
+}
+
+// isInvited reports whether an address has a pending invitation.
+func (s *Service) isInvited(ctx context.Context, r *directory.AccountReader, email string) (bool, error) {
+	v, err := r.InvitationByEmail(ctx, email)
+	if problem.Is(err, problem.NotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	state, err := s.stateOf(ctx, r, v)
+	return state == chat.InvitationPending, err
 }
 
 // newAccount returns an account that is not stored yet. An empty name is derived from the address.

@@ -129,6 +129,7 @@ type userMatcher struct {
 	taken     map[string]bool              // whether each queried folded name is in use
 	origins   map[string]topology.UserID   // user by origin
 	addresses map[string][]topology.UserID // users by normalized email address
+	typed     map[identity]bool            // addresses that users entered themselves, which identify no one
 	teams     map[topology.UserID][]string // origin teams of the users matched by email address
 	counts    map[string]int               // last numeric suffix assigned to each folded name
 
@@ -193,6 +194,9 @@ func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Pers
 	for _, b := range known {
 		c.teams[b.user] = append(c.teams[b.user], teamOf(b.value))
 	}
+	if err := c.loadTyped(ctx, candidates); err != nil {
+		return nil, err
+	}
 	us, err := selectIn(ctx, c, scanUser, userColumns, `users`, `id`, append(ids, candidates...))
 	if err != nil {
 		return nil, err
@@ -219,6 +223,21 @@ func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T,
 		out = append(out, some...)
 	}
 	return out, nil
+}
+
+// loadTyped records the unverified addresses of the given users.
+func (c *userMatcher) loadTyped(ctx context.Context, users []string) error {
+	rows, err := selectIn(ctx, c, scanIdentity, `unverified_email, person`, `accounts`, `person`, users)
+	c.typed = make(map[identity]bool, len(rows))
+	for _, b := range rows {
+		c.typed[b] = true
+	}
+	return err
+}
+
+// holders returns the users who have an address, other than those for whom it is unverified.
+func (c *userMatcher) holders(address string) []topology.UserID {
+	return slices.DeleteFunc(slices.Clone(c.addresses[address]), func(u topology.UserID) bool { return c.typed[identity{address, u}] })
 }
 
 // loadTaken records which of the folded names are in use.
@@ -272,7 +291,7 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 		}
 		return c.join(u, u.Is), nil
 	}
-	if same := c.addresses[normalizeEmail(u.Email)]; len(same) == 1 && !slices.Contains(c.teams[same[0]], teamOf(u.Origin)) {
+	if same := c.holders(normalizeEmail(u.Email)); len(same) == 1 && !slices.Contains(c.teams[same[0]], teamOf(u.Origin)) {
 		return c.join(u, same[0]), nil
 	}
 	name, err := c.freeName(ctx, u.Name)
