@@ -148,6 +148,9 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.
 // checkMayChangeEmail protects other admins and owners from an admin, because an email address can
 // be used to sign in.
 func (a *API) checkMayChangeEmail(ctx context.Context, c caller, u topology.UserID) error {
+	if u == c.User && c.Session != "" { // a stolen session could then reset the password
+		return problem.New(problem.Denied, "you cannot change your own email address; ask another owner, or an operator to run `parley user email NAME --set ADDRESS`")
+	}
 	if c.Owner || u == c.User {
 		return nil
 	}

@@ -88,7 +88,8 @@ func TestRoles_AdminsCannotTouchOwners(t *testing.T) {
 			t.Errorf("an owner's %s: %d %s", got.what, got.status, got.body)
 		}
 	}
-	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Uroot/email", `{"email":"me@example.com"}`).into(200, &chat.EmailAddress{})
+	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Uroot/email", `{"email":"me@example.com"}`).fails(403, problem.Denied, "")
+	c.inSession("Uann", "POST", "/api/v1/admin/users", `{"users":[{"name":"x","origin":"slack:T/V","user_id":"Uann","email":"me@example.com"}]}`).fails(403, problem.Denied, "")
 	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Ubob/role", `{"role":"admin"}`).into(200, &chat.User{})
 	c.inSession("Uroot", "PUT", "/api/v1/admin/users/Uroot/role", `{"role":"member"}`).into(200, &chat.User{})
 }
