@@ -63,3 +63,14 @@ func TestPolicy_RequireSSO(t *testing.T) {
 	f.check(errOf(f.SetPolicy(f.ctx, operator, chat.SignInPolicy{}, false)))
 	f.session(f.signIn("ann", password))
 }
+
+func TestPolicy_AppliesToADemotedOwner(t *testing.T) {
+	f := newFixture(t)
+	f.configureSSO()
+	other, owner := f.join("otto", chat.RoleOwner), f.join("olga", chat.RoleOwner)
+	bySSO := f.ssoSession(owner.User)
+	f.check(errOf(f.SetPolicy(f.ctx, other, chat.SignInPolicy{RequireSSO: true}, false)))
+	f.setRole(owner.User, chat.RoleAdmin)
+	f.wantActive(false, owner)
+	f.wantActive(true, other, bySSO)
+}

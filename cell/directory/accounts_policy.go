@@ -54,6 +54,24 @@ func (r *AccountReader) SessionsViolating(ctx context.Context, policy chat.SignI
 		violates(policy, "signins")+` ORDER BY id LIMIT $5`, r.args(after, now.UnixMicro(), clampLimit(limit))...)
 }
 
+// enforcePolicy ends those of a user's sessions and links that do not meet the sign-in policy.
+func enforcePolicy(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
+	t := &AccountTx{AccountReader: AccountReader{tx, p}, tx: tx}
+	policy, err := t.Policy(ctx)
+	if err != nil {
+		return err
+	}
+	const where = ` WHERE workspace = $1 AND generation = $2 AND person = $3 AND `
+	sessions, err := queryRows(ctx, tx, scanSessionRef, `SELECT id, person FROM signins`+where+`ended = 0 AND `+violates(policy, "signins"), t.args(u)...)
+	if err != nil {
+		return err
+	}
+	if err := t.RevokeSessions(ctx, sessions, tx.now()); err != nil {
+		return err
+	}
+	return t.exec(ctx, `DELETE FROM links`+where+violates(policy, "links"), u)
+}
+
 // violates returns the SQL condition for the rows of links or signins that do not meet a policy.
 // Single sign-on meets every policy. A user's second factor covers all of the user's sessions, because
 // enrollment ends the earlier ones. Owners do not need single sign-on, and an owner without a password

@@ -127,6 +127,11 @@ func setRole(ctx context.Context, tx *txn, p topology.Place, r RoleChange) (User
 	if err != nil {
 		return User{}, err
 	}
+	if old.Owner { // the sign-in policy has exceptions for owners
+		if err := enforcePolicy(ctx, tx, p, user.ID); err != nil {
+			return User{}, err
+		}
+	}
 	return user, insertAudit(ctx, tx, p, AuditEntry{
 		Actor: r.By, Action: "user.set_role", Target: string(user.ID), Detail: fmt.Sprintf("from %s to %s", old.Role(), user.Role()),
 	})
