@@ -203,3 +203,13 @@ func TestOpenLink_CapturesNoAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedAddress_PrefersTheOwner(t *testing.T) {
+	f := newFixture(t)
+	owner, member := f.imported("olga", chat.RoleOwner), f.join("mia", chat.RoleMember).User
+	f.fails(f.dir.SetEmailAddress(f.ctx, place, member, "OLGA@example.com"), problem.Conflict, "olga already has")
+	f.check(errOf(f.dir.PutPeople(f.ctx, place, []directory.Person{{Origin: "slack:T/U1", Email: "olga@example.com", Is: member}}, false)))
+	if got := must(f.Admit(f.ctx, place, accounts.External{Email: "olga@example.com"})); got != owner {
+		t.Errorf("the owner was admitted as %s", got)
+	}
+}

@@ -3,6 +3,7 @@ package accounts
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 	err = s.hasher.withSlot(ctx, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
 			if err = limits.check(ctx, r, s.now()); err == nil { // saves the hash; judge decides
-				checked, err = findByLogin(ctx, r, in.Login)
+				checked, err = findWithPassword(ctx, r, in.Login)
 			}
 			return err
 		})
@@ -63,19 +64,29 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 
 // findByLogin returns the account for an email address or a user name, or the zero Account.
 func findByLogin(ctx context.Context, r *directory.AccountReader, login string) (directory.Account, error) {
+	all, err := allByLogin(ctx, r, login)
+	return preferred(all), err
+}
+
+// findWithPassword is like findByLogin, among the accounts that have a password.
+func findWithPassword(ctx context.Context, r *directory.AccountReader, login string) (directory.Account, error) {
+	all, err := allByLogin(ctx, r, login)
+	return preferred(slices.DeleteFunc(all, func(a directory.Account) bool { return a.Password == "" })), err
+}
+
+func allByLogin(ctx context.Context, r *directory.AccountReader, login string) ([]directory.Account, error) {
 	find := r.AccountsByName
 	if login = foldLogin(login); strings.Contains(login, "@") {
 		find = r.AccountsByEmail
 	}
-	all, err := find(ctx, login)
-	return preferred(all), err
+	return find(ctx, login)
 }
 
 // preferred chooses among accounts that share an address or a name, as imports can cause. An admin who
 // gives an owner's address to another user does not displace the owner.
 func preferred(all []directory.Account) (best directory.Account) {
 	rank := func(a directory.Account) (n int) {
-		for _, has := range []bool{a.ID != "", !a.Inactive, a.Password != "", a.Owner, a.Admin, a.HasSSO, a.HasSessions} {
+		for _, has := range []bool{a.ID != "", !a.Inactive, a.Owner, a.Admin, a.Password != "", a.HasSSO, a.HasSessions} {
 			if n <<= 1; has {
 				n++
 			}

@@ -72,7 +72,7 @@ func TestRoles_AdminsCannotTouchOwners(t *testing.T) {
 	c.setRole("Ucid", chat.RoleAdmin)
 	requests := [][3]string{
 		{"PUT", "/Ubob/email", `{"email":"root@example.com"}`},
-		{"PUT", "/Ucid/email", `{"email":"root@example.com"}`},
+		{"PUT", "/Ucid/email", `{"email":"root2@example.com"}`},
 		{"POST", "", `{"users":[{"name":"x","origin":"slack:T/U","user_id":"Ubob","email":"other@example.com"}]}`},
 		{"POST", "", `{"users":[{"name":"y","owner":true}]}`},
 		{"POST", "/Ubob/standing", `{"standing":"sign_out"}`},

@@ -172,6 +172,17 @@ func (r *AccountReader) accountsOf(ctx context.Context, query, login string) (ou
 	return out, nil
 }
 
+// checkEmailUnused returns Conflict if an active user other than u has an address.
+func checkEmailUnused(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, email string) error {
+	holders, err := (&AccountReader{tx, p}).AccountsByEmail(ctx, email)
+	for _, h := range holders {
+		if h.ID != u && !h.Inactive {
+			return problem.New(problem.Conflict, "the user %s already has this email address; change or remove that user's address first", h.Name)
+		}
+	}
+	return err
+}
+
 // PutAccount stores the credentials of an existing user.
 func (t *AccountTx) PutAccount(ctx context.Context, a Account) error {
 	return t.exec(ctx, `INSERT INTO accounts (workspace, generation, person, password, totp_secret, totp_pending, totp_step, recovery_codes, unverified_email)

@@ -67,6 +67,9 @@ func (d *Directory) SetEmailAddress(ctx context.Context, p topology.Place, u top
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
+		if err := checkEmailUnused(ctx, tx, p, u, address); err != nil {
+			return err
+		}
 		if err := insertAudit(ctx, tx, p, AuditEntry{Action: "user.set_email", Target: string(u), Detail: cmp.Or(normalizeEmail(address), "removed")}); err != nil {
 			return err
 		}
