@@ -103,6 +103,7 @@ func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.C
 	for _, s := range created.Skipped {
 		fmt.Fprintf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
 			chat.SkipMember: "already a member", chat.SkipDeactivated: "the account is deactivated; restore it first", chat.SkipNeedsOwner: "only an owner can invite an admin",
+			chat.SkipNotGuest: "the address belongs to an account that is not a guest; first run `parley user role NAME guest`",
 		}[s.Reason], s.Reason))
 	}
 	t := table{head: []string{"ID", "EMAIL", "ROLE", "MAIL", "URL"}}

@@ -47,6 +47,7 @@ func (s *Service) findInvitation(ctx context.Context, r *directory.AccountReader
 		return v, a, "", err
 	}
 	if a.ID != "" {
+		v.Revoked = v.Revoked || v.Role == chat.RoleGuest && !a.Guest
 		v.Role = a.Role()
 	}
 	state, err = s.stateOf(ctx, r, v)

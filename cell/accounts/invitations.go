@@ -114,6 +114,8 @@ func (s *Service) putInvitation(ctx context.Context, t *directory.AccountTx, v *
 			return chat.SkipMember, nil
 		case a.Admin && !v.Issuer.Owner:
 			return chat.SkipNeedsOwner, nil
+		case a.ID != "" && v.Role == chat.RoleGuest && !a.Guest:
+			return chat.SkipNotGuest, nil
 		case a.ID != "":
 			v.Person, v.Role = a.ID, a.Role()
 		}

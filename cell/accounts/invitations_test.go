@@ -213,3 +213,18 @@ func TestSharedAddress_PrefersTheOwner(t *testing.T) {
 		t.Errorf("the owner was admitted as %s", got)
 	}
 }
+
+func TestGuestInvitation_ClaimsNoMember(t *testing.T) {
+	f := newFixture(t)
+	_, _, err := f.dir.CreateChannel(f.ctx, place, directory.Channel{ID: "C1", Name: "launch"}, nil)
+	f.check(err)
+	request := chat.InvitationRequest{Emails: "gus@example.com", Role: chat.RoleGuest, ChannelIDs: []topology.ChannelID{"C1"}}
+	early := f.invite(operator, request)
+	gus := f.imported("gus", chat.RoleMember)
+	f.fails(errOf(f.accept(early.Token, "")), problem.Conflict, "revoked")
+	if got := must(f.Invite(f.ctx, operator, request)); len(got.Skipped) != 1 || got.Skipped[0].Reason != chat.SkipNotGuest {
+		t.Errorf("Invite = %+v", got)
+	}
+	f.setRole(gus, chat.RoleGuest)
+	f.session(f.accept(f.invite(operator, request).Token, ""))
+}

@@ -32,6 +32,7 @@ const (
 const (
 	SkipMember      = "already_member"
 	SkipDeactivated = "deactivated"
+	SkipNotGuest    = "not_guest"   // a guest invitation would claim an account with more access
 	SkipNeedsOwner  = "needs_owner" // the address belongs to an imported admin or owner
 )
 
@@ -72,7 +73,7 @@ type Invitation struct {
 // SkippedEmail is an address for which no invitation was created.
 type SkippedEmail struct {
 	Email  string `json:"email"`
-	Reason string `json:"reason" enum:"already_member,deactivated,needs_owner"`
+	Reason string `json:"reason" enum:"already_member,deactivated,needs_owner,not_guest"`
 }
 
 // CreatedInvitations is the response to an InvitationRequest.

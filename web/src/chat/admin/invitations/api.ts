@@ -29,7 +29,7 @@ export interface InvitationRequest {
 
 export interface Created {
   invitations: Invitation[]
-  skipped?: { email: string; reason: 'already_member' | 'deactivated' | 'needs_owner' }[]
+  skipped?: { email: string; reason: 'already_member' | 'deactivated' | 'needs_owner' | 'not_guest' }[]
 }
 
 const path = '/api/v1/admin/invitations'

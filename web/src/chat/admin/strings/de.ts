@@ -124,6 +124,7 @@ export const de: typeof en = {
     already_member: (email) => `${email} ist bereits Mitglied.`,
     deactivated: (email) => `${email} hat ein deaktiviertes Konto. Reaktiviere es unter „Mitglieder“.`,
     needs_owner: (email) => `${email} gehört einem Admin oder Inhaber. Bitte einen Inhaber um die Einladung.`,
+    not_guest: (email) => `${email} hat ein Konto, das kein Gast ist. Ändere zuerst die Rolle unter Mitglieder.`,
   },
   reusableLink: 'Link für mehrere Personen',
   singleUseLink: 'Link für eine Person',

@@ -124,6 +124,7 @@ export const en = {
     already_member: (email: string) => `${email} is already a member.`,
     deactivated: (email: string) => `${email} has a deactivated account. Restore it under Members.`,
     needs_owner: (email: string) => `${email} belongs to an admin or owner. Ask an owner to invite them.`,
+    not_guest: (email: string) => `${email} has an account that is not a guest. Change its role under Members first.`,
   },
   reusableLink: 'Link for many people',
   singleUseLink: 'Link for one person',
