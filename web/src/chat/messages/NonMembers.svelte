@@ -25,7 +25,10 @@
   <Notice>
     {t.nonMembers(names)}
     {#snippet actions()}
-      {#if !workspace.channel(channelId)?.direct && !workspace.me.guest}<Button small onclick={() => toastOnError(add())}>
+      {#if !workspace.channel(channelId)?.direct && !workspace.me.guest}<Button
+          small
+          onclick={() => toastOnError(add())}
+        >
           {t.addToChannel}
         </Button>{/if}
       <Button small kind="plain" onclick={() => (timeline.nonMembers = [])}>{t.dismiss}</Button>

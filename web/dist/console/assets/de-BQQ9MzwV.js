@@ -1,1 +1,0 @@
-var e={close:`Schließen`,cancel:`Abbrechen`};export{e as ui};
