@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// Commands under test must not find the sessions of the developer's own `parley login`.
-	if err := os.Setenv("PARLEY_CONFIG_DIR", "testdata/no-such-directory"); err != nil { //nolint:usetesting // there is no test yet
+	if err := os.Setenv("PARLEY_CONFIG_DIR", "testdata/no-such-directory"); err != nil {
 		panic(err)
 	}
 	// Client connections close with the servers, shortly after the last test.

@@ -7,7 +7,7 @@ import (
 	"parley/cell/botevents"
 )
 
-func (w *cell) addBotEvents(d *api.Deps) error { //nolint:unparam // the signature of all services that wireServices adds
+func (w *cell) addBotEvents(d *api.Deps) error {
 	d.BotEvents = &botevents.Service{Directory: w.cached, Bus: w.bus, Now: time.Now}
 	return nil
 }

@@ -15,7 +15,7 @@ type SSO struct {
 	AllowPrivate bool `yaml:"allow_private" doc:"allow identity providers at private and loopback addresses, and over plain HTTP; any workspace owner can then make the cell send requests to its own network"`
 }
 
-func (w *cell) addSSO(deps *api.Deps) error { //nolint:unparam // all of the API's extensions have this signature
+func (w *cell) addSSO(deps *api.Deps) error {
 	client := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: w.SSO.AllowPrivate}})
 	w.add(lifecycle.Part{Name: "identity provider client", Run: untilDone(func(context.Context) (func(), error) { return client.Close, nil })})
 	deps.SSO = sso.New(sso.Deps{Directory: w.cached, Accounts: deps.Accounts, Client: client, Now: time.Now, Log: w.log})

@@ -62,7 +62,7 @@ func (w *hashWorker) key(command []string, r hashRequest) (key []byte, err error
 	}
 	timeout := time.AfterFunc(workerTimeout, w.kill)
 	defer timeout.Stop()
-	if err = json.NewEncoder(w.in).Encode(r); err == nil {
+	if err = json.NewEncoder(w.in).Encode(r); err == nil { //nolint:gosec // sent only to the child process
 		err = w.responses.Decode(&key)
 	}
 	if err != nil {

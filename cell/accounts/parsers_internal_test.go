@@ -53,7 +53,7 @@ func TestCheckPassword(t *testing.T) {
 		"吾輩は猫である名前はまだ無いのだ": true, "correct horse battery": true, "correct-horse-battery-staple": true,
 		strings.Repeat("seven maples ", 19): true, strings.Repeat("seven maples ", 20): false,
 		"fourteen chars": false, "aaaaaaaaaaaaaaaa": false, "1234567890123456": false, "qwertyuiop123456": false, "abcabcabcabcabcabc": false,
-		"PasswordPassword1": false, "correct horse battery staple": false, "ann.lee@example.com": false, "Initech Initech 1": false,
+		"PasswordPassword1": false, "correct horse battery staple": false, "ann.lee@example.com": false, "Initech-Initech-1": false,
 		strings.Repeat(" ", 20): false,
 	} {
 		if err := checkPassword(password, "ann.lee@example.com", "Initech"); (err == nil) != ok {

@@ -33,11 +33,12 @@ func TestSignIn_A2_FailuresLookTheSame(t *testing.T) {
 	f.join("ann", chat.RoleMember)
 	f.imported("bob", chat.RoleMember)
 	f.check(errOf(f.dir.PutStanding(f.ctx, place, f.join("cid", chat.RoleMember).User, directory.Deactivate, f.now())))
-	responses := func(login string) (all string) {
+	responses := func(login string) string {
+		var all strings.Builder
 		for range 11 {
-			all += fmt.Sprintln(errOf(f.signIn(login, "")))
+			fmt.Fprintln(&all, errOf(f.signIn(login, "")))
 		}
-		return all
+		return all.String()
 	}
 	want := responses("ann@example.com")
 	if strings.Count(want, "unauthentic") != 10 || !strings.Contains(want, "try again in 15 min") {
@@ -220,17 +221,17 @@ func TestSecretsAreNotStored(t *testing.T) {
 		password, otherPassword, recovery[0], strings.ReplaceAll(recovery[0], "-", ""), must(f.signIn("ann", password)).Challenge,
 		must(f.CreateReset(f.ctx, operator, ann.User, false)).Token, f.invite(operator, chat.InvitationRequest{}).Token,
 	}
-	var dump string
+	var dump strings.Builder
 	for _, table := range directory.CopiedTables() {
-		dump += strings.ToLower(string(must(json.Marshal(must(f.dir.Table(f.ctx, place, table, nil, 1000))))))
+		dump.WriteString(strings.ToLower(string(must(json.Marshal(must(f.dir.Table(f.ctx, place, table, nil, 1000)))))))
 	}
 	for _, secret := range secrets {
-		if strings.Contains(dump, strings.ToLower(strings.TrimPrefix(secret, "W1."))) {
+		if strings.Contains(dump.String(), strings.ToLower(strings.TrimPrefix(secret, "W1."))) {
 			t.Errorf("%q is stored", secret)
 		}
 	}
 	for _, want := range []string{"$argon2id$", "invitation.create", "invitation.accept", "user.sign_in", "second_factor.enable", "password.create_reset_link"} {
-		if !strings.Contains(dump, want) {
+		if !strings.Contains(dump.String(), want) {
 			t.Errorf("%q is not stored", want)
 		}
 	}

@@ -48,14 +48,8 @@ func sessionUser(u directory.User) chat.SessionUser {
 	return chat.SessionUser{ID: u.ID, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot}
 }
 
-// applyJoins appends a new user's joins of the default channels and of the given channels to the
-// channels' logs. It ignores errors, because the roster's next sweep applies what remains.
-func (a *API) applyJoins(ctx context.Context, p topology.Place, channels []topology.ChannelID) {
-	a.roster.LogDefaultJoins(ctx, p)
-	a.applyOutboxes(ctx, p, channels)
-}
-
-// applyOutboxes is like applyJoins, for any membership changes of the given channels.
+// applyOutboxes appends pending membership changes to the channels' logs. It ignores errors, because
+// the roster's next sweep applies what remains.
 func (a *API) applyOutboxes(ctx context.Context, p topology.Place, channels []topology.ChannelID) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/2) // leaves time for the response
 	defer cancel()

@@ -96,7 +96,7 @@ func (sh *shard) bisectLog(ctx context.Context, ch topology.ChannelRef, low, hig
 // because their timestamps are not ordered with those of imported messages.
 func (sh *shard) firstPost(ctx context.Context, ch topology.ChannelRef, from, to topology.Rev) (c change.Change, retained bool, err error) {
 	for page := topology.Rev(probePage); from < to; page = logPage {
-		cs, err := sh.hold.Tail(ctx, ch, from, int(min(to-from, page))) //nolint:gosec // at most logPage
+		cs, err := sh.hold.Tail(ctx, ch, from, int(min(to-from, page)))
 		if err != nil {
 			return c, false, sh.handleStoreError(err)
 		}

@@ -114,7 +114,7 @@ type CommandRun struct {
 }
 
 // HasSecret reports whether the run was claimed with the secret.
-func (r CommandRun) HasSecret(secret string) bool { return r.Hash == hashSecret(secret) }
+func (r *CommandRun) HasSecret(secret string) bool { return r.Hash == hashSecret(secret) }
 
 // Claim marks the run as claimed with a secret.
 func (r *CommandRun) Claim(secret, app string, now time.Time) {

@@ -86,7 +86,7 @@ func (d *Directory) visibleMatches(ctx context.Context, prefixes []string, args 
 	)
 	var fewer, matched string
 	for _, prefix := range prefixes {
-		fewer += ` AND n <= (SELECT COUNT(*) FROM (SELECT 1` + list + prefix + ` LIMIT ` + strconv.Itoa(memberScanMax) + `) AS some_matches)`
+		fewer += ` AND n <= (SELECT COUNT(*) FROM (SELECT 1` + list + prefix + ` LIMIT ` + strconv.Itoa(memberScanMax) + `) AS some_matches)` //nolint:perfsprint // a few words
 		matched += ` AND (SELECT 1` + list + prefix + ` AND p.name = users.name) IS NOT NULL`
 	}
 	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }

@@ -115,21 +115,28 @@ func (p *pager) readReplies(ctx context.Context, root *history.Message) (done bo
 		if err != nil {
 			return false, err
 		}
-		for i := range replies {
-			if p.tooNew(&replies[i]) {
-				return true, nil
-			}
-			if i > 0 && p.full() {
-				return false, nil
-			}
-			if err := p.mergeCopy(ctx, &replies[i]); err != nil {
-				return false, err
-			}
-			p.add(&replies[i])
-			p.at.reply = replies[i].Seq
+		if ended, err := p.addReplies(ctx, replies); err != nil || ended {
+			return ended, err
 		}
 	}
 	return true, nil
+}
+
+// addReplies adds replies until the page is full, and reports whether it has reached one that is too new.
+func (p *pager) addReplies(ctx context.Context, replies []history.Message) (ended bool, err error) {
+	for i := range replies {
+		if p.tooNew(&replies[i]) {
+			return true, nil
+		}
+		if err := p.mergeCopy(ctx, &replies[i]); err != nil {
+			return false, err
+		}
+		p.add(&replies[i])
+		if p.at.reply = replies[i].Seq; p.full() {
+			break
+		}
+	}
+	return false, nil
 }
 
 // mergeCopy gives a reply that was also sent to the channel the reactions and pin of its copy there,

@@ -271,6 +271,7 @@ func TestExchange_FollowsKeyRotation(t *testing.T) {
 }
 
 func TestExchange_NamesTheEndpointThatFails(t *testing.T) {
+	t.Parallel()
 	for path, document := range map[string]string{
 		ssotest.PathDiscovery: "discovery document", ssotest.PathToken: "token response", ssotest.PathKeys: "signing key set", ssotest.PathUserInfo: "UserInfo response",
 	} {

@@ -179,6 +179,7 @@ type fakeEdge struct {
 func (f *fakeEdge) Authenticate(*http.Request, cellapi.BotCredential) (cellapi.BotIdentity, error) {
 	return f.identity, f.err
 }
+
 func (f *fakeEdge) Client(cellapi.BotIdentity) (*client.Client, error) { return client.New(f.client) }
 func (f *fakeEdge) BaseURL(*http.Request) string                       { return "" }
 

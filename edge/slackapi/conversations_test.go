@@ -107,7 +107,7 @@ func TestHistory_RangesAndPages(t *testing.T) {
 			var messages []slack.Message
 			messages, cursor = read(cursor)
 			for _, m := range messages {
-				got += m.Text
+				got += m.Text //nolint:perfsprint // a few messages
 			}
 			if cursor == "" {
 				return got

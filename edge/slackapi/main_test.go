@@ -52,7 +52,7 @@ func startCluster() (devcluster.Info, error) {
 		done <- devcluster.Run(ctx, cfg, slog.New(slog.DiscardHandler), func(i devcluster.Info) { ready <- i })
 		close(done)
 	}()
-	stopCluster = func() { cancel(); <-done; _ = os.RemoveAll(dir) }
+	stopCluster = func() { cancel(); _ = <-done; _ = os.RemoveAll(dir) }
 	select {
 	case info := <-ready:
 		return info, nil
@@ -202,7 +202,7 @@ func send(method, address, body string, header ...string) reply {
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	res := must((&http.Client{}).Do(r))
+	res := must((&http.Client{}).Do(r)) //nolint:bodyclose // closed below
 	defer func() { _ = res.Body.Close() }()
 	return reply{res.StatusCode, res.Header, string(must(io.ReadAll(res.Body)))}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -283,12 +284,12 @@ func TestSocketMode_TenSocketsShareTheEvents(t *testing.T) {
 	})
 	firstAttempts, receivers := 0, map[*rawSocket]bool{}
 	for i := range 20 {
-		w.say(w.general, fmt.Sprint(i))
+		w.say(w.general, strconv.Itoa(i))
 		f := in.next("the event", func(f socketFrame) bool {
 			if f.Type == "events_api" && f.RetryAttempt == 0 {
 				firstAttempts++
 			}
-			return f.field("text") == fmt.Sprint(i)
+			return f.field("text") == strconv.Itoa(i)
 		})
 		f.ack("")
 		receivers[f.socket] = true

@@ -38,7 +38,7 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
+	_, _ = io.WriteString(w, text) //nolint:gosec // plain text; fails only if the client has disconnected
 }
 
 func (a *Adapter) receiveWebhook(r *http.Request) error {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -106,7 +107,7 @@ func (d *workspaceDump) addPages(after topology.MessageID, thread string, read f
 		orFail(d.t)(nil, err)
 		for _, m := range page.Messages {
 			if d.addMessage(m, thread); m.ReplyCount > 0 {
-				d.addPages("", fmt.Sprint(int64(m.TS)), func(after topology.MessageID) (chat.MessagePage, error) {
+				d.addPages("", strconv.FormatInt(int64(m.TS), 10), func(after topology.MessageID) (chat.MessagePage, error) {
 					return d.c.Replies(d.t.Context(), m.ChannelID, m.MessageID, after, chat.PageMax)
 				})
 			}

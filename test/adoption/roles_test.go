@@ -19,16 +19,16 @@ import (
 func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	s, ctx := startServe(t), t.Context()
 	general, users := s.createWorkspace("acme", "ann", "bob", "cid")
-	project := noErr(users[0].CreateChannel(ctx, chat.CreateChannelRequest{Name: "project"}))
-	anonymous := noErr(client.New(client.Config{URL: s.url}))
+	project := valueOf(users[0].CreateChannel(ctx, chat.CreateChannelRequest{Name: "project"}))
+	anonymous := valueOf(client.New(client.Config{URL: s.url}))
 	defer anonymous.Close()
-	session, token, err := anonymous.CreateSession(ctx, noErr(users[1].Link(ctx, time.Hour)).Link, "browser")
+	session, token, err := anonymous.CreateSession(ctx, valueOf(users[1].Link(ctx, time.Hour)).Link, "browser")
 	if err != nil {
 		t.Fatal(err)
 	}
-	bob := noErr(client.New(client.Config{URL: s.url, Token: token}))
+	bob := valueOf(client.New(client.Config{URL: s.url, Token: token}))
 	defer bob.Close()
-	socket := noErr(bob.Dial(ctx, false))
+	socket := valueOf(bob.Dial(ctx, false))
 	defer func() { _ = socket.Close() }() // the server may have closed it
 	await := func(text string) (before []byte) {
 		t.Helper()
@@ -54,17 +54,17 @@ func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	await(chat.TypePresenceBatch)
 
 	s.parley("user", "role", "Bob", "admin", "--workspace", "acme")
-	noErr(bob.SetRole(ctx, noErr(users[2].Me(ctx)).ID, chat.RoleRequest{Role: chat.RoleGuest}))
+	valueOf(bob.SetRole(ctx, valueOf(users[2].Me(ctx)).ID, chat.RoleRequest{Role: chat.RoleGuest}))
 	s.parley("user", "role", "bob", "guest", "--channel", "#project", "--workspace", "acme")
 	if _, err := bob.Channel(ctx, general.ID); !problem.Is(err, problem.NotFound) {
 		t.Errorf("a guest's former channel: %v", err)
 	}
-	if page := noErr(bob.Users(ctx, "", 10)); len(page.Users) != 2 {
+	if page := valueOf(bob.Users(ctx, "", 10)); len(page.Users) != 2 {
 		t.Errorf("a guest sees %+v, want ann and bob", page.Users)
 	}
 	await(`"guest":true`)
-	noErr(users[0].Post(ctx, general.ID, chat.PostRequest{Text: "staff only"}))
-	noErr(users[0].Post(ctx, project.ID, chat.PostRequest{Text: "welcome"}))
+	valueOf(users[0].Post(ctx, general.ID, chat.PostRequest{Text: "staff only"}))
+	valueOf(users[0].Post(ctx, project.ID, chat.PostRequest{Text: "welcome"}))
 	if events := await("welcome"); bytes.Contains(events, []byte("staff only")) {
 		t.Errorf("a guest received %s", events)
 	}

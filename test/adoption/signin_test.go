@@ -45,17 +45,10 @@ func (u terminal) expect(input string, code int, text string, args ...string) {
 	}
 }
 
-func noErr[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // signInWithSSO signs a user in through a mock provider and returns a client for the new session.
 func signInWithSSO(t *testing.T, url, workspace string, provider *ssotest.Provider, user ssotest.Claims) (*client.Client, error) {
 	t.Helper()
-	anonymous := noErr(client.New(client.Config{URL: url, Timeout: workload.Timeout}))
+	anonymous := valueOf(client.New(client.Config{URL: url, Timeout: workload.Timeout}))
 	defer anonymous.Close()
 	start, err := anonymous.StartSSO(t.Context(), workspace)
 	if err != nil {
@@ -69,7 +62,7 @@ func signInWithSSO(t *testing.T, url, workspace string, provider *ssotest.Provid
 	if err != nil {
 		return nil, err
 	}
-	c := noErr(client.New(client.Config{URL: url, Token: token}))
+	c := valueOf(client.New(client.Config{URL: url, Token: token}))
 	t.Cleanup(c.Close)
 	return c, nil
 }
@@ -81,18 +74,18 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	if err := users[0].ChangePassword(ctx, "", password); err != nil {
 		t.Fatal(err)
 	}
-	enrollment := noErr(users[0].BeginTOTP(ctx, password))
-	recovery := noErr(users[0].ConfirmTOTP(ctx, noErr(totp.GenerateCode(enrollment.Secret, time.Now()))))
+	enrollment := valueOf(users[0].BeginTOTP(ctx, password))
+	recovery := valueOf(users[0].ConfirmTOTP(ctx, valueOf(totp.GenerateCode(enrollment.Secret, time.Now()))))
 
 	ann := terminal{t, t.TempDir()}
 	ann.expect("", 3, "not signed in", "login")
 	ann.expect(password+"\n"+recovery[0]+"\n", 0, "as ann", "login", s.url+"/w/acme/C1", "--user", "ANN@example.com")
-	files := noErr(filepath.Glob(filepath.Join(ann.dir, "sessions", "*")))
-	if len(files) != 1 || noErr(os.Stat(files[0])).Mode() != 0o600 {
+	files := valueOf(filepath.Glob(filepath.Join(ann.dir, "sessions", "*")))
+	if len(files) != 1 || valueOf(os.Stat(files[0])).Mode() != 0o600 {
 		t.Errorf("want one session file with mode 0600, got %v", files)
 	}
 	ann.expect("hello from a terminal\n", 0, "", "chat", "--channel", "general")
-	workload.Until(t, "the message is indexed", func() bool { return len(noErr(users[0].Search(ctx, client.SearchQuery{Text: "hello"})).Messages) > 0 })
+	workload.Until(t, "the message is indexed", func() bool { return len(valueOf(users[0].Search(ctx, client.SearchQuery{Text: "hello"})).Messages) > 0 })
 	ann.expect("", 0, "from a terminal", "search", "hello")
 	ann.expect("", 0, "ann", "user", "list")
 	ann.expect("", 0, "xoxb-", "bot", "create", "alerts", "--workspace", "acme", "-o", "json")
@@ -100,21 +93,21 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	// The owner requires single sign-on, which a terminal then inherits from the browser.
 	provider := ssotest.Start(t)
 	ann.expect(ssotest.ClientSecret, 0, s.url+"/sso/", "sso", "set", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", "-", "--join-domain", "acme.test")
-	browser := noErr(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "bob@acme.test")))
+	browser := valueOf(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "bob@acme.test")))
 	bob := terminal{t, t.TempDir()}
 	login := startProcess(t, bob.command("login", s.url))
 	login.awaitOutput("Waiting")
 	if err := browser.ApproveTerminal(ctx, regexp.MustCompile(`\w{4}-\w{4}-\w{4}`).FindString(login.output())); err != nil || login.wait() != 0 {
 		t.Fatalf("%v\n%s", err, login.output())
 	}
-	noErr(s.client("acme", "").SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
+	valueOf(s.client("acme", "").SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
 	bob.expect("", 0, "", "search", "hello")
 	bob.expect("", 1, "admin", "user", "create", "eve")
-	if sessions := noErr(browser.Sessions(ctx)); len(sessions) != 2 || !strings.HasPrefix(sessions[0].Device, "Terminal") {
+	if sessions := valueOf(browser.Sessions(ctx)); len(sessions) != 2 || !strings.HasPrefix(sessions[0].Device, "Terminal") {
 		t.Errorf("sessions after login: %+v", sessions)
 	}
 	bob.expect("", 0, "signed out", "logout")
-	if sessions := noErr(browser.Sessions(ctx)); len(sessions) != 1 {
+	if sessions := valueOf(browser.Sessions(ctx)); len(sessions) != 1 {
 		t.Errorf("sessions after logout: %+v", sessions)
 	}
 	bob.expect("", 2, "parley login", "chat")
@@ -138,7 +131,7 @@ func TestSSO_WaitsForASlowProvider(t *testing.T) {
 		}
 	})
 	s.parley("sso", "set", "--workspace", "acme", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret)
-	noErr(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com")))
+	valueOf(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com")))
 
 	provider.Intercept(ssotest.PathToken, ssotest.Hang)
 	_, err := signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com"))
@@ -151,7 +144,7 @@ func TestSSO_WaitsForASlowProvider(t *testing.T) {
 func TestSSO_SurvivesAMoveDuringTheExchange(t *testing.T) {
 	dev, provider := &installation{t: t, dir: t.TempDir()}, ssotest.Start(t)
 	startProcess(t, exec.Command(binary(t), "dev", "--data", dev.dir, "--port-base", "0", "--regions", "eu")).awaitOutput("Parley is up")
-	info := noErr(devcluster.LoadInfo(filepath.Join(dev.dir, devcluster.InfoFile)))
+	info := valueOf(devcluster.LoadInfo(filepath.Join(dev.dir, devcluster.InfoFile)))
 	ws := info.Workspaces[0]
 	dev.parleyUntilOK("sso", "set", "--workspace", ws.Slug, "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret, "--join-domain", "acme.test")
 	cells, moves := [2]string{"eu-2", "eu-1"}, new(atomic.Int32)

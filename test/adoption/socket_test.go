@@ -231,7 +231,7 @@ func (c *socketCluster) underLoad(name string, bots []*socketBot, fault func()) 
 func (c *socketCluster) switchPart(part, order string) {
 	c.t.Helper()
 	i := slices.IndexFunc(c.info.Admin, func(a devcluster.AdminInfo) bool { return a.Name == "eu-2" })
-	res := valueOf((&http.Client{}).Post(c.info.Admin[i].URL+"/parts/"+part+"/"+order, "", nil))
+	res := valueOf((&http.Client{}).Post(c.info.Admin[i].URL+"/parts/"+part+"/"+order, "", nil)) //nolint:bodyclose // closed below
 	if _ = res.Body.Close(); res.StatusCode != http.StatusOK {
 		c.t.Fatalf("%s %s: %s", order, part, res.Status)
 	}

@@ -101,7 +101,9 @@ func awaitMailedURL(c *cluster, fragment string) (url string) {
 	c.until("an email contains "+fragment, func() bool {
 		emails, _ := mailtest.ReadFolder(c.path("mail")) // the folder appears with the first email
 		for _, e := range emails {
-			url += regexp.MustCompile(`\S+` + fragment + `\S+`).FindString(e.Text)
+			if found := regexp.MustCompile(`\S+` + fragment + `\S+`).FindString(e.Text); found != "" {
+				url = found
+			}
 		}
 		return url != ""
 	})

@@ -90,7 +90,7 @@ func signInPolicy(t *testing.T, w *fixture) {
 	allSucceed(t, d.UpdateAccounts(bg(), w.place, func(tx *directory.AccountTx) error {
 		violating := func(policy chat.SignInPolicy) (users string) {
 			for _, s := range succeeds(tx.SessionsViolating(bg(), policy, "", 10, start))(t) {
-				users += string(s.User)
+				users += string(s.User) //nolint:perfsprint // a few users
 			}
 			return users
 		}

@@ -1,3 +1,4 @@
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (

@@ -34,6 +34,8 @@ type Instance interface {
 type Harness func(now func() time.Time) (Instance, error)
 
 // Run runs the conformance suite. Each subtest is named after the clause that it covers.
+//
+//nolint:funlen // one line per subtest
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {

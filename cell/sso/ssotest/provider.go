@@ -23,7 +23,7 @@ import (
 // The credentials of the provider's only client.
 const (
 	ClientID     = "parley"
-	ClientSecret = "s3cret/with+symbols" //nolint:gosec // a test credential
+	ClientSecret = "s3cret/with+symbols"
 )
 
 // Paths of the provider's endpoints.

@@ -2,7 +2,7 @@ package chat
 
 import "parley/internal/topology"
 
-// The routes under AuthPrefix need no credential. {workspace} is a slug or an ID. A route that
+// AuthPrefix starts the routes that need no credential. {workspace} is a slug or an ID. A route that
 // hashes a password responds with 503 and Retry-After while the hashing queue is full; the client
 // should retry. Too many failed attempts result in 429 with Retry-After.
 //
