@@ -66,8 +66,8 @@ func newRoot() *cobra.Command {
 		Use:   "parley",
 		Short: "Highly available, multi-region team chat",
 		Long: "Run and manage Parley, a multi-region team chat service.\n\n" +
-			"To host your team, run `parley serve`. To explore a multi-region cluster, run `parley dev`, then\n" +
-			"`parley chat` in two other terminals.",
+			"To get started, run `parley dev`, then `parley chat` in two other terminals.\n" +
+			"To host your team, run `parley serve`.",
 		SilenceErrors: true, SilenceUsage: true,
 		Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
