@@ -18,7 +18,7 @@ func botSlashCommands() *cobra.Command {
 func slashCommandAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add BOT COMMAND", Short: "Give a bot a slash command, or change its description", Args: exactArgs("BOT", "COMMAND"),
-		Example: `  parley bot command add deploybot /deploy --workspace acme --description "Deploy a service" --usage "[service]"`,
+		Example: `  parley bot command add deploybot /deploy --workspace acme --description 'Deploy a service' --usage '[service]'`,
 	}
 	var r chat.PutCommandRequest
 	cmd.Flags().StringVar(&r.Description, "description", "", "text shown in the list of commands")

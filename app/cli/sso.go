@@ -62,8 +62,7 @@ func ssoSet() *cobra.Command {
 		Long: "Check the settings with the identity provider and save them. A setting without a flag keeps its\n" +
 			"value. The client secret is kept only if the issuer and the client ID stay the same.",
 		Example: `  # Let everyone with a verified example.com address sign in with Google
-  parley sso set --workspace acme --issuer https://accounts.google.com \
-    --client-id 1234.apps.googleusercontent.com --client-secret @secret.txt --label Google --join-domain example.com
+  parley sso set --workspace acme --issuer https://accounts.google.com --client-id CLIENT_ID --client-secret @secret.txt --join-domain example.com
 
   # Admit only invited users
   parley sso set --workspace acme --join-domain ""`,

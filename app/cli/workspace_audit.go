@@ -32,6 +32,7 @@ func workspaceAuditCommand() *cobra.Command {
 	since := f.String("since", "", "start of the time range, e.g. 24h ago, 2026-12-24 or 2026-12-24T03:30:00Z")
 	until := f.String("until", "", "end of the time range (exclusive), in the same formats as --since")
 	workspace := addWorkspaceFlag(cmd)
+	f.Lookup("workspace").Usage = "workspace slug or ID, instead of the argument"
 	run := withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if err := resolveAuditNames(cmd.Context(), c, &q, *actor, *target); err != nil {
 			return err
