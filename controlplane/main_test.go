@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"go.uber.org/goleak"
@@ -15,6 +17,7 @@ import (
 	"parley/internal/operator"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -28,7 +31,20 @@ type caller struct {
 
 func at(n *controltest.Node, t *testing.T) caller { //nolint:thelper // at(node, t).region(…) reads better with the node first
 	t.Helper()
-	return caller{n.Client(controltest.Secret), t}
+	return caller{n.Client(controltest.Secret, connect.UnaryInterceptorFunc(retryDuringElection)), t}
+}
+
+// retryDuringElection repeats a call that a node has rejected for lack of a leader. A stalled machine
+// can cause an election at any time.
+func retryDuringElection(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
+		for attempt := 0; ; attempt++ {
+			res, err := next(ctx, r)
+			if err == nil || attempt == 50 || !strings.Contains(err.Error(), "no leader at the moment") || sleep.For(ctx, 100*time.Millisecond) != nil {
+				return res, err
+			}
+		}
+	}
 }
 
 func must[T any](t *testing.T, r *connect.Response[T], err error) *T {
