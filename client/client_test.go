@@ -119,6 +119,7 @@ func TestPost_IsRepeatedUnderOneKey(t *testing.T) {
 }
 
 func TestPost_KeepsAnUnknownOutcomeAfterRejectedRetries(t *testing.T) {
+	t.Parallel()
 	for _, last := range []problem.Kind{problem.Exhausted, problem.Unavailable} {
 		t.Run(string(last), func(t *testing.T) {
 			t.Parallel()

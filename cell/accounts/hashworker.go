@@ -80,7 +80,7 @@ func (w *hashWorker) key(command []string, r hashRequest) (key []byte, err error
 func (w *hashWorker) start(command []string) error {
 	ctx, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // the command is this program
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // only a group's priority covers all threads
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}       // only a group's priority covers all threads
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	err := errors.Join(inErr, outErr)

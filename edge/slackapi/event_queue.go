@@ -273,8 +273,8 @@ func (q *eventQueue) acknowledge(envelopeID string, now time.Time) {
 func (q *eventQueue) erase(ch topology.ChannelID, m topology.MessageID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for i := len(q.events) - 1; i >= 0; i-- {
-		if e := q.events[i]; e.Channel == ch && e.message == m {
+	for i, e := range slices.Backward(q.events) {
+		if e.Channel == ch && e.message == m {
 			q.removeAt(i, "deleted")
 		}
 	}

@@ -105,13 +105,16 @@ func TestScopes(t *testing.T) {
 			"user create ann --channel general", "user list", "user link ann", "user email ann --set ann@example.com", "search hello --user ann",
 			"user reset-password ann", "user reset-second-factor ann", "sign-in-policy show", "sign-in-policy set --require-sso=false",
 			"invite create bea@example.com", "invite list", "invite resend bea@example.com", "invite revoke bea@example.com",
+			"user role ann admin", "workspace audit", "export slack acme.zip", "webhook create --channel general", "webhook list",
+			"bot create deploybot", "bot list", "bot scopes deploybot --set chat:write,commands", "bot rotate deploybot", "bot command list", "bot revoke deploybot",
 			"channel create plans --member ann", "channel list", "channel delete plans --yes",
 			"retention set 365d --yes", "retention show", "cell search rebuild", "seed --users 2 --channels 1 --members-per-channel 2",
 			"import slack export.zip", "import check export.zip", "import list", "import drop imported --yes",
 		} {
 			o.can(line + " --workspace acme")
 		}
-		o.can("workspace token acme --user ann", "workspace token acme --role admin")
+		hook := regexp.MustCompile(`"id": *"(\w+)"`).FindStringSubmatch(o.can("webhook list --workspace acme -o json"))[1]
+		o.can("webhook revoke "+hook+" --workspace acme", "workspace token acme --user ann", "workspace token acme --role admin")
 		o.can("user deactivate ann --workspace acme", "user restore ann --workspace acme", "user sign-out ann --workspace acme")
 		o.cannot("workspace list", "audit", "cell cordon eu-1")
 	})
