@@ -41,8 +41,8 @@ const messageMenu = (text: string, entry?: string) => async (page: Page) => {
 }
 
 const pick = (name: string) => async (page: Page) => {
-  await page.getByRole('combobox').fill(name)
-  await page.getByRole('option').first().click()
+  await page.locator('input[role=combobox]').fill(name)
+  await page.locator('[role=option]').first().click()
 }
 
 const inOrder =
