@@ -10,7 +10,7 @@ import (
 	"parley/internal/topology"
 )
 
-// bots checks that every change to a bot revokes its earlier claims, although the clock stands still.
+// bots checks that every change to a bot revokes its earlier claims, even at the same timestamp.
 func bots(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.addUsers(t, w.place, "U1")
