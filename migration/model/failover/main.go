@@ -1,0 +1,154 @@
+// Failover models standbys and failover: one workspace, one channel, a directory, three cells, the
+// Raft log and a client that resumes from its cursors.
+//
+// There are no clocks and no failure detector, so Raft may fail over or degrade at any moment. A
+// dead, paused or partitioned cell is one that takes no steps. Any past assignment can reach any
+// cell at any time, or never. Batches and confirmations are delayed, lost and repeated. Each
+// scenario limits the Raft entries and the kinds of event.
+//
+// Run: go run ./migration/model/failover
+package main
+
+import (
+	"fmt"
+	"os"
+
+	"parley/migration/model/bfs"
+)
+
+// Kinds of event that a scenario allows, in addition to one post, joining and automatic failover.
+const (
+	twoPosts = 1 << iota
+	revokes
+	grants
+	restarts
+	degrades
+	attaches
+	forces
+	moves
+	resumes
+)
+
+type scenario struct {
+	name    string
+	entries uint8
+	allows  int
+}
+
+// A flaw is one guard removed.
+type flaw string
+
+const (
+	lateOrders      flaw = "older assignments are applied"
+	anySender       flaw = "standby accepts any sender"
+	oldConfirmation flaw = "former standby confirms"
+	logFirst        flaw = "log overtakes directory"
+	showEarly       flaw = "post does not wait"
+	takeoverShows   flaw = "recovered change does not wait"
+	directoryAlone  flaw = "directory write does not wait"
+	earlyURev       flaw = "unconfirmed urev is sent"
+	noBarrier       flaw = "join without barrier"
+	earlyPass       flaw = "join counts an earlier pass"
+	staleReport     flaw = "report of an older version counts"
+	timeout         flaw = "primary degrades on a timeout"
+	promoteJoining  flaw = "joining standby is promoted"
+	moveSurvives    flaw = "failover leaves a move running"
+	keepsAccepting  flaw = "promoted cell accepts batches"
+	noDrain         flaw = "promotion without barrier"
+	noTimeline      flaw = "forced failover keeps timeline"
+	dropForced      flaw = "forced failover drops the old copy"
+	moveUndrained   flaw = "move commits ahead of standby"
+	swapWipes       flaw = "swap empties the source"
+	inheritReady    flaw = "new standby inherits ready"
+)
+
+const stateLimit = 3_000_000
+
+func main() {
+	var (
+		rejoin    = scenario{"degrade and rejoin", 6, twoPosts | restarts | degrades | resumes}
+		directory = scenario{"directory writes", 4, revokes | grants | degrades | resumes}
+		replace   = scenario{"new standby, forced failover", 5, degrades | attaches | forces}
+		clients   = scenario{"clients of a forced failover", 3, twoPosts | degrades | forces | resumes}
+		moving    = scenario{"moves", 5, moves | degrades}
+		movingDir = scenario{"moves with directory writes", 3, moves | grants | resumes}
+		failback  = scenario{"failback", 5, moves | attaches}
+	)
+	ok := true
+	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback} {
+		r := search(sc, "")
+		bfs.Print(sc.name, "holds", r)
+		ok = ok && r.Bad == "" && !r.Cut
+	}
+	for _, v := range []struct {
+		flaw flaw
+		in   scenario
+	}{
+		{lateOrders, rejoin}, {anySender, replace}, {oldConfirmation, replace}, {logFirst, directory},
+		{showEarly, rejoin}, {takeoverShows, rejoin}, {directoryAlone, directory}, {earlyURev, directory},
+		{noBarrier, rejoin}, {earlyPass, rejoin}, {staleReport, rejoin}, {timeout, rejoin},
+		{promoteJoining, rejoin}, {moveSurvives, moving}, {keepsAccepting, rejoin}, {noDrain, rejoin},
+		{noTimeline, clients}, {dropForced, replace}, {moveUndrained, movingDir}, {swapWipes, moving},
+		{inheritReady, replace},
+	} {
+		r := search(v.in, v.flaw)
+		bfs.Print(string(v.flaw), "broken", r)
+		ok = ok && r.Bad != ""
+	}
+	if !ok {
+		fmt.Fprintln(os.Stderr, "a result is not as expected")
+		os.Exit(1)
+	}
+}
+
+type action struct {
+	label string
+	do    func(*state) bool
+}
+
+type model struct {
+	scenario
+	flaw    flaw
+	actions []action
+	records []*record // interned to keep states small; index 0 is unused
+	ids     map[record]uint32
+}
+
+// add adds an action if the scenario allows it.
+func (m *model) add(needs int, label string, do func(*state) bool) {
+	if m.allows&needs == needs {
+		m.actions = append(m.actions, action{label, do})
+	}
+}
+
+func (m *model) intern(r record) uint32 {
+	id, ok := m.ids[r]
+	if !ok {
+		id = uint32(len(m.records)) //nolint:gosec // below stateLimit
+		m.records, m.ids[r] = append(m.records, &r), id
+	}
+	return id
+}
+
+func search(sc scenario, f flaw) bfs.Result {
+	m := &model{scenario: sc, flaw: f, records: []*record{nil}, ids: map[record]uint32{}}
+	m.addControlPlane()
+	for i := range uint8(cells) {
+		m.addOrders(i)
+		m.addRequests(i)
+		m.addStream(i)
+	}
+	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody})
+	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, Record: id, Seeded: true}, {Record: id}}}
+	n := new(state)
+	var out []bfs.Step[state]
+	return bfs.Run(start, func(s state) []bfs.Step[state] {
+		out = out[:0]
+		for _, a := range m.actions {
+			if *n = s; a.do(n) && *n != s {
+				out = append(out, bfs.Step[state]{Label: a.label, State: *n})
+			}
+		}
+		return out
+	}, m.invariant, stateLimit)
+}

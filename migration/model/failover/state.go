@@ -1,0 +1,180 @@
+package main
+
+import "math/bits"
+
+const (
+	cells  = 3
+	nobody = cells
+)
+
+func name(c uint8) string { return string(rune('A' + c)) }
+
+// Changes. The number is also the idempotency key.
+const (
+	post       = 1 + iota
+	secondPost // in the channel's log, like post and left
+	left       // the revocation, which the outbox carries into the log
+	revocation // in the directory, like grant
+	grant
+)
+
+func describe(x uint8) string {
+	return [...]string{post: "a post", secondPost: "a second post", left: "the member's removal", revocation: "a revocation", grant: "a grant"}[x]
+}
+
+// log holds up to five changes of three bits each, the oldest in the lowest bits.
+type log uint16
+
+func (l log) len() uint8         { return uint8(bits.Len16(uint16(l))+2) / 3 } //nolint:gosec // at most 16
+func (l log) at(i uint8) uint8   { return uint8(l >> (3 * i) & 7) }
+func (l log) prefix(n uint8) log { return l & (1<<(3*n) - 1) }
+func (l log) add(x uint8) log    { return l | log(x)<<(3*l.len()) }
+
+// extend appends what o has beyond l's head without comparing the rest, as a resuming client does.
+func (l log) extend(o log) log { return l | o&^o.prefix(l.len()) }
+
+func (l log) has(x uint8) bool {
+	for ; l != 0; l >>= 3 {
+		if l.at(0) == x {
+			return true
+		}
+	}
+	return false
+}
+
+// The standby's status in Raft.
+const (
+	degraded = iota // the primary does not wait, and there is no automatic failover
+	joining         // the primary waits, but there is no automatic failover yet
+	ready
+)
+
+// record is the workspace's assignment in Raft. Parent is the previous one.
+type record struct {
+	Parent             uint32
+	Version            uint8
+	Primary, Timeline  uint8
+	Standby, StandbyID uint8
+	Status             uint8
+	From, To, Move     uint8 // a move that is switching; Move is 0 if there is none
+	Retained           uint8 // a bit for each former primary whose copy is kept
+	Forced, Discarded  bool  // an operator has forced a failover, or discarded a retained copy
+}
+
+func (r *record) retains(c uint8) bool { return r.Retained>>c&1 == 1 }
+func (r *record) endMove()             { r.From, r.To, r.Move = nobody, nobody, 0 }
+
+// A cell's role according to its own row.
+const (
+	empty = iota
+	primary
+	fenced // the source of a move
+	target // the target of a move
+	standby
+	deposed
+)
+
+// Stages of a batch.
+const (
+	idle = iota
+	sent
+	admitted // it has passed the standby's check and is not committed yet
+	confirmed
+)
+
+// batch is a request to confirm a channel's log and the directory position that it depends on.
+type batch struct {
+	Log, Dir             log
+	Stage, To, StandbyID uint8
+}
+
+type cell struct {
+	Record            uint32
+	Log, Dir          log
+	Role              uint8
+	Shown             uint8 // clients can see the log up to here
+	Released, DirDone uint8 // changes up to here no longer wait for the standby
+	Seeded            bool
+}
+
+func (c *cell) serves() bool       { return c.Role == primary || c.Role == fenced }
+func (c *cell) holds(x uint8) bool { return c.Log.has(x) || c.Dir.has(x) }
+
+type state struct {
+	Cell          [cells]cell
+	Batch         [cells]batch // by sender
+	Raft, Report  uint32       // Report is the record under which the standby caught up
+	View, DirView log          // what the client has seen; the lengths are its rev and urev
+	ViewTimeline  uint8
+	Acked         uint8 // a bit for each acknowledged change
+	Gap           bool
+}
+
+func (m *model) invariant(s state) string {
+	for _, check := range []func(*state) string{m.checkDurability, m.checkPrimaries, m.checkStandby} {
+		if bad := check(&s); bad != "" {
+			return bad
+		}
+	}
+	if s.Gap {
+		return "the client's history differs, and it got no reset"
+	}
+	return ""
+}
+
+func (m *model) checkDurability(s *state) string {
+	r := m.records[s.Raft]
+	for x := uint8(post); x <= grant; x++ {
+		if s.Acked>>x&1 == 0 || s.Cell[r.Primary].holds(x) || r.Discarded {
+			continue
+		}
+		if !r.Forced {
+			return describe(x) + " was acknowledged, and the primary lacks it"
+		}
+		kept := false
+		for c := range uint8(cells) {
+			kept = kept || r.retains(c) && s.Cell[c].holds(x)
+		}
+		if !kept {
+			return describe(x) + " was acknowledged, and no retained copy has it"
+		}
+	}
+	return ""
+}
+
+func (m *model) checkPrimaries(s *state) string {
+	alone := 0 // a bit for each timeline on which a primary acknowledges without a standby
+	for i := range s.Cell {
+		c := &s.Cell[i]
+		if c.Role != primary {
+			continue
+		}
+		if t := 1 << m.records[c.Record].Timeline; !m.waits(c) {
+			if alone&t != 0 {
+				return "two primaries acknowledge writes on one timeline"
+			}
+			alone |= t
+		}
+		if c.Log.has(left) && !c.Dir.has(revocation) {
+			return "the channel shows a removal, but the directory grants access"
+		}
+		for n := range c.Log.len() {
+			if c.Log.prefix(n).has(c.Log.at(n)) {
+				return "a change is in the log twice"
+			}
+		}
+	}
+	return ""
+}
+
+func (m *model) checkStandby(s *state) string {
+	r := m.records[s.Raft]
+	if r.Standby == nobody {
+		return ""
+	}
+	p, sb := &s.Cell[r.Primary], &s.Cell[r.Standby]
+	if sb.Role == standby && m.records[sb.Record].StandbyID == r.StandbyID && p.Log.prefix(sb.Log.len()) != sb.Log {
+		return "the standby's log is not a prefix of the primary's"
+	}
+	return ""
+}
