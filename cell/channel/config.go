@@ -107,6 +107,8 @@ type Deps struct {
 	Events    eventlog.Log
 	Bus       router.Bus
 	Directory Directory
+	// Standby, if not nil, confirms the changes of workspaces that have a standby.
+	Standby Standby
 	// Peers holds the cell's channel servers, including this one. It is used for liveness checks
 	// and shard handover. If nil, the server runs alone.
 	Peers *Cluster

@@ -47,6 +47,11 @@ type (
 	// Move identifies a workspace move by the Raft index of its first entry. It becomes the
 	// generation of the copy in the target cell.
 	Move uint64
+	// Timeline increases when a workspace may have lost changes, in a forced failover or a restore.
+	// A cursor is valid only on the timeline that issued it.
+	Timeline uint64
+	// StandbyID identifies one standby of a workspace by the Raft index of the entry that added it.
+	StandbyID uint64
 	// Token is a shard's fencing token, kept in the message store. It determines which process may
 	// write, and is never used outside its cell.
 	Token uint64

@@ -86,6 +86,12 @@ type MoveOrder struct {
 	Passes int `json:"passes,omitempty"`
 	// Rate limits the bytes per second that "copy" reads. Zero means unlimited.
 	Rate int64 `json:"rate,omitempty"`
+	// Swap means that the target cell is the workspace's standby. It continues its copy instead of
+	// starting a generation, and the source cell keeps its data to become the standby.
+	Swap bool `json:"swap,omitempty"`
+	// Assignment is stored in the same transaction as "open", so that the target cell never serves
+	// a protected workspace without waiting for its standby. It is nil for other workspaces.
+	Assignment *Assignment `json:"assignment,omitempty"`
 }
 
 // RateNone is the MoveOrder.Rate that pauses copying.

@@ -1,0 +1,138 @@
+package cellapi
+
+import "parley/internal/topology"
+
+// Paths that the control plane calls to manage standbys.
+const (
+	// PathAssignments takes a PUT of up to MaxAssignments AssignmentOrders and returns an
+	// AssignmentState for each, in the same order.
+	PathAssignments = "/internal/v1/assignments"
+	// PathReplication returns a ReplicationReport.
+	PathReplication = "/internal/v1/replication"
+)
+
+// MaxAssignments limits the orders in one request.
+const MaxAssignments = 256
+
+// StandbyStatus says whether a primary waits for its standby, and whether the standby may be
+// promoted. The values are stored and must not be changed.
+type StandbyStatus string
+
+// The statuses of a standby.
+const (
+	StandbyDegraded StandbyStatus = "degraded" // the primary does not wait; no automatic failover
+	StandbyJoining  StandbyStatus = "joining"  // the primary waits; no automatic failover yet
+	StandbyReady    StandbyStatus = "ready"    // the standby has every acknowledged change
+)
+
+// Standby is the second copy of a workspace. The zero value means that there is none.
+type Standby struct {
+	ID         topology.StandbyID  `json:"id"`
+	Cell       topology.CellID     `json:"cell"`
+	Generation topology.Generation `json:"generation"` // of the copy in Cell
+	Status     StandbyStatus       `json:"status"`
+}
+
+// Waits reports whether the primary needs the standby's confirmation for every change.
+func (s Standby) Waits() bool { return s.Status == StandbyJoining || s.Status == StandbyReady }
+
+// Loss describes a forced failover or a restore, after which acknowledged changes may be missing.
+type Loss struct {
+	Cause string `json:"cause"`           // LossFailover or LossRestore
+	From  int64  `json:"from,omitempty"`  // the data is complete up to this time (µs); 0 if unknown
+	Until int64  `json:"until"`           // the time of the failover or restore (µs)
+	Actor string `json:"actor,omitempty"` // the operator who ordered it
+}
+
+// The values of Loss.Cause.
+const (
+	LossFailover = "forced_failover"
+	LossRestore  = "restore"
+)
+
+// Assignment is the control plane's record of which cells hold a workspace. A cell derives its own
+// role from it, and ignores a version that is older than the one it has stored.
+type Assignment struct {
+	Workspace topology.WorkspaceID `json:"workspace"`
+	Slug      string               `json:"slug"`
+	Name      string               `json:"name"`
+	Version   uint64               `json:"version"` // Raft index of the latest change to this record
+
+	Primary    topology.CellID     `json:"primary"`
+	Epoch      topology.Epoch      `json:"epoch"`
+	Generation topology.Generation `json:"generation"` // of the data in Primary
+	Timeline   topology.Timeline   `json:"timeline,omitempty"`
+	Standby    Standby             `json:"standby,omitzero"`
+
+	// Promoted means that Epoch began with a failover or a restore. Primary then opens its copy
+	// because of this assignment. Otherwise only a move's "open" command does.
+	Promoted bool `json:"promoted,omitempty"`
+	// Loss is set if Epoch began with a forced failover or a restore.
+	Loss Loss `json:"loss,omitzero"`
+}
+
+// AssignmentOrder delivers an assignment to one cell. A cell that is neither the primary nor the
+// standby stops serving the workspace and deletes its copy, unless Retain is set.
+type AssignmentOrder struct {
+	Assignment
+	// Retain makes a former primary keep its data until it gets an order without Retain.
+	Retain bool `json:"retain,omitempty"`
+	// Pass, if not 0, asks the standby for a copy pass that begins after the first order with this
+	// value arrived. The control plane picks a new random value for each pass that it needs.
+	Pass uint64 `json:"pass,omitempty"`
+}
+
+// Role is what a cell does with a workspace under an assignment.
+type Role string
+
+// The values of AssignmentState.Role.
+const (
+	RolePrimary  Role = "primary"
+	RoleStandby  Role = "standby"
+	RoleRetained Role = "retained" // a former primary that keeps its data
+	RoleNone     Role = "none"
+)
+
+// AssignmentState is a cell's response to an AssignmentOrder.
+type AssignmentState struct {
+	// Version is the assignment in effect: it is stored, and the barrier that it needs has run. It
+	// is lower than the order's if the cell could not apply the order yet; Error then says why.
+	Version uint64 `json:"version"`
+	Role    Role   `json:"role"`
+	Error   string `json:"error,omitempty"`
+
+	// The remaining fields are set by a standby.
+	Seeded bool          `json:"seeded,omitempty"` // the copy is consistent and can be promoted by force
+	AsOf   int64         `json:"as_of,omitempty"`  // it has every change acknowledged before this time (µs)
+	Passed uint64        `json:"passed,omitempty"` // the latest AssignmentOrder.Pass that has completed
+	Closed topology.Move `json:"closed,omitempty"` // that pass copied the directory as closed by this move
+	// Diverged means that the copy conflicts with the primary's data and must be seeded again.
+	Diverged bool          `json:"diverged,omitempty"`
+	Copy     *CopyProgress `json:"copy,omitempty"` // nil while no copy passes run
+}
+
+// ReplicationReport is a cell's view of its own stores and of its partner cells.
+type ReplicationReport struct {
+	// Unwritable is the error of the cell's latest write probe, or empty if it succeeded.
+	Unwritable string       `json:"unwritable,omitempty"`
+	Partners   []PartnerLag `json:"partners,omitempty"`
+	// Overdue lists the workspaces, primary here, with a confirmation that is overdue.
+	Overdue []OverdueStandby `json:"overdue,omitempty"`
+}
+
+// PartnerLag describes a cell that holds a standby or a primary of one of this cell's workspaces.
+type PartnerLag struct {
+	Cell topology.CellID `json:"cell"`
+	// FailingUS is how long every heartbeat has failed, or has reported a failed write probe. It is
+	// 0 if the latest one succeeded.
+	FailingUS int64 `json:"failing_us,omitempty"`
+	// LagUS is the recent time from sending a change or heartbeat until its confirmation.
+	LagUS int64 `json:"lag_us,omitempty"`
+}
+
+// OverdueStandby names a standby that has not confirmed a change in time.
+type OverdueStandby struct {
+	Workspace topology.WorkspaceID `json:"workspace"`
+	Standby   topology.StandbyID   `json:"standby"`
+	Diverged  bool                 `json:"diverged,omitempty"` // as in AssignmentState
+}
