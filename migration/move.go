@@ -53,6 +53,11 @@ type Move struct {
 	Drop      bool   `json:"drop,omitempty"`
 	Pace
 
+	// Swap means that To is the workspace's standby, and that From becomes the standby.
+	Swap bool `json:"swap,omitempty"`
+	// StandbyPassed is the assignment version under which the standby copied the closed directory.
+	StandbyPassed uint64 `json:"standby_passed,omitempty"`
+
 	// Unix times in microseconds: the first entry, the transition to Switching, the transition to
 	// Committed or Aborted, and the latest transition after that.
 	Begun    int64 `json:"begun"`
@@ -72,6 +77,9 @@ func (m Move) Report() string {
 	case Moved:
 		return fmt.Sprintf("moved in %s: %d changes, %d bytes; cutover paused writes for %s", elapsed(m.Begun, m.Ended), m.Changes, m.Bytes, elapsed(m.Switched, m.Ended))
 	case Finished:
+		if m.Swap {
+			return "finished: the source cell is now the standby"
+		}
 		return fmt.Sprintf("finished: %d messages compared, source copy deleted", m.Same)
 	case Aborted:
 		return "aborted: " + m.Why
@@ -142,6 +150,8 @@ type Advance struct {
 	Changes   int64  `json:"changes,omitempty"`
 	Bytes     int64  `json:"bytes,omitempty"`
 	Same      int64  `json:"same,omitempty"`
+
+	StandbyPassed uint64 `json:"standby_passed,omitempty"` // for Switching; see Move
 }
 
 // After returns the move with entry a applied at the given Unix time in microseconds. It returns
@@ -154,7 +164,7 @@ func (m Move) After(a Advance, at int64) (Move, error) {
 	m.Phase = a.To
 	switch a.To {
 	case Switching:
-		m.Switched, m.Paused = at, false
+		m.Switched, m.Paused, m.StandbyPassed = at, false, a.StandbyPassed
 	case Committed, Aborted:
 		m.Decided, m.Why = at, a.Why
 	default:

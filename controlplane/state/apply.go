@@ -36,6 +36,7 @@ func appliers() map[Type]applier {
 	}
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
+	maps.Copy(all, standbyAppliers())
 	return all
 }
 

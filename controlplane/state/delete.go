@@ -30,6 +30,9 @@ func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (s
 	if w.Protected && w.State != WorkspaceDeleting {
 		return "", problem.New(problem.Conflict, "workspace %s is protected from deletion; first run: parley workspace update %s --protected=false", w.Slug, w.Slug)
 	}
+	if s.Replication[w.ID].Opening() && !b.CellIsGone {
+		return "", problem.New(problem.Conflict, "cell %s has not yet opened workspace %s after a failover or restore; try again when it has, or add --cell-destroyed if the cell is permanently lost", w.Cell, w.Slug)
+	}
 	if m, waits := s.precopyMove(w.ID); waits {
 		if err := s.abortMove(m, at, "the workspace is deleted"); err != nil {
 			return "", err
@@ -47,10 +50,13 @@ func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (s
 		delete(s.creating, w.ID)
 		w.State, w.Epoch, w.Version = WorkspaceDeleting, w.Epoch+1, index
 		s.Workspaces[w.ID] = w
-		s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch, Generation: w.Generation, At: at}
+		s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch, Generation: w.Generation, At: at, Timeline: s.Replication[w.ID].Timeline}
 		s.pendingDeletes[w.ID] = w.Cell
+		s.dropCopies(w, index, at)
 	}
-	maps.DeleteFunc(s.Deleted, func(_ string, d Deleted) bool { return d.Told && d.At < at-tombstoneTTL.Microseconds() })
+	maps.DeleteFunc(s.Deleted, func(id string, d Deleted) bool {
+		return d.Told && d.At < at-tombstoneTTL.Microseconds() && len(s.Replication[id].Former) == 0
+	})
 	if b.CellIsGone {
 		s.removeWorkspace(w)
 		return fmt.Sprintf("%s %s, cell %s is gone", w.ID, w.Slug, w.Cell), nil
@@ -89,8 +95,8 @@ func (s *State) cellInUse(cell string) error {
 			return problem.New(problem.Conflict, "cell %s has a copy of workspace %s from a move in phase %s; %s %d", cell, m.Slug, m.Phase, remedy, m.Number)
 		}
 	}
-	if s.placed[cell] == 0 {
-		return nil
+	if err := s.copiesInUse(cell); err != nil || s.placed[cell] == 0 {
+		return err
 	}
 	live, deleting := s.slugsOf(func(w Workspace) bool { return w.Cell == cell })
 	if len(live) > 0 {

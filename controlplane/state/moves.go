@@ -36,14 +36,13 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	if m, ok := s.MoveOf(w.ID); ok && !m.Over() && (!waits || m.To == b.To) {
 		return "", problem.New(problem.Conflict, "workspace %s is already being moved to cell %s by move %d", w.Slug, m.To, m.Number)
 	}
-	moved := w
-	moved.Cell = b.To
-	if err := s.checkPlacement(moved); err != nil {
+	swap, err := s.checkMoveTarget(w, b.To)
+	if err != nil {
 		return "", err
 	}
 	m := migration.Move{
 		Number: index, Workspace: w.ID, Slug: w.Slug, Name: w.Name, From: w.Cell, To: b.To, Epoch: w.Epoch,
-		Actor: b.Actor, Phase: migration.Copying, Begun: at, Pace: b.Pace,
+		Actor: b.Actor, Phase: migration.Copying, Begun: at, Pace: b.Pace, Swap: swap,
 	}
 	if region := s.Cells[b.To].Region; region != w.HomeRegion {
 		m.Home = region
@@ -54,8 +53,11 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 		}
 	}
 	s.pruneMoves()
-	s.Moves[index], s.latestMove[w.ID] = m, index
-	s.reserveSlot(m.To, w.AntiAffinity)
+	s.putMove(m)
+	s.latestMove[w.ID] = index
+	if !swap {
+		s.reserveSlot(m.To, w.AntiAffinity)
+	}
 	return fmt.Sprintf("%s %s to %s", w.ID, m.From, m.To), nil
 }
 
@@ -72,9 +74,16 @@ func (s *State) abortMove(m migration.Move, at int64, reason string) error {
 	if err != nil {
 		return err
 	}
-	s.Moves[m.Number] = m
-	s.releaseSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
+	s.putMove(m)
+	s.releaseMoveSlot(m, m.To)
 	return nil
+}
+
+// releaseMoveSlot releases the slot in the cell that a decided move leaves. A swap leaves none.
+func (s *State) releaseMoveSlot(m migration.Move, cell string) {
+	if !m.Swap {
+		s.releaseSlot(cell, s.Workspaces[m.Workspace].AntiAffinity)
+	}
 }
 
 // advanceMove records a move's phase change. Committed transfers the workspace to the target cell.
@@ -87,14 +96,15 @@ func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string,
 	if err != nil {
 		return "", err
 	}
-	s.Moves[a.Number] = m
+	s.putMove(m)
 	w := s.Workspaces[m.Workspace]
 	switch m.Phase { //nolint:exhaustive // other phases do not affect placement
 	case migration.Aborted:
-		s.releaseSlot(m.To, w.AntiAffinity)
+		s.releaseMoveSlot(m, m.To)
 	case migration.Committed:
-		s.releaseSlot(m.From, w.AntiAffinity)
-		w.Cell, w.Epoch, w.Generation, w.Version = m.To, m.Epoch+1, m.Number, index
+		s.releaseMoveSlot(m, m.From)
+		w.Generation = s.moveAssignment(w, m, index, at)
+		w.Cell, w.Epoch, w.Version = m.To, m.Epoch+1, index
 		if m.Home != "" {
 			w.HomeRegion = m.Home
 		}

@@ -14,10 +14,11 @@ import (
 // SnapshotVersion is the highest format version that Read accepts. A snapshot is one line of JSON
 // followed by a line with its hex SHA-256. Write uses the lowest version that can represent the
 // state, so that an older build rejects a snapshot only if it would lose data: tombstones, moves,
-// operator settings, retired stores or an unreconciled restore. State.Cluster and Cell.Store do not
-// count, because the leader records them again after an upgrade.
+// operator settings, retired stores, an unreconciled restore or standbys. State.Cluster and
+// Cell.Store do not count, because the leader records them again after an upgrade.
 const (
-	SnapshotVersion         = 5
+	SnapshotVersion         = 6
+	snapshotWithoutStandbys = 5
 	snapshotWithoutRestore  = 4
 	snapshotWithoutSettings = 3
 	snapshotWithoutMoves    = 2
@@ -34,7 +35,9 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
+	case s != nil && s.hasReplication():
 	case s != nil && (s.Reconciling() || len(s.Retired) > 0):
+		v = snapshotWithoutStandbys
 	case s.hasSettings():
 		v = snapshotWithoutRestore
 	case s == nil || len(s.Deleted) == 0 && len(s.Moves) == 0:
@@ -144,6 +147,7 @@ func (s *State) initMaps() {
 	initMap(&s.Tokens)
 	initMap(&s.Keys)
 	initMap(&s.Moves)
+	initMap(&s.Replication)
 }
 
 func initMap[K comparable, V any](m *map[K]V) {
@@ -165,7 +169,7 @@ func (s *State) check() error {
 			return problem.Field("cells", "invalid record for cell %.80q", id)
 		}
 	}
-	if err := errors.Join(s.checkWorkspaces(), s.checkMoves()); err != nil {
+	if err := errors.Join(s.checkWorkspaces(), s.checkMoves(), s.checkReplication()); err != nil {
 		return err
 	}
 	for id, t := range s.Tokens {

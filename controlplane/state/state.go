@@ -95,6 +95,7 @@ type Deleted struct {
 	Generation uint64 `json:"generation"`
 	At         int64  `json:"at"`
 	Told       bool   `json:"told"` // the cell has acknowledged the deletion
+	Timeline   uint64 `json:"timeline,omitempty"`
 }
 
 // OperatorToken authenticates an operator. Only a hash of the secret is stored.
@@ -163,14 +164,17 @@ type State struct {
 	Cluster    Cluster                   `json:"cluster,omitzero"`
 	Retired    map[string]RetiredCell    `json:"retired,omitempty"` // by cell; replaced, never modified in place
 
+	Replication map[string]Replication `json:"replication,omitempty"` // by workspace ID
+
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
 	creating       map[string]string   // workspace ID → cell that has yet to open or rename it
 	pendingDeletes map[string]string   // workspace ID → cell that has yet to acknowledge its deletion
-	placed         map[string]int      // cell → workspace count
+	placed         map[string]int      // cell → number of primaries, standbys and move targets
 	groups         map[string][]string // cell → anti-affinity groups; never changed in place
 	latestMove     map[string]uint64   // workspace ID → number of its most recent move
+	activeMoves    map[string][]uint64 // workspace ID → numbers of its active moves, ascending; never changed in place
 }
 
 // New returns an empty state.
@@ -178,6 +182,7 @@ func New() *State {
 	s := &State{
 		Regions: map[string]Region{}, Cells: map[string]Cell{}, Workspaces: map[string]Workspace{}, Deleted: map[string]Deleted{},
 		Tokens: map[string]OperatorToken{}, Keys: map[string]SigningKey{}, Moves: map[uint64]migration.Move{},
+		Replication: map[string]Replication{},
 	}
 	s.buildIndexes()
 	return s
@@ -190,10 +195,16 @@ func (s *State) buildIndexes() {
 	for _, w := range s.Workspaces {
 		s.indexWorkspace(w)
 	}
-	s.latestMove = map[string]uint64{}
+	for id, r := range s.Replication {
+		if r.Standby.Cell != "" {
+			s.reserveSlot(r.Standby.Cell, s.Workspaces[id].AntiAffinity)
+		}
+	}
+	s.latestMove, s.activeMoves = map[string]uint64{}, map[string][]uint64{}
 	for n, m := range s.Moves {
+		s.putMove(m)
 		s.latestMove[m.Workspace] = max(s.latestMove[m.Workspace], n)
-		if m.Undecided() { // the move holds a slot in the target cell
+		if m.Undecided() && !m.Swap { // the move holds a slot in the target cell
 			s.reserveSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
 		}
 	}
@@ -256,6 +267,7 @@ func (s *State) Clone() *State {
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
+		Replication: maps.Clone(s.Replication), activeMoves: maps.Clone(s.activeMoves),
 	}
 }
 
@@ -291,7 +303,7 @@ func (s *State) Key(at int64) (SigningKey, bool) {
 	return best, best.KID != ""
 }
 
-// PlacedIn returns the number of workspaces in a cell and their anti-affinity groups.
+// PlacedIn returns the number of workspaces in a cell, including standbys, and their anti-affinity groups.
 func (s *State) PlacedIn(cell string) (n int, groups []string) {
 	return s.placed[cell], slices.Sorted(slices.Values(s.groups[cell]))
 }
@@ -300,7 +312,7 @@ func (s *State) PlacedIn(cell string) (n int, groups []string) {
 func (s *State) Creating(cell string) []Workspace {
 	var out []Workspace
 	for id, in := range s.creating {
-		if in == cell {
+		if in == cell && !s.Replication[id].Opening() { // only the assignment may open a promoted copy
 			out = append(out, s.Workspaces[id])
 		}
 	}

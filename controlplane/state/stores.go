@@ -41,7 +41,7 @@ type Losses struct {
 	Copies     []Copy           // sorted by slug and cell
 }
 
-// Copy is the data of a lost workspace that a move has left in another cell.
+// Copy is the data of a lost workspace that a move or a failover has left in another cell.
 type Copy struct {
 	Cell string
 	Move migration.Move
@@ -57,6 +57,11 @@ func (s *State) LossesOf(cell string) Losses {
 	}
 	slices.SortFunc(l.Workspaces, func(a, b Workspace) int { return cmp.Compare(a.Slug, b.Slug) })
 	copies := map[[2]string]Copy{} // a cell has at most one copy of a workspace, that of the latest move
+	for _, w := range l.Workspaces {
+		for _, c := range s.formerCopiesOf(w) {
+			copies[[2]string{w.ID, c.Cell}] = c
+		}
+	}
 	for _, m := range Sorted(s.Moves, 0, len(s.Moves)) {
 		if !m.Active() {
 			continue
@@ -106,10 +111,13 @@ type RemoveLostCellBody struct {
 
 // removeLostCell deletes a cell and its workspaces, and ends its moves. The leader must first have
 // completed the steps that those moves still need in other cells.
-func removeLostCell(s *State, _ uint64, at int64, b RemoveLostCellBody) (string, error) {
+func removeLostCell(s *State, index uint64, at int64, b RemoveLostCellBody) (string, error) {
 	c, ok := s.Cells[b.ID]
 	if !ok {
 		return "", problem.New(problem.NotFound, "cell %q not found", b.ID)
+	}
+	if err := s.checkNoStandbyElsewhere(b.ID); err != nil {
+		return "", err
 	}
 	losses := s.LossesOf(b.ID)
 	if err := checkRemoval(c, losses, b); err != nil {
@@ -129,11 +137,13 @@ func removeLostCell(s *State, _ uint64, at int64, b RemoveLostCellBody) (string,
 		slugs[i] = w.Slug
 		if w.State != WorkspaceDeleting {
 			// The deletion stays pending, in case the name is reused for a store with this data.
-			s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch + 1, Generation: w.Generation, At: at}
+			s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch + 1, Generation: w.Generation, At: at, Timeline: s.Replication[w.ID].Timeline}
 			s.pendingDeletes[w.ID] = w.Cell
 		}
 		s.removeWorkspace(w)
+		s.dropCopies(w, index, at)
 	}
+	s.forgetCopiesIn(b.ID, index, at)
 	s.retire(c, b.Store)
 	delete(s.Cells, b.ID)
 	if len(slugs) == 0 {
@@ -173,7 +183,7 @@ func checkRemoval(c Cell, losses Losses, b RemoveLostCellBody) error {
 // endMove takes an active move to its final phase.
 func (s *State) endMove(m migration.Move, at int64, why string) {
 	if m.Undecided() {
-		s.releaseSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
+		s.releaseMoveSlot(m, m.To)
 		m.Phase, m.Decided = migration.Aborted, at
 	}
 	if m.Phase == migration.Aborted {
@@ -182,7 +192,7 @@ func (s *State) endMove(m migration.Move, at int64, why string) {
 		m.Phase = migration.Finished
 	}
 	m.Why, m.Ended = cmp.Or(m.Why, why), at
-	s.Moves[m.Number] = m
+	s.putMove(m)
 }
 
 // retire records that a store must never serve again.

@@ -112,8 +112,8 @@ func validLabels(field string, labels map[string]string) error {
 	return nil
 }
 
-// updateWorkspace updates a workspace's operator-supplied fields. Its current cell, and the target
-// cell of a move in progress, must satisfy the new constraints.
+// updateWorkspace updates a workspace's operator-supplied fields. Its current cell, its standby's
+// cell and the target cell of a move in progress must satisfy the new constraints.
 func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (string, error) {
 	was, ok := s.Workspaces[b.ID]
 	if !ok {
@@ -149,6 +149,12 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 		if err := s.checkConstraints(was, w, cell); err != nil {
 			return "", err
 		}
+	}
+	if err := s.checkStandbyUpdate(was, w); err != nil {
+		return "", err
+	}
+	if standby := s.Replication[w.ID].Standby.Cell; standby != "" && !slices.Contains(cells, standby) {
+		cells = append(cells, standby)
 	}
 	for _, cell := range cells {
 		s.releaseSlot(cell, was.AntiAffinity)
