@@ -29,14 +29,15 @@ type admissionCache struct {
 
 	mu              sync.Mutex
 	openPlaces      map[topology.Place]struct{}  // workspaces found open since the last shard acquisition
+	unreplicated    map[topology.Place]struct{}  // open workspaces that do not wait for a standby; see waitsForStandby
+	copies          map[topology.Place]struct{}  // workspaces found to be copies; see checkCopying
 	infos           map[topology.ChannelRef]Info // only rows that accept posts without further directory changes
 	members         map[memberID]time.Time
 	channelVersions map[topology.ChannelRef]uint64 // incremented on every invalidation, so that older in-flight lookups are not cached
 	version         uint64                         // like channelVersions, but for all channels
 
-	// shutCount counts how many times a workspace has been closed to writes for a move. A request
-	// reads it before admission. If it has changed by commit time, the request must be admitted
-	// again.
+	// shutCount counts the calls to revokeAdmissions, which moves and barriers make. A request reads
+	// it before admission. If it has changed by commit time, the request must be admitted again.
 	shutCount atomic.Uint64
 	// ruleChanges counts calls to revokeRules. While it is unchanged, staging a write needs no lock.
 	ruleChanges atomic.Uint64
@@ -52,6 +53,7 @@ func newAdmissionCache(d Directory, now func() time.Time) *admissionCache {
 	return &admissionCache{
 		dir: d, mutable: mutable, now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
 		members: map[memberID]time.Time{}, channelVersions: map[topology.ChannelRef]uint64{},
+		unreplicated: map[topology.Place]struct{}{}, copies: map[topology.Place]struct{}{},
 	}
 }
 
@@ -62,6 +64,8 @@ func (c *admissionCache) invalidateAll() {
 	defer c.mu.Unlock()
 	c.version++
 	clear(c.openPlaces)
+	clear(c.unreplicated)
+	clear(c.copies)
 	clear(c.infos)
 	clear(c.members)
 	clear(c.channelVersions)
@@ -137,7 +141,7 @@ func (c *admissionCache) checkOpen(ctx context.Context, p topology.Place) error 
 		return err
 	}
 	if !ok {
-		return problem.New(problem.Moved, "the workspace is not open in this cell")
+		return errNotOpen()
 	}
 	if known {
 		return nil
@@ -149,6 +153,8 @@ func (c *admissionCache) checkOpen(ctx context.Context, p topology.Place) error 
 	}
 	return nil
 }
+
+func errNotOpen() error { return problem.New(problem.Moved, "the workspace is not open in this cell") }
 
 // writableInfo returns the channel's directory row, or Unavailable if the channel is being deleted.
 func (c *admissionCache) writableInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {

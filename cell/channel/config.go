@@ -31,7 +31,8 @@ type Config struct {
 	// too long, a stuck owner blocks its shards.
 	HandoverGrace time.Duration
 	// QueueMax limits the queued requests per shard: 16 to 65,536. A lower limit rejects bursts; a
-	// higher one increases queueing latency.
+	// higher one increases queueing latency. Each workspace that waits for a standby is counted
+	// separately.
 	QueueMax int
 	// BatchMax limits the changes in one commit: 1 to 4,096. Smaller batches need more syncs; in
 	// larger ones the first change waits until the last is encoded.
@@ -152,7 +153,8 @@ type Directory interface {
 	// every post and does not cache the result. Unless fresh is true, the result may be up to two
 	// seconds old and should come from memory.
 	Open(ctx context.Context, p topology.Place, fresh bool) (bool, error)
-	// Copying reports whether the workspace generation is being copied to this cell.
+	// Copying reports whether the workspace generation is being copied to this cell. If the result
+	// may come from a cache, the directory must implement FreshCopyChecker.
 	Copying(ctx context.Context, p topology.Place) (bool, error)
 	// ChannelInfo returns the channel's row, or NotFound. The server caches the row until it is
 	// invalidated; see Rules.

@@ -153,7 +153,7 @@ func (op *expireOp) commit(ctx context.Context, sh *shard, ref topology.ChannelR
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "removing expired messages timed out while throttled; try again")
 	}
-	defer done()
+	defer sh.s.limitTimeSlice(ctx, ref.Place, done)()
 	c, err := sh.acquire(ctx, ref)
 	if err != nil {
 		return err

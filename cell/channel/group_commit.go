@@ -29,6 +29,7 @@ type request struct {
 	shutCount    uint64       // admissionCache.shutCount at admission
 	state        atomic.Int32 // reqQueued, reqClaimed or reqCanceled
 	allowDeleted bool         // stage even if the channel is deleted, because this may be a retry of the deletion
+	waits        bool         // the workspace waits for a standby
 	done         chan result  // capacity 1; receives at most one result
 	result       result       // held by the group commit until it is sent on done
 	trace        *commitTrace // nil if the request is not traced
@@ -78,8 +79,26 @@ func (r *request) fail(err error) {
 	}
 }
 
-// submit queues a request for group commit and waits for its result.
+// finish sends the result of a staged request, or err if its draft failed.
+func (r *request) finish(err error, began, ended time.Time) {
+	if r.trace != nil && !began.IsZero() {
+		r.trace.record(began, ended)
+	}
+	if err != nil {
+		r.result = result{err: err}
+	}
+	r.done <- r.result
+}
+
+// submit queues a request of an open workspace for group commit and waits for its result.
 func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
+	if err := sh.s.checkStandby(ctx, r); err != nil {
+		return result{}, err
+	}
+	return sh.enqueueAndWait(ctx, r)
+}
+
+func (sh *shard) enqueueAndWait(ctx context.Context, r *request) (result, error) {
 	sh.mu.Lock()
 	r.channel.refs++ // held until the commit finishes, because the caller may return earlier
 	sh.mu.Unlock()
@@ -93,6 +112,9 @@ func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
 	case <-ctx.Done():
 	}
 	if r.state.CompareAndSwap(reqQueued, reqCanceled) {
+		if r.waits && sh.pipeline.withdraw(r) {
+			sh.release(r.channel)
+		}
 		return result{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out in the commit queue; try again")
 	}
 	return result{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request timed out and may have been applied; retry with the same key")
@@ -113,6 +135,9 @@ type draft struct {
 	states       map[topology.MessageID]*messageState // the messages that the draft amends
 	publishAfter topology.Rev                         // changes up to this rev were imported or copied and are not published
 	deleted      bool                                 // the channel's last change is its deletion
+	waits        bool                                 // the changes need the standby's confirmation
+	changes      []change.Change                      // entries as written to the log; set by batch
+	parked       *parkedDraft                         // set once a draft that waits is committed
 }
 
 func newDraft(c *openChannel, now time.Time) *draft {
@@ -158,8 +183,9 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 }
 
 // groupCommit stages the requests' changes and commits them together. It publishes and acknowledges
-// them only after the commit.
-func (cp *commitPipeline) groupCommit(batch []*request) {
+// them only after the commit. Drafts that wait for a standby are parked instead. It returns the
+// requests whose channels are not parked.
+func (cp *commitPipeline) groupCommit(batch []*request) []*request {
 	now := cp.s.now()
 	drafts := make([]*draft, 0, len(batch))
 	waiting := make([]*request, 0, len(batch))
@@ -177,17 +203,13 @@ func (cp *commitPipeline) groupCommit(batch []*request) {
 	}
 	began, ended := cp.commit(drafts)
 	for _, r := range waiting {
-		if r.trace != nil && !began.IsZero() {
-			r.trace.record(began, ended)
+		if d := r.channel.draft; d.parked != nil {
+			d.parked.requests = append(d.parked.requests, r)
+		} else {
+			r.finish(d.err, began, ended)
 		}
-		if err := r.channel.draft.err; err != nil {
-			r.result = result{err: err}
-		}
-		r.done <- r.result
 	}
-	for _, d := range drafts {
-		d.channel.draft = nil
-	}
+	return cp.endDrafts(drafts, batch)
 }
 
 // prepare stages the request's changes in its channel's draft and reports whether the request must
@@ -202,6 +224,7 @@ func (r *request) prepare() bool {
 		r.done <- result{err: errChannelDeleted()}
 		return false
 	}
+	d.waits = d.waits || r.waits
 	res, needsCommit, err := r.stage(sh.ctx, d)
 	if err != nil {
 		res, needsCommit = result{err: sh.notOwnerIfClosed(err)}, false
@@ -240,8 +263,9 @@ func groupByShard(drafts []*draft) []shardBatch {
 	return ps
 }
 
-// commit writes drafts durably, checks the fences and then makes the changes visible. It returns
-// the start and end times of the store call, or zero times if there was nothing to write.
+// commit writes drafts durably, checks the fences and then makes the changes visible, unless they
+// wait for a standby. It returns the start and end times of the store call, or zero times if there
+// was nothing to write.
 func (cp *commitPipeline) commit(drafts []*draft) (began, ended time.Time) {
 	ps := groupByShard(drafts)
 	if len(ps) == 0 {
@@ -272,15 +296,10 @@ func (cp *commitPipeline) commit(drafts []*draft) (began, ended time.Time) {
 		}
 		p.sh.recordConfirmed(began)
 		cp.s.metrics.batch.Observe(float64(p.count))
-		cp.s.metrics.changes.Add(float64(p.count))
-		if tap := cp.s.deps.Tap; tap != nil {
-			for _, b := range commits[i].Batches {
-				tap(b.Channel, p.sh.token, b.Changes, false)
-			}
+		if p.setAsideWaiting(began); p.count > 0 {
+			committed = append(committed, p)
 		}
-		committed = append(committed, p)
 	}
-	cp.s.activity.record(committed)
 	cp.makeVisible(committed)
 	return began, ended
 }
@@ -301,12 +320,22 @@ func (d *draft) batch() msglog.Batch {
 		}
 		b.Changes[i] = d.entries[i].Change
 	}
+	d.changes = b.Changes
 	return b
 }
 
 // makeVisible exposes confirmed changes to readers and subscribers, and queues them for the next
 // beacon and the history store.
 func (cp *commitPipeline) makeVisible(ps []shardBatch) {
+	for _, p := range ps {
+		cp.s.metrics.changes.Add(float64(p.count))
+		if tap := cp.s.deps.Tap; tap != nil {
+			for _, d := range p.drafts {
+				tap(d.channel.ref, p.sh.token, d.changes, false)
+			}
+		}
+	}
+	cp.s.activity.record(ps)
 	for _, p := range ps {
 		p.sh.lag.Add(int64(p.count))
 		for _, d := range p.drafts {

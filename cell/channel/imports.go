@@ -69,7 +69,7 @@ func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	if err != nil {
 		return 0, problem.Wrap(err, problem.Unavailable, "the import timed out while throttled; try again")
 	}
-	defer done()
+	defer s.limitTimeSlice(ctx, im.Channel.Place, done)()
 	c, err := sh.acquire(ctx, im.Channel)
 	if err != nil {
 		return 0, err
@@ -136,10 +136,16 @@ func (s *Server) measureImport(im Import) (changes, bytes int, err error) {
 }
 
 // waitForHistory blocks while the history store's lag is over the limit.
-func (s *Server) waitForHistory(ctx context.Context) error {
+func (s *Server) waitForHistory(ctx context.Context) error { return s.waitForLagBelow(ctx, 1) }
+
+// waitForLagBelow blocks while the history store's lag is over a multiple of the limit.
+func (s *Server) waitForLagBelow(ctx context.Context, multiple int64) error {
+	if s.checkLagBelow(multiple) == nil {
+		return nil
+	}
 	for {
 		lagReduced := s.lagReduced.next()
-		err := s.checkLag()
+		err := s.checkLagBelow(multiple)
 		if err == nil {
 			return nil
 		}

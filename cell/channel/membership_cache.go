@@ -220,6 +220,27 @@ func (mc *membershipCache) invalidate(ref topology.ChannelRef) {
 	mc.invalidateLocked(ref)
 }
 
+// invalidateWorkspaces drops the member lists of the given workspaces.
+func (mc *membershipCache) invalidateWorkspaces(places placeSet) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	for ref := range mc.lists {
+		if places[ref.Place] {
+			mc.invalidateLocked(ref)
+		}
+	}
+}
+
+// recordAdoptedJoin forgets earlier removals of users who have joined a channel in another cell.
+// They date from before a role swap, when this cell was the primary.
+func (mc *membershipCache) recordAdoptedJoin(ref topology.ChannelRef, us []topology.UserID) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	for _, u := range us {
+		delete(mc.removed, memberID{ref, u})
+	}
+}
+
 // expireAll makes every list due for a reload on its next use.
 func (mc *membershipCache) expireAll() {
 	mc.mu.Lock()
@@ -331,6 +352,9 @@ func (s *Server) fetchMembers(ctx context.Context, ref topology.ChannelRef) (us 
 	}
 	if _, err := s.admission.freshInfo(ctx, ref); err != nil {
 		return nil, false, err
+	}
+	if s.deps.Standby != nil {
+		_, _ = s.waitsForStandby(ctx, ref.Place) // only warms the cache
 	}
 	return s.deps.Directory.Members(ctx, ref, maxListMembers)
 }

@@ -19,6 +19,8 @@ type metrics struct {
 	retries  prometheus.Counter
 
 	unemitted prometheus.Gauge
+	parked    prometheus.Gauge
+	standby   prometheus.Histogram
 }
 
 func newMetrics(server topology.ServerID) *metrics {
@@ -54,6 +56,13 @@ func newMetrics(server topology.ServerID) *metrics {
 		unemitted: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "parley_channel_unemitted_changes", Help: "Changes applied to the history store but not yet appended to the event log.", ConstLabels: labels,
 		}),
+		parked: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "parley_channel_parked_channels", Help: "Channels with committed changes that wait for a standby's confirmation.", ConstLabels: labels,
+		}),
+		standby: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "parley_channel_standby_confirm_seconds", Help: "Time from a local commit or recovery until the standby confirms it or is degraded.", ConstLabels: labels,
+			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16),
+		}),
 		retries: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "parley_channel_derive_failures_total", Help: "Failed attempts to update the history store or the event log. Each is retried.", ConstLabels: labels,
 		}),
@@ -61,7 +70,7 @@ func newMetrics(server topology.ServerID) *metrics {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.changes, m.refused, m.commit, m.batch, m.takeover, m.lag, m.held, m.open, m.retries, m.unemitted}
+	return []prometheus.Collector{m.changes, m.refused, m.commit, m.batch, m.takeover, m.lag, m.held, m.open, m.retries, m.unemitted, m.parked, m.standby}
 }
 
 // Committed returns the counter of changes committed and confirmed since the server was created.

@@ -6,136 +6,13 @@ import (
 	"maps"
 	"slices"
 
-	"parley/cell/change"
-	"parley/cell/pace"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-// This file implements the channel server's part of a workspace move. The target cell commits
-// copied changes unmodified (Adopt). The source cell stops writes and reports each channel's final
-// head (Changed, or Shut for a list of channels).
-
-// Copied holds consecutive changes of one channel, copied to this cell during a move. Changes that
-// are already in the log are skipped.
-type Copied struct {
-	Channel topology.ChannelRef
-	Changes []change.Change
-	Urgent  bool // bypass throttling, because the batch is small or users are waiting
-}
-
-// adoptBatchSize is the number of copied changes, across all channels, that share one pacer time
-// slice. Most channels have few changes, and a slice per channel would add a delay per channel.
-// Without user traffic the limit is adoptIdleBatchSize: a large write takes the disk no longer than
-// a small one, and delays a new request by a few tens of milliseconds at most.
-const (
-	adoptBatchSize     = 256
-	adoptIdleBatchSize = 16 * adoptBatchSize
-)
-
-// Adopt commits copied changes unmodified if this server owns the shard. It returns the channel's
-// head, even if c has no changes.
-func (s *Server) Adopt(ctx context.Context, c Copied) (Head, error) {
-	h, err := withReadmission(func() (Head, error) { return s.adopt(ctx, c) })
-	s.countError(err)
-	return h, err
-}
-
-func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
-	sh, err := s.ownedShard(c.Channel)
-	if err != nil {
-		return Head{}, err
-	}
-	shutCount := s.admission.shutCount.Load()
-	ok, err := s.deps.Directory.Copying(ctx, c.Channel.Place)
-	if err != nil {
-		return Head{}, err
-	}
-	if !ok {
-		return Head{}, problem.New(problem.Moved, "the workspace is not being copied to this cell")
-	}
-	if len(c.Changes) == 0 {
-		_, v, err := s.readView(ctx, c.Channel)
-		return v.head, err
-	}
-	if !c.Urgent {
-		if err := s.waitForHistory(ctx); err != nil {
-			return Head{}, err
-		}
-		limit := adoptBatchSize
-		if s.deps.Pacer.Idle() {
-			limit = adoptIdleBatchSize
-		}
-		done, err := s.deps.Pacer.AcquireBatch(ctx, pace.Import, len(c.Changes), limit)
-		if err != nil {
-			return Head{}, problem.Wrap(err, problem.Unavailable, "copying changes timed out while throttled; try again")
-		}
-		defer done()
-	}
-	r, err := sh.acquire(ctx, c.Channel)
-	if err != nil {
-		return Head{}, err
-	}
-	defer sh.release(r)
-	bytes := 0
-	for i := range c.Changes {
-		bytes += c.Changes[i].ContentBytes()
-	}
-	op := &adoptOp{Copied: c}
-	if _, err := sh.submit(ctx, newRequest(r, shutCount, len(c.Changes), bytes, op.stage)); err != nil {
-		return Head{}, err
-	}
-	return op.head, nil
-}
-
-// adoptOp holds the state of an in-flight Adopt request.
-type adoptOp struct {
-	Copied
-	head Head
-}
-
-// stage adds the changes that the channel does not have yet to the draft. They keep their original
-// revs.
-func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
-	op.head = d.head
-	cs := op.Changes
-	for len(cs) > 0 && cs[0].Rev <= d.head.Rev {
-		cs = cs[1:]
-	}
-	if len(cs) == 0 {
-		return result{}, d.head.Rev > d.baseRev, nil // another request may have staged some of them in this draft
-	}
-	if err := checkContinues(d.head, cs); err != nil {
-		return result{}, false, err
-	}
-	d.entries = slices.Grow(d.entries, len(cs))
-	for i := range cs {
-		c := &cs[i]
-		d.entries = append(d.entries, entry{Change: *c})
-		d.head = Head{Rev: c.Rev, Seq: c.HeadSeq, TS: c.TS}
-		d.deleted = c.Kind == change.Deleted
-	}
-	d.publishAfter, op.head = d.head.Rev, d.head
-	return result{}, true, nil
-}
-
-// checkContinues returns an error unless cs is a valid continuation of a log that ends at head.
-func checkContinues(head Head, cs []change.Change) error {
-	for i := range cs {
-		c := &cs[i]
-		if c.Rev != head.Rev+1 {
-			return problem.New(problem.Conflict, "cannot copy rev %d: the channel is at rev %d; copy the missing changes first", c.Rev, head.Rev)
-		}
-		if head.Rev++; c.Kind == change.Message {
-			head.Seq++
-		}
-		if c.HeadSeq != head.Seq {
-			return problem.New(problem.Unsupported, "rev %d expects %d messages but %d were copied: the source cell has lost messages", c.Rev, c.HeadSeq, head.Seq)
-		}
-	}
-	return nil
-}
+// This file implements the source cell's part of a workspace move: it stops writes and reports each
+// channel's final head (Changed, or Shut for a list of channels). The target cell calls Adopt.
 
 // errReadmit is returned for a request that was admitted before some workspace was closed to
 // writes. The request must pass the admission checks again.
@@ -150,14 +27,21 @@ func withReadmission[T any](do func() (T, error)) (T, error) {
 	}
 }
 
-// revokeAdmissions prevents previously admitted requests for the workspace from committing.
+// placeSet is a set of workspace generations.
+type placeSet map[topology.Place]bool
+
+// revokeAdmissions prevents previously admitted requests for the workspaces from committing.
 // Subsequent group commits fail them with errReadmit, and their retries read the workspace state
 // from the database.
-func (c *admissionCache) revokeAdmissions(p topology.Place) {
+func (c *admissionCache) revokeAdmissions(places placeSet) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.version++ // do not cache the results of in-flight lookups
-	delete(c.openPlaces, p)
+	for p := range places {
+		delete(c.openPlaces, p)
+		delete(c.unreplicated, p)
+		delete(c.copies, p)
+	}
 	c.shutCount.Add(1)
 }
 
@@ -166,33 +50,31 @@ func (c *admissionCache) revokeAdmissions(p topology.Place) {
 //
 // The order of the steps matters:
 //  1. Revoke cached admissions, so that no further write can commit.
-//  2. Wait for the in-flight group commits.
+//  2. Wait for the in-flight group commits, and for the workspace's changes that are parked until
+//     its standby confirms them.
 //  3. Read the fence rows to confirm that this server still owns the shards, because a stale owner
 //     would report an outdated head.
 //
 // A server that acquires one of the shards later rereads the directory.
 func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
-	seen := map[topology.Place]bool{}
+	places := placeSet{}
 	held := map[topology.Shard]*shard{}
 	for _, ch := range chs {
-		if !seen[ch.Place] {
-			seen[ch.Place] = true
-			s.admission.revokeAdmissions(ch.Place)
-		}
+		places[ch.Place] = true
 		if sh := s.held[ch.Shard()].Load(); sh != nil {
 			held[sh.id] = sh
 		}
 	}
-	if err := s.drainAndConfirm(ctx, held); err != nil {
+	if err := s.stopWrites(ctx, places, held); err != nil {
 		return nil, err
 	}
-	return exactHeads(ctx, chs, held)
+	return exactHeads(ctx, chs, headsVerified, held)
 }
 
 // exactHeads returns the heads of the channels in the held shards. A shard that closes meanwhile
 // counts as not owned: it has dropped its open channels, and their history checkpoints may lag.
-func exactHeads(ctx context.Context, chs []topology.ChannelRef, held map[topology.Shard]*shard) ([]OwnedHead, error) {
-	heads, err := headsOf(ctx, chs, true, func(ch topology.ChannelRef) *shard { return held[ch.Shard()] })
+func exactHeads(ctx context.Context, chs []topology.ChannelRef, mode headsMode, held map[topology.Shard]*shard) ([]OwnedHead, error) {
+	heads, err := headsOf(ctx, chs, mode, func(ch topology.ChannelRef) *shard { return held[ch.Shard()] })
 	if err != nil {
 		return nil, err
 	}
@@ -206,9 +88,22 @@ func exactHeads(ctx context.Context, chs []topology.ChannelRef, held map[topolog
 	return heads, nil
 }
 
-// drainAndConfirm performs steps 2 and 3 of Shut.
-func (s *Server) drainAndConfirm(ctx context.Context, held map[topology.Shard]*shard) error {
+// stopWrites performs the three steps of Shut.
+func (s *Server) stopWrites(ctx context.Context, places placeSet, held map[topology.Shard]*shard) error {
+	s.admission.revokeAdmissions(places)
 	s.deps.Pacer.Pause()
+	if err := waitForGroupCommits(ctx, held); err != nil {
+		return err
+	}
+	if err := waitForParked(ctx, s.parking.of(places)); err != nil {
+		return err
+	}
+	s.evictWorkspaces(places, held)
+	return s.confirm(ctx, held)
+}
+
+// waitForGroupCommits waits for the group commits that are in flight in the shards' pipelines.
+func waitForGroupCommits(ctx context.Context, held map[topology.Shard]*shard) error {
 	inFlight := map[*commitPipeline]commitSnapshot{} // snapshot all pipelines before waiting for any
 	for _, sh := range held {
 		if _, ok := inFlight[sh.pipeline]; !ok {
@@ -223,7 +118,7 @@ func (s *Server) drainAndConfirm(ctx context.Context, held map[topology.Shard]*s
 			return err
 		}
 	}
-	return s.confirm(ctx, held)
+	return nil
 }
 
 // confirm reads the fence rows and removes from held the shards that this server no longer owns.

@@ -23,7 +23,8 @@ type ShardQuery struct {
 	Cursor Cursor
 	// List, if not empty, requests the heads of these channels instead and leaves the cursor
 	// unchanged. The heads come from the owner that issued the cursor, so no change can fall
-	// between them and the cursor.
+	// between them and the cursor. Unless the query is final, they include recovered changes that
+	// still wait for the standby; see headsRecovered.
 	List []topology.ChannelID
 }
 
@@ -46,12 +47,13 @@ func (s *Server) Changed(ctx context.Context, q ChangedQuery) ([]ShardChanges, e
 			held[sh.id] = sh
 		}
 	}
-	confirm := s.confirm
+	var err error
 	if q.Final {
-		s.admission.revokeAdmissions(q.Place)
-		confirm = s.drainAndConfirm
+		err = s.stopWrites(ctx, placeSet{q.Place: true}, held)
+	} else {
+		err = s.confirm(ctx, held)
 	}
-	if err := confirm(ctx, held); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	listed, err := listHeads(ctx, q, held)
@@ -87,7 +89,11 @@ func listHeads(ctx context.Context, q ChangedQuery, held map[topology.Shard]*sha
 			refs = append(refs, topology.ChannelRef{Place: q.Place, Channel: ch})
 		}
 	}
-	heads, err := exactHeads(ctx, refs, held)
+	mode := headsRecovered
+	if q.Final {
+		mode = headsVerified
+	}
+	heads, err := exactHeads(ctx, refs, mode, held)
 	out := map[topology.Shard][]RevRange{}
 	for i, h := range heads {
 		if id := refs[i].Shard(); h.Owned {

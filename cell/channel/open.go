@@ -5,8 +5,11 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"parley/cell/change"
+	"parley/cell/history"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -23,6 +26,15 @@ type openChannel struct {
 	opened chan struct{} // closed once topic, err and tail are final
 	err    error
 
+	// recovered is closed once the channel is opened, has failed to open, or has started to wait for
+	// the standby. In the last case, unconfirmed is set first.
+	recovered   chan struct{}
+	unconfirmed *unconfirmedRecovery
+
+	// unreplicatedAt is 1 + the shutCount under which the workspace was found not to wait for a
+	// standby. It saves most writes a lookup.
+	unreplicatedAt atomic.Uint64
+
 	mu   sync.Mutex
 	tail *tail
 
@@ -33,7 +45,8 @@ type openChannel struct {
 
 	// Guarded by commitPipeline.mu.
 	waiting    []*request // FIFO of requests waiting for a group commit
-	committing bool
+	committing bool       // a draft is being committed or is parked
+	lost       error      // set if a parked draft was discarded; the channel then accepts no writes
 
 	draft *draft // owned by the current group commit
 }
@@ -56,6 +69,20 @@ func (sh *shard) releaseAt(c *openChannel, now time.Time) {
 // acquire returns a reference to the channel, opening it if necessary. The caller must call
 // release.
 func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openChannel, error) {
+	c, err := sh.acquireRecovered(ctx, ref)
+	if err != nil || c.unconfirmed == nil {
+		return c, err
+	}
+	if err := c.awaitOpen(ctx); err != nil {
+		sh.release(c)
+		return nil, err
+	}
+	return c, nil
+}
+
+// acquireRecovered is like acquire, but does not wait for the standby to confirm recovered changes.
+// The channel is open if its field unconfirmed is nil.
+func (sh *shard) acquireRecovered(ctx context.Context, ref topology.ChannelRef) (*openChannel, error) {
 	sh.mu.Lock()
 	if sh.closing {
 		sh.mu.Unlock()
@@ -63,7 +90,7 @@ func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openCha
 	}
 	c := sh.channels[ref]
 	if c == nil {
-		c = &openChannel{sh: sh, ref: ref, opened: make(chan struct{})}
+		c = &openChannel{sh: sh, ref: ref, opened: make(chan struct{}), recovered: make(chan struct{})}
 		if !sh.group.spawn(func() { sh.open(c) }) {
 			sh.mu.Unlock()
 			return nil, notOwner(sh.id)
@@ -76,26 +103,32 @@ func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openCha
 	c.refs++
 	sh.mu.Unlock()
 	select {
-	case <-c.opened:
+	case <-c.recovered:
 	case <-ctx.Done():
 		sh.release(c)
 		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "timed out opening the channel; try again")
 	}
-	if c.err != nil {
+	if c.unconfirmed == nil && c.err != nil {
 		sh.release(c)
 		return nil, c.err
 	}
 	return c, nil
 }
 
-// openTimeout limits the time to open one channel.
+// openTimeout limits the time to open one channel, excluding the wait for a standby.
 const openTimeout = 10 * time.Second
 
 // open recovers a channel. It reads the log and seals it under the shard's fencing token, so that a
 // delayed write from a previous owner can never become visible. Changes missing from the history
-// store are kept in memory and queued for deriveLoop.
+// store wait for the standby, if there is one. They are then kept in memory and queued for
+// deriveLoop.
 func (sh *shard) open(c *openChannel) {
-	defer close(c.opened)
+	defer func() {
+		close(c.opened)
+		if c.unconfirmed == nil {
+			close(c.recovered)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(sh.ctx, openTimeout)
 	defer cancel()
 	checkpoint, err := sh.s.deps.History.Mark(ctx, c.ref)
@@ -113,6 +146,17 @@ func (sh *shard) open(c *openChannel) {
 	if hasMembershipChange(changes) {
 		sh.members.invalidate(c.ref)
 	}
+	done, err := sh.confirmRecovered(ctx, c, changes)
+	defer done()
+	if err != nil {
+		sh.abandon(c, err)
+		return
+	}
+	sh.install(c, checkpoint, changes)
+}
+
+// install builds the tail of a recovered channel, and announces and derives its changes.
+func (sh *shard) install(c *openChannel, checkpoint history.Checkpoint, changes []change.Change) {
 	if tap := sh.s.deps.Tap; tap != nil {
 		tap(c.ref, sh.token, changes, true)
 	}
@@ -170,23 +214,30 @@ func (s *Server) readView(ctx context.Context, ref topology.ChannelRef) (*shard,
 	return sh, v, err
 }
 
-func (sh *shard) view(ctx context.Context, ref topology.ChannelRef) (view, error) {
+// isClosedAndClean reports whether all of a channel's confirmed changes are in the history store.
+func (sh *shard) isClosedAndClean(ref topology.ChannelRef) bool {
 	sh.mu.Lock()
+	defer sh.mu.Unlock()
 	_, dirty := sh.dirty[ref]
-	closed := !dirty && sh.dirtyLoaded && sh.channels[ref] == nil
-	sh.mu.Unlock()
-	if closed {
+	return !dirty && sh.dirtyLoaded && sh.channels[ref] == nil
+}
+
+func (sh *shard) view(ctx context.Context, ref topology.ChannelRef) (view, error) {
+	if sh.isClosedAndClean(ref) {
 		checkpoint, err := sh.s.deps.History.Mark(ctx, ref)
 		if err != nil {
 			return view{}, err
 		}
 		return newTailView(headAt(checkpoint)), nil
 	}
-	c, err := sh.acquire(ctx, ref)
+	c, err := sh.acquireRecovered(ctx, ref)
 	if err != nil {
 		return view{}, err
 	}
 	defer sh.release(c)
+	if err := c.awaitReadable(ctx); err != nil {
+		return view{}, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tail.view(), nil
@@ -203,13 +254,8 @@ func (sh *shard) recoverDirty() {
 			return
 		}
 	}
-	for {
-		refs := sh.remainingDirty()
-		if len(refs) == 0 {
-			break
-		}
-		sh.openAll(refs)
-		if len(sh.remainingDirty()) > 0 && sleep.For(sh.ctx, 100*time.Millisecond) != nil {
+	for refs := sh.remainingDirty(); len(refs) > 0; {
+		if refs = sh.openAll(refs); len(refs) > 0 && sleep.For(sh.ctx, 100*time.Millisecond) != nil {
 			return
 		}
 	}
@@ -257,17 +303,18 @@ func (sh *shard) remainingDirty() []topology.ChannelRef {
 // share syncs, but too many would starve the store's other work.
 const openWorkers = 8
 
-func (sh *shard) openAll(refs []topology.ChannelRef) {
+// openAll recovers channels and returns those that must be retried. It does not wait for a standby.
+func (sh *shard) openAll(refs []topology.ChannelRef) (failed []topology.ChannelRef) {
 	var wg sync.WaitGroup
+	var mu sync.Mutex
 	next := make(chan topology.ChannelRef)
 	for range min(openWorkers, len(refs)) {
 		wg.Go(func() {
 			for ref := range next {
-				if c, err := sh.acquire(sh.ctx, ref); err == nil {
-					sh.mu.Lock()
-					delete(sh.dirty, ref) // in case it was still opening when the dirty list was loaded
-					sh.releaseLocked(c, time.Now())
-					sh.mu.Unlock()
+				if !sh.openDirty(ref) {
+					mu.Lock()
+					failed = append(failed, ref)
+					mu.Unlock()
 				}
 			}
 		})
@@ -280,6 +327,23 @@ func (sh *shard) openAll(refs []topology.ChannelRef) {
 	}
 	close(next)
 	wg.Wait()
+	return failed
+}
+
+// openDirty recovers a channel and reports whether that succeeded. A channel that waits for the
+// standby stays dirty until it is open.
+func (sh *shard) openDirty(ref topology.ChannelRef) bool {
+	c, err := sh.acquireRecovered(sh.ctx, ref)
+	if err != nil {
+		return problem.Is(err, problem.Moved) // the cell has lost the workspace
+	}
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if c.isOpen() {
+		delete(sh.dirty, ref) // in case it was still opening when the dirty list was loaded
+	}
+	sh.releaseLocked(c, time.Now())
+	return true
 }
 
 func (s *Server) requestEviction() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 // A commitPipeline queues requests for group commit, and queues committed changes for the history
@@ -26,6 +27,9 @@ type commitPipeline struct {
 
 	workers    map[*commitWorker]struct{} // active commit workers
 	commitDone signal                     // fired after each group commit
+
+	releaseQueue []*parkedDraft // confirmed by the standby, but not yet visible
+	releasing    bool           // a goroutine is draining releaseQueue
 
 	deriveQueue []*openChannel // FIFO of channels with changes not yet in the history store
 	wakeDerive  chan struct{}  // capacity 1; wakes deriveLoop
@@ -84,9 +88,36 @@ func notify(ch chan struct{}) {
 // pipelineState is a shard's state in its commit pipeline. It is guarded by commitPipeline.mu.
 type pipelineState struct {
 	stopped    bool          // the shard no longer accepts requests
-	queued     int           // requests waiting for a group commit
-	committing int           // channels with a commit in progress
+	queued     int           // requests waiting for a group commit, except those in queuedByPlace
+	committing int           // channels with a commit in progress, except parked ones
 	drained    chan struct{} // closed once the shard is stopped and no commit is in progress
+
+	// queuedByPlace counts the queued requests of each workspace that waits for a standby. Each has
+	// its own limit, so that a slow standby cannot fill the queue for other workspaces.
+	queuedByPlace map[topology.Place]int
+}
+
+// queueLength returns the number of queued requests that share a limit with r.
+func (q *pipelineState) queueLength(r *request) int {
+	if r.waits {
+		return q.queuedByPlace[r.channel.ref.Place]
+	}
+	return q.queued
+}
+
+// addQueued adds n to the queue length for r.
+func (q *pipelineState) addQueued(r *request, n int) {
+	if !r.waits {
+		q.queued += n
+		return
+	}
+	if q.queuedByPlace == nil {
+		q.queuedByPlace = map[topology.Place]int{}
+	}
+	p := r.channel.ref.Place
+	if q.queuedByPlace[p] += n; q.queuedByPlace[p] == 0 {
+		delete(q.queuedByPlace, p)
+	}
 }
 
 // enqueue queues a request for group commit, starting a worker if necessary.
@@ -97,7 +128,10 @@ func (cp *commitPipeline) enqueue(r *request) error {
 	if sh.stopped {
 		return notOwner(sh.id)
 	}
-	if sh.queued >= cp.s.cfg.QueueMax {
+	if c.lost != nil {
+		return c.lost
+	}
+	if sh.queueLength(r) >= cp.s.cfg.QueueMax {
 		return &problem.Error{Kind: problem.Unavailable, Msg: "too many concurrent posts; try again", RetryAfter: 200 * time.Millisecond}
 	}
 	first := !c.committing && len(c.waiting) == 0
@@ -105,11 +139,26 @@ func (cp *commitPipeline) enqueue(r *request) error {
 		return notOwner(sh.id)
 	}
 	c.waiting = append(c.waiting, r)
-	sh.queued++
+	sh.addQueued(r, 1)
 	if first {
 		cp.markReady(c)
 	}
 	return nil
+}
+
+// withdraw removes a canceled request from the queue of a busy channel, which may stay parked for a
+// long time. It reports whether it did; otherwise a commit worker discards the request.
+func (cp *commitPipeline) withdraw(r *request) bool {
+	c := r.channel
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	i := slices.Index(c.waiting, r)
+	if i < 0 || !c.committing {
+		return false
+	}
+	c.waiting = slices.Delete(c.waiting, i, i+1)
+	c.sh.addQueued(r, -1)
+	return true
 }
 
 // startWorker starts a commit worker unless the size class is at its limit. It returns false if the
@@ -141,7 +190,7 @@ func (cp *commitPipeline) runWorker(class int) {
 		if batch = cp.nextBatch(class, batch, worker); len(batch) == 0 {
 			return
 		}
-		cp.groupCommit(batch)
+		batch = cp.groupCommit(batch)
 	}
 }
 
@@ -160,7 +209,7 @@ func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWo
 			cp.finishCommit(r.channel, class)
 		}
 	}
-	if len(done) > 0 {
+	if worker.counter%2 == 1 {
 		worker.counter++
 		cp.commitDone.fire()
 	}
@@ -208,6 +257,7 @@ func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 		n := 0
 		for n < len(c.waiting) && c.waiting[n].sizeClass() == class && fits(c.waiting[n]) {
 			batch = append(batch, c.waiting[n])
+			c.sh.addQueued(c.waiting[n], -1)
 			n++
 		}
 		if n == 0 {
@@ -216,7 +266,6 @@ func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 		c.waiting = slices.Delete(c.waiting, 0, n)
 		c.committing = true
 		c.sh.committing++
-		c.sh.queued -= n
 		queue.ready = queue.ready[1:]
 	}
 	queue.ready = nil
@@ -224,8 +273,8 @@ func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 }
 
 // stopShard stops accepting requests for a shard. Queued requests fail with NotOwner, so that they
-// are retried on the next owner, which takes over after the in-flight commits finish. The caller
-// must hold sh.mu.
+// are retried on the next owner, which takes over after the in-flight commits finish. It does not
+// wait for parked drafts, which it recovers from the log. The caller must hold sh.mu.
 func (cp *commitPipeline) stopShard(sh *shard) {
 	now := time.Now()
 	cp.mu.Lock()
@@ -238,7 +287,7 @@ func (cp *commitPipeline) stopShard(sh *shard) {
 		}
 		c.waiting = nil
 	}
-	sh.queued = 0
+	sh.queued, sh.queuedByPlace = 0, nil
 	for class := range cp.queues {
 		queue := &cp.queues[class]
 		queue.ready = slices.DeleteFunc(queue.ready, func(c *openChannel) bool { return c.sh == sh })

@@ -155,8 +155,11 @@ const lagMemoryFactor = 4
 
 // checkLag returns Unavailable if too many changes are waiting to be applied to the history store.
 // This backpressure bounds memory usage.
-func (s *Server) checkLag() error {
-	if n, bytes := s.lag(); n < int64(s.cfg.LagMax) && bytes < lagMemoryFactor*s.cfg.CacheBytes {
+func (s *Server) checkLag() error { return s.checkLagBelow(1) }
+
+// checkLagBelow is checkLag with a multiple of the limit.
+func (s *Server) checkLagBelow(multiple int64) error {
+	if n, bytes := s.lag(); n < multiple*int64(s.cfg.LagMax) && bytes < multiple*lagMemoryFactor*s.cfg.CacheBytes {
 		return nil
 	}
 	return &problem.Error{

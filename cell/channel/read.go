@@ -34,7 +34,7 @@ type OwnedHead struct {
 
 // Heads returns the confirmed head of each channel, in the order of chs.
 func (s *Server) Heads(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
-	return headsOf(ctx, chs, false, func(ch topology.ChannelRef) *shard {
+	return headsOf(ctx, chs, headsUnverified, func(ch topology.ChannelRef) *shard {
 		sh := s.held[ch.Shard()].Load()
 		if sh != nil {
 			sh.scheduleMemberLoad(ch, true) // prefetch, because a subscriber may post soon
@@ -46,10 +46,24 @@ func (s *Server) Heads(ctx context.Context, chs []topology.ChannelRef) ([]OwnedH
 // headReadConcurrency limits the concurrent store reads in one headsOf call.
 const headReadConcurrency = 32
 
+// headsMode selects how headsOf reads a head.
+type headsMode int
+
+const (
+	// headsUnverified also checks shard ownership, unless it was confirmed recently.
+	headsUnverified headsMode = iota
+	// headsVerified means that the caller has checked shard ownership.
+	headsVerified
+	// headsRecovered is like headsVerified, but includes recovered changes that wait for the standby.
+	// It is for copy passes. Waiting could deadlock, because the standby may need the pass in order to
+	// confirm. Omitting the changes could lose data, because a previous owner may have acknowledged
+	// them. They are sealed in the log, so copying them is safe.
+	headsRecovered
+)
+
 // headsOf returns the heads of channels. shardOf returns a channel's shard, or nil if another
-// server owns it. Most heads are in memory; the others are read concurrently. Unless verified is
-// true, shard ownership that was not confirmed recently is also checked, concurrently.
-func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shardOf func(topology.ChannelRef) *shard) ([]OwnedHead, error) {
+// server owns it. Most heads are in memory; the others are read concurrently.
+func headsOf(ctx context.Context, chs []topology.ChannelRef, mode headsMode, shardOf func(topology.ChannelRef) *shard) ([]OwnedHead, error) {
 	out := make([]OwnedHead, len(chs))
 	var g *errgroup.Group
 	for i, ch := range chs {
@@ -57,7 +71,7 @@ func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shar
 		if sh == nil {
 			continue
 		}
-		if verified || sh.recentlyConfirmed() {
+		if mode != headsUnverified || sh.recentlyConfirmed() {
 			if c := sh.lookupOpen(ch); c != nil {
 				out[i] = OwnedHead{Head: c.head(), Owned: true}
 				continue
@@ -68,7 +82,7 @@ func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shar
 			g.SetLimit(headReadConcurrency)
 		}
 		g.Go(func() error {
-			h, err := sh.headOf(ctx, ch, verified)
+			h, err := sh.headOf(ctx, ch, mode)
 			if problem.Is(err, problem.NotOwner) {
 				return nil
 			}
@@ -82,15 +96,18 @@ func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shar
 	return out, g.Wait()
 }
 
-// headOf returns a channel's head. It checks shard ownership first unless verified is true.
-func (sh *shard) headOf(ctx context.Context, ref topology.ChannelRef, verified bool) (Head, error) {
-	if !verified {
+// headOf returns a channel's head.
+func (sh *shard) headOf(ctx context.Context, ref topology.ChannelRef, mode headsMode) (Head, error) {
+	if mode == headsUnverified {
 		if err := sh.verifyOwnership(ctx); err != nil {
 			return Head{}, err
 		}
 	}
 	if c := sh.lookupOpen(ref); c != nil {
 		return c.head(), nil
+	}
+	if mode == headsRecovered && !sh.isClosedAndClean(ref) {
+		return sh.recoveredHead(ctx, ref)
 	}
 	v, err := sh.view(ctx, ref)
 	return v.head, err

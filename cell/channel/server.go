@@ -19,7 +19,8 @@ import (
 // so that a Cluster can call them over a network.
 //
 // Lock order: Server.mu, shard.mu, openChannel.mu, commitPipeline.mu, Cluster.mu,
-// membershipCache.mu. No lock is held during a call to a store, the directory or the bus.
+// membershipCache.mu, parking.mu. No lock is held during a call to a store, the directory, the
+// standby or the bus.
 type Server struct {
 	cfg       Config
 	deps      Deps
@@ -30,6 +31,7 @@ type Server struct {
 	amends    *quotas[workspaceUser]
 	metrics   *metrics
 	activity  activityCounter
+	parking   parking
 	peers     atomic.Pointer[Cluster]
 
 	held             [topology.Shards]atomic.Pointer[shard]
@@ -98,6 +100,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		wake:   make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
+	s.parking.gauge = s.metrics.parked
 	if deps.Peers != nil {
 		s.peers.Store(deps.Peers)
 	}

@@ -44,7 +44,7 @@ type shard struct {
 	closing  bool // the shard no longer accepts requests
 	closed   bool // close was called
 	channels map[topology.ChannelRef]*openChannel
-	deleted  []*openChannel // deleted channels awaiting eviction
+	deleted  []*openChannel // channels awaiting eviction: deleted ones, and those with a discarded draft
 
 	dirty           map[topology.ChannelRef]struct{} // channels that must be recovered before they are read
 	dirtyLoaded     bool                             // until the dirty list is loaded, any channel may be dirty

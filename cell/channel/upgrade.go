@@ -15,8 +15,9 @@ const (
 	LevelAmendments Level = 1 // edits, deletions, reactions, pins, broadcasts and channel settings
 	LevelFiles      Level = 2 // attachments and retention
 	LevelRich       Level = 3 // rich content, and lookup by timestamp
+	LevelStandby    Level = 4 // waiting for a standby, and Cluster.Barrier
 
-	LevelCurrent = LevelRich
+	LevelCurrent = LevelStandby
 )
 
 // levelOf returns the lowest feature level that can read all of cs.

@@ -53,6 +53,8 @@ func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.An
 		return v.heads(ctx, s.Shut, ask.Shut)
 	case *cellv1.Call_Changed:
 		return v.changed(ctx, s, ask.Changed)
+	case *cellv1.Call_Barrier:
+		return barrier(ctx, s, ask.Barrier)
 	default:
 		return v.read(ctx, s, c)
 	}

@@ -151,9 +151,12 @@ func (v *serverStream) handle(ctx context.Context, c *cellv1.Call) *response {
 
 func errorResponse(err error) *cellv1.Answer { return &cellv1.Answer{Problem: encodeError(err)} }
 
+// isLarge reports whether a call's response may be large. Imports and adopted changes have small
+// responses. They must not be limited, because an import may wait for a standby, and a standby
+// adopts the changes of many channels in one group commit.
 func isLarge(c *cellv1.Call) bool {
 	switch c.GetAsk().(type) {
-	case *cellv1.Call_Changes, *cellv1.Call_Page, *cellv1.Call_Thread, *cellv1.Call_Pins, *cellv1.Call_Import, *cellv1.Call_Adopt:
+	case *cellv1.Call_Changes, *cellv1.Call_Page, *cellv1.Call_Thread, *cellv1.Call_Pins:
 		return true
 	default:
 		return false

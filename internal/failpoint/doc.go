@@ -17,6 +17,8 @@ const (
 	ChannelCommit  = "channel.commit"  // before the write to the store
 	ChannelConfirm = "channel.confirm" // after the write, before the fencing token check
 	ChannelShow    = "channel.show"    // after the fencing token check, before any ack or event is sent
+	ChannelParked  = "channel.parked"  // after a local commit or recovery, before the standby is asked to confirm it
+	ChannelRelease = "channel.release" // after the standby's confirmation, before the changes become visible
 	ChannelPublish = "channel.publish" // when a change's event is published; supports drop
 	ChannelBeacon  = "channel.beacon"  // when a beacon is published; supports drop
 	ChannelPing    = "channel.ping"    // before a ping response

@@ -431,6 +431,7 @@ type Call struct {
 	//	*Call_DeletedSeqs
 	//	*Call_Expire
 	//	*Call_Changed
+	//	*Call_Barrier
 	Ask           isCall_Ask `protobuf_oneof:"ask"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -656,6 +657,15 @@ func (x *Call) GetChanged() *Changed {
 	return nil
 }
 
+func (x *Call) GetBarrier() *Barrier {
+	if x != nil {
+		if x, ok := x.Ask.(*Call_Barrier); ok {
+			return x.Barrier
+		}
+	}
+	return nil
+}
+
 type isCall_Ask interface {
 	isCall_Ask()
 }
@@ -736,6 +746,10 @@ type Call_Changed struct {
 	Changed *Changed `protobuf:"bytes,30,opt,name=changed,proto3,oneof"`
 }
 
+type Call_Barrier struct {
+	Barrier *Barrier `protobuf:"bytes,31,opt,name=barrier,proto3,oneof"`
+}
+
 func (*Call_Ping) isCall_Ask() {}
 
 func (*Call_Wake) isCall_Ask() {}
@@ -771,6 +785,8 @@ func (*Call_DeletedSeqs) isCall_Ask() {}
 func (*Call_Expire) isCall_Ask() {}
 
 func (*Call_Changed) isCall_Ask() {}
+
+func (*Call_Barrier) isCall_Ask() {}
 
 type Ping struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1586,6 +1602,103 @@ func (x *Changed) GetShards() []*ShardChanges {
 	return nil
 }
 
+// Barrier makes a channel server act on the stored rows of workspaces whose role or standby changed.
+type Barrier struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Places        []*Place               `protobuf:"bytes,1,rep,name=places,proto3" json:"places,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Barrier) Reset() {
+	*x = Barrier{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Barrier) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Barrier) ProtoMessage() {}
+
+func (x *Barrier) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Barrier.ProtoReflect.Descriptor instead.
+func (*Barrier) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Barrier) GetPlaces() []*Place {
+	if x != nil {
+		return x.Places
+	}
+	return nil
+}
+
+type Place struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     []byte                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Place) Reset() {
+	*x = Place{}
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Place) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Place) ProtoMessage() {}
+
+func (x *Place) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Place.ProtoReflect.Descriptor instead.
+func (*Place) Descriptor() ([]byte, []int) {
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Place) GetWorkspace() []byte {
+	if x != nil {
+		return x.Workspace
+	}
+	return nil
+}
+
+func (x *Place) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 type ShardChanges struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -1599,7 +1712,7 @@ type ShardChanges struct {
 
 func (x *ShardChanges) Reset() {
 	*x = ShardChanges{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1724,7 @@ func (x *ShardChanges) String() string {
 func (*ShardChanges) ProtoMessage() {}
 
 func (x *ShardChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[19]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1737,7 @@ func (x *ShardChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardChanges.ProtoReflect.Descriptor instead.
 func (*ShardChanges) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{19}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShardChanges) GetShard() uint32 {
@@ -1673,7 +1786,7 @@ type RevRange struct {
 
 func (x *RevRange) Reset() {
 	*x = RevRange{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1798,7 @@ func (x *RevRange) String() string {
 func (*RevRange) ProtoMessage() {}
 
 func (x *RevRange) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[20]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1811,7 @@ func (x *RevRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevRange.ProtoReflect.Descriptor instead.
 func (*RevRange) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{20}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RevRange) GetChannel() []byte {
@@ -1737,7 +1850,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1862,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[21]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1875,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{21}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Member) GetChannel() *Channel {
@@ -1826,7 +1939,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1951,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[22]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1964,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{22}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Import) GetChannel() *Channel {
@@ -1899,7 +2012,7 @@ type Imported struct {
 
 func (x *Imported) Reset() {
 	*x = Imported{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2024,7 @@ func (x *Imported) String() string {
 func (*Imported) ProtoMessage() {}
 
 func (x *Imported) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[23]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2037,7 @@ func (x *Imported) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Imported.ProtoReflect.Descriptor instead.
 func (*Imported) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{23}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Imported) GetAuthor() []byte {
@@ -2000,7 +2113,7 @@ type ImportedReaction struct {
 
 func (x *ImportedReaction) Reset() {
 	*x = ImportedReaction{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2125,7 @@ func (x *ImportedReaction) String() string {
 func (*ImportedReaction) ProtoMessage() {}
 
 func (x *ImportedReaction) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[24]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2138,7 @@ func (x *ImportedReaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedReaction.ProtoReflect.Descriptor instead.
 func (*ImportedReaction) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{24}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ImportedReaction) GetEmoji() []byte {
@@ -2051,7 +2164,7 @@ type Heads struct {
 
 func (x *Heads) Reset() {
 	*x = Heads{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2176,7 @@ func (x *Heads) String() string {
 func (*Heads) ProtoMessage() {}
 
 func (x *Heads) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[25]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2189,7 @@ func (x *Heads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heads.ProtoReflect.Descriptor instead.
 func (*Heads) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{25}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Heads) GetChannels() []*Channel {
@@ -2097,7 +2210,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2222,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[26]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2235,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{26}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Changes) GetChannel() *Channel {
@@ -2162,7 +2275,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2287,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[27]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2300,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{27}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Page) GetChannel() *Channel {
@@ -2251,7 +2364,7 @@ type Thread struct {
 
 func (x *Thread) Reset() {
 	*x = Thread{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2376,7 @@ func (x *Thread) String() string {
 func (*Thread) ProtoMessage() {}
 
 func (x *Thread) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[28]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2389,7 @@ func (x *Thread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Thread.ProtoReflect.Descriptor instead.
 func (*Thread) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{28}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Thread) GetChannel() *Channel {
@@ -2317,7 +2430,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2442,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[29]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2455,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{29}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Get) GetChannel() *Channel {
@@ -2372,7 +2485,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2497,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[30]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2510,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{30}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Adopt) GetChannel() *Channel {
@@ -2446,14 +2559,16 @@ type Answer struct {
 	// Response to expire.
 	Expired *Expired `protobuf:"bytes,12,opt,name=expired,proto3" json:"expired,omitempty"`
 	// Response to changed.
-	Shards        []*ShardChanges `protobuf:"bytes,30,rep,name=shards,proto3" json:"shards,omitempty"`
+	Shards []*ShardChanges `protobuf:"bytes,30,rep,name=shards,proto3" json:"shards,omitempty"`
+	// Response to barrier: the shards that it covers.
+	OwnedShards   []uint32 `protobuf:"varint,31,rep,packed,name=owned_shards,json=ownedShards,proto3" json:"owned_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2580,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[31]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2593,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{31}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Answer) GetNumber() uint64 {
@@ -2572,6 +2687,13 @@ func (x *Answer) GetShards() []*ShardChanges {
 	return nil
 }
 
+func (x *Answer) GetOwnedShards() []uint32 {
+	if x != nil {
+		return x.OwnedShards
+	}
+	return nil
+}
+
 type Head struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owned         bool                   `protobuf:"varint,1,opt,name=owned,proto3" json:"owned,omitempty"`
@@ -2586,7 +2708,7 @@ type Head struct {
 
 func (x *Head) Reset() {
 	*x = Head{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2720,7 @@ func (x *Head) String() string {
 func (*Head) ProtoMessage() {}
 
 func (x *Head) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[32]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2733,7 @@ func (x *Head) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Head.ProtoReflect.Descriptor instead.
 func (*Head) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{32}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Head) GetOwned() bool {
@@ -2666,7 +2788,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2800,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[33]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2813,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{33}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Event) GetChange() []byte {
@@ -2721,7 +2843,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2855,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[34]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2868,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{34}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Message) GetChange() []byte {
@@ -2795,7 +2917,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2929,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[35]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2942,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{35}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Part) GetName() []byte {
@@ -2851,7 +2973,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2985,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_cell_v1_channels_proto_msgTypes[36]
+	mi := &file_parley_cell_v1_channels_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2998,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{36}
+	return file_parley_cell_v1_channels_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Problem) GetKind() []byte {
@@ -2943,7 +3065,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04Held\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\fR\x06server\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x16\n" +
-	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\xb8\a\n" +
+	"\x06tokens\x18\x03 \x03(\x04R\x06tokens\"\xed\a\n" +
 	"\x04Call\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\fR\x06server\x12\x17\n" +
@@ -2966,7 +3088,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x04pins\x18\x12 \x01(\v2\x17.parley.cell.v1.ChannelH\x00R\x04pins\x12@\n" +
 	"\fdeleted_seqs\x18\x13 \x01(\v2\x1b.parley.cell.v1.DeletedSeqsH\x00R\vdeletedSeqs\x120\n" +
 	"\x06expire\x18\x14 \x01(\v2\x16.parley.cell.v1.ExpireH\x00R\x06expire\x123\n" +
-	"\achanged\x18\x1e \x01(\v2\x17.parley.cell.v1.ChangedH\x00R\achangedB\x05\n" +
+	"\achanged\x18\x1e \x01(\v2\x17.parley.cell.v1.ChangedH\x00R\achanged\x123\n" +
+	"\abarrier\x18\x1f \x01(\v2\x17.parley.cell.v1.BarrierH\x00R\abarrierB\x05\n" +
 	"\x03ask\"\x06\n" +
 	"\x04Ping\"\x06\n" +
 	"\x04Wake\"6\n" +
@@ -3031,7 +3154,14 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x124\n" +
-	"\x06shards\x18\x04 \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"\xab\x01\n" +
+	"\x06shards\x18\x04 \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"8\n" +
+	"\aBarrier\x12-\n" +
+	"\x06places\x18\x01 \x03(\v2\x15.parley.cell.v1.PlaceR\x06places\"E\n" +
+	"\x05Place\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\fR\tworkspace\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\"\xab\x01\n" +
 	"\fShardChanges\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\atracker\x18\x02 \x01(\x04R\atracker\x12\x16\n" +
@@ -3093,7 +3223,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05Adopt\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x18\n" +
 	"\achanges\x18\x02 \x03(\fR\achanges\x12\x16\n" +
-	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xd6\x03\n" +
+	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"\xf9\x03\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\aproblem\x18\x02 \x01(\v2\x17.parley.cell.v1.ProblemR\aproblem\x12\x1a\n" +
@@ -3108,7 +3238,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	" \x01(\bR\aamended\x12\x12\n" +
 	"\x04seqs\x18\v \x03(\x04R\x04seqs\x121\n" +
 	"\aexpired\x18\f \x01(\v2\x17.parley.cell.v1.ExpiredR\aexpired\x124\n" +
-	"\x06shards\x18\x1e \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\"\x9b\x01\n" +
+	"\x06shards\x18\x1e \x03(\v2\x1c.parley.cell.v1.ShardChangesR\x06shards\x12!\n" +
+	"\fowned_shards\x18\x1f \x03(\rR\vownedShards\"\x9b\x01\n" +
 	"\x04Head\x12\x14\n" +
 	"\x05owned\x18\x01 \x01(\bR\x05owned\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\x12\x10\n" +
@@ -3150,7 +3281,7 @@ func file_parley_cell_v1_channels_proto_rawDescGZIP() []byte {
 	return file_parley_cell_v1_channels_proto_rawDescData
 }
 
-var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_parley_cell_v1_channels_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_parley_cell_v1_channels_proto_goTypes = []any{
 	(*ServeRequest)(nil),     // 0: parley.cell.v1.ServeRequest
 	(*ServeResponse)(nil),    // 1: parley.cell.v1.ServeResponse
@@ -3171,85 +3302,89 @@ var file_parley_cell_v1_channels_proto_goTypes = []any{
 	(*Amend)(nil),            // 16: parley.cell.v1.Amend
 	(*DeletedSeqs)(nil),      // 17: parley.cell.v1.DeletedSeqs
 	(*Changed)(nil),          // 18: parley.cell.v1.Changed
-	(*ShardChanges)(nil),     // 19: parley.cell.v1.ShardChanges
-	(*RevRange)(nil),         // 20: parley.cell.v1.RevRange
-	(*Member)(nil),           // 21: parley.cell.v1.Member
-	(*Import)(nil),           // 22: parley.cell.v1.Import
-	(*Imported)(nil),         // 23: parley.cell.v1.Imported
-	(*ImportedReaction)(nil), // 24: parley.cell.v1.ImportedReaction
-	(*Heads)(nil),            // 25: parley.cell.v1.Heads
-	(*Changes)(nil),          // 26: parley.cell.v1.Changes
-	(*Page)(nil),             // 27: parley.cell.v1.Page
-	(*Thread)(nil),           // 28: parley.cell.v1.Thread
-	(*Get)(nil),              // 29: parley.cell.v1.Get
-	(*Adopt)(nil),            // 30: parley.cell.v1.Adopt
-	(*Answer)(nil),           // 31: parley.cell.v1.Answer
-	(*Head)(nil),             // 32: parley.cell.v1.Head
-	(*Event)(nil),            // 33: parley.cell.v1.Event
-	(*Message)(nil),          // 34: parley.cell.v1.Message
-	(*Part)(nil),             // 35: parley.cell.v1.Part
-	(*Problem)(nil),          // 36: parley.cell.v1.Problem
+	(*Barrier)(nil),          // 19: parley.cell.v1.Barrier
+	(*Place)(nil),            // 20: parley.cell.v1.Place
+	(*ShardChanges)(nil),     // 21: parley.cell.v1.ShardChanges
+	(*RevRange)(nil),         // 22: parley.cell.v1.RevRange
+	(*Member)(nil),           // 23: parley.cell.v1.Member
+	(*Import)(nil),           // 24: parley.cell.v1.Import
+	(*Imported)(nil),         // 25: parley.cell.v1.Imported
+	(*ImportedReaction)(nil), // 26: parley.cell.v1.ImportedReaction
+	(*Heads)(nil),            // 27: parley.cell.v1.Heads
+	(*Changes)(nil),          // 28: parley.cell.v1.Changes
+	(*Page)(nil),             // 29: parley.cell.v1.Page
+	(*Thread)(nil),           // 30: parley.cell.v1.Thread
+	(*Get)(nil),              // 31: parley.cell.v1.Get
+	(*Adopt)(nil),            // 32: parley.cell.v1.Adopt
+	(*Answer)(nil),           // 33: parley.cell.v1.Answer
+	(*Head)(nil),             // 34: parley.cell.v1.Head
+	(*Event)(nil),            // 35: parley.cell.v1.Event
+	(*Message)(nil),          // 36: parley.cell.v1.Message
+	(*Part)(nil),             // 37: parley.cell.v1.Part
+	(*Problem)(nil),          // 38: parley.cell.v1.Problem
 }
 var file_parley_cell_v1_channels_proto_depIdxs = []int32{
 	2,  // 0: parley.cell.v1.ServeRequest.hello:type_name -> parley.cell.v1.Hello
 	6,  // 1: parley.cell.v1.ServeRequest.calls:type_name -> parley.cell.v1.Call
 	3,  // 2: parley.cell.v1.ServeResponse.welcome:type_name -> parley.cell.v1.Welcome
-	36, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
-	31, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
+	38, // 3: parley.cell.v1.ServeResponse.refused:type_name -> parley.cell.v1.Problem
+	33, // 4: parley.cell.v1.ServeResponse.answers:type_name -> parley.cell.v1.Answer
 	4,  // 5: parley.cell.v1.ServeResponse.holdings:type_name -> parley.cell.v1.Holdings
 	5,  // 6: parley.cell.v1.Holdings.servers:type_name -> parley.cell.v1.Held
 	7,  // 7: parley.cell.v1.Call.ping:type_name -> parley.cell.v1.Ping
 	8,  // 8: parley.cell.v1.Call.wake:type_name -> parley.cell.v1.Wake
 	9,  // 9: parley.cell.v1.Call.free:type_name -> parley.cell.v1.Free
 	11, // 10: parley.cell.v1.Call.post:type_name -> parley.cell.v1.Post
-	21, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
-	22, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
-	25, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
-	26, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
-	27, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
-	28, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
-	29, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
-	30, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
-	25, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
+	23, // 11: parley.cell.v1.Call.member:type_name -> parley.cell.v1.Member
+	24, // 12: parley.cell.v1.Call.import:type_name -> parley.cell.v1.Import
+	27, // 13: parley.cell.v1.Call.heads:type_name -> parley.cell.v1.Heads
+	28, // 14: parley.cell.v1.Call.changes:type_name -> parley.cell.v1.Changes
+	29, // 15: parley.cell.v1.Call.page:type_name -> parley.cell.v1.Page
+	30, // 16: parley.cell.v1.Call.thread:type_name -> parley.cell.v1.Thread
+	31, // 17: parley.cell.v1.Call.get:type_name -> parley.cell.v1.Get
+	32, // 18: parley.cell.v1.Call.adopt:type_name -> parley.cell.v1.Adopt
+	27, // 19: parley.cell.v1.Call.shut:type_name -> parley.cell.v1.Heads
 	16, // 20: parley.cell.v1.Call.amend:type_name -> parley.cell.v1.Amend
 	10, // 21: parley.cell.v1.Call.pins:type_name -> parley.cell.v1.Channel
 	17, // 22: parley.cell.v1.Call.deleted_seqs:type_name -> parley.cell.v1.DeletedSeqs
 	13, // 23: parley.cell.v1.Call.expire:type_name -> parley.cell.v1.Expire
 	18, // 24: parley.cell.v1.Call.changed:type_name -> parley.cell.v1.Changed
-	10, // 25: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
-	12, // 26: parley.cell.v1.Post.files:type_name -> parley.cell.v1.File
-	10, // 27: parley.cell.v1.Expire.channel:type_name -> parley.cell.v1.Channel
-	15, // 28: parley.cell.v1.Expired.bound:type_name -> parley.cell.v1.Bound
-	10, // 29: parley.cell.v1.Amend.channel:type_name -> parley.cell.v1.Channel
-	10, // 30: parley.cell.v1.DeletedSeqs.channel:type_name -> parley.cell.v1.Channel
-	19, // 31: parley.cell.v1.Changed.shards:type_name -> parley.cell.v1.ShardChanges
-	20, // 32: parley.cell.v1.ShardChanges.ranges:type_name -> parley.cell.v1.RevRange
-	10, // 33: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
-	10, // 34: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
-	23, // 35: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
-	24, // 36: parley.cell.v1.Imported.reactions:type_name -> parley.cell.v1.ImportedReaction
-	12, // 37: parley.cell.v1.Imported.files:type_name -> parley.cell.v1.File
-	10, // 38: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
-	10, // 39: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
-	10, // 40: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
-	10, // 41: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
-	10, // 42: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
-	10, // 43: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
-	36, // 44: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
-	32, // 45: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
-	33, // 46: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
-	34, // 47: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
-	14, // 48: parley.cell.v1.Answer.expired:type_name -> parley.cell.v1.Expired
-	19, // 49: parley.cell.v1.Answer.shards:type_name -> parley.cell.v1.ShardChanges
-	15, // 50: parley.cell.v1.Head.expired:type_name -> parley.cell.v1.Bound
-	35, // 51: parley.cell.v1.Message.parts:type_name -> parley.cell.v1.Part
-	0,  // 52: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
-	1,  // 53: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
-	53, // [53:54] is the sub-list for method output_type
-	52, // [52:53] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	19, // 25: parley.cell.v1.Call.barrier:type_name -> parley.cell.v1.Barrier
+	10, // 26: parley.cell.v1.Post.channel:type_name -> parley.cell.v1.Channel
+	12, // 27: parley.cell.v1.Post.files:type_name -> parley.cell.v1.File
+	10, // 28: parley.cell.v1.Expire.channel:type_name -> parley.cell.v1.Channel
+	15, // 29: parley.cell.v1.Expired.bound:type_name -> parley.cell.v1.Bound
+	10, // 30: parley.cell.v1.Amend.channel:type_name -> parley.cell.v1.Channel
+	10, // 31: parley.cell.v1.DeletedSeqs.channel:type_name -> parley.cell.v1.Channel
+	21, // 32: parley.cell.v1.Changed.shards:type_name -> parley.cell.v1.ShardChanges
+	20, // 33: parley.cell.v1.Barrier.places:type_name -> parley.cell.v1.Place
+	22, // 34: parley.cell.v1.ShardChanges.ranges:type_name -> parley.cell.v1.RevRange
+	10, // 35: parley.cell.v1.Member.channel:type_name -> parley.cell.v1.Channel
+	10, // 36: parley.cell.v1.Import.channel:type_name -> parley.cell.v1.Channel
+	25, // 37: parley.cell.v1.Import.messages:type_name -> parley.cell.v1.Imported
+	26, // 38: parley.cell.v1.Imported.reactions:type_name -> parley.cell.v1.ImportedReaction
+	12, // 39: parley.cell.v1.Imported.files:type_name -> parley.cell.v1.File
+	10, // 40: parley.cell.v1.Heads.channels:type_name -> parley.cell.v1.Channel
+	10, // 41: parley.cell.v1.Changes.channel:type_name -> parley.cell.v1.Channel
+	10, // 42: parley.cell.v1.Page.channel:type_name -> parley.cell.v1.Channel
+	10, // 43: parley.cell.v1.Thread.channel:type_name -> parley.cell.v1.Channel
+	10, // 44: parley.cell.v1.Get.channel:type_name -> parley.cell.v1.Channel
+	10, // 45: parley.cell.v1.Adopt.channel:type_name -> parley.cell.v1.Channel
+	38, // 46: parley.cell.v1.Answer.problem:type_name -> parley.cell.v1.Problem
+	34, // 47: parley.cell.v1.Answer.heads:type_name -> parley.cell.v1.Head
+	35, // 48: parley.cell.v1.Answer.events:type_name -> parley.cell.v1.Event
+	36, // 49: parley.cell.v1.Answer.messages:type_name -> parley.cell.v1.Message
+	14, // 50: parley.cell.v1.Answer.expired:type_name -> parley.cell.v1.Expired
+	21, // 51: parley.cell.v1.Answer.shards:type_name -> parley.cell.v1.ShardChanges
+	15, // 52: parley.cell.v1.Head.expired:type_name -> parley.cell.v1.Bound
+	37, // 53: parley.cell.v1.Message.parts:type_name -> parley.cell.v1.Part
+	0,  // 54: parley.cell.v1.ChannelService.Serve:input_type -> parley.cell.v1.ServeRequest
+	1,  // 55: parley.cell.v1.ChannelService.Serve:output_type -> parley.cell.v1.ServeResponse
+	55, // [55:56] is the sub-list for method output_type
+	54, // [54:55] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_parley_cell_v1_channels_proto_init() }
@@ -3276,6 +3411,7 @@ func file_parley_cell_v1_channels_proto_init() {
 		(*Call_DeletedSeqs)(nil),
 		(*Call_Expire)(nil),
 		(*Call_Changed)(nil),
+		(*Call_Barrier)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3283,7 +3419,7 @@ func file_parley_cell_v1_channels_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_cell_v1_channels_proto_rawDesc), len(file_parley_cell_v1_channels_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

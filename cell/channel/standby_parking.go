@@ -1,0 +1,199 @@
+package channel
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/cell/change"
+	"parley/internal/failpoint"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+)
+
+const (
+	// parkedOverhead is the memory of a parked channel in addition to its changes, mostly the stack
+	// of its goroutine.
+	parkedOverhead = 8 << 10
+	// A Standby retries on its own. If it still returns an error, the server retries with exponential
+	// backoff from minStandbyBackoff to maxStandbyBackoff.
+	minStandbyBackoff = 10 * time.Millisecond
+	maxStandbyBackoff = time.Second
+)
+
+// parking tracks a server's parked changes: those that are committed or recovered, but not yet
+// visible. Barriers and moves use it to wait for them.
+type parking struct {
+	gauge prometheus.Gauge
+
+	mu      sync.Mutex
+	byPlace map[topology.Place]*parkedSet
+	bytes   int64
+}
+
+// parkedSet holds the parked changes of one workspace.
+type parkedSet struct {
+	items map[*parked]struct{}
+	bytes int64
+}
+
+// parked describes the parked changes of one channel.
+type parked struct {
+	place topology.Place
+	bytes int64
+	done  chan struct{} // closed once the changes are visible or discarded
+
+	// Guarded by parking.mu.
+	recheck  bool // a barrier ran since the standby was last asked
+	released bool // the changes are becoming visible
+}
+
+// add registers changes of a workspace. The caller must call remove.
+func (pk *parking) add(place topology.Place, cs []change.Change) *parked {
+	p := &parked{place: place, bytes: parkedOverhead, done: make(chan struct{})}
+	for i := range cs {
+		p.bytes += 2 * int64(entryBytes+cs[i].ContentBytes()) // the change and its client event
+	}
+	pk.gauge.Inc()
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	set := pk.byPlace[place]
+	if set == nil {
+		if pk.byPlace == nil {
+			pk.byPlace = map[topology.Place]*parkedSet{}
+		}
+		set = &parkedSet{items: map[*parked]struct{}{}}
+		pk.byPlace[place] = set
+	}
+	set.items[p] = struct{}{}
+	set.bytes += p.bytes
+	pk.bytes += p.bytes
+	return p
+}
+
+// remove deregisters changes that have become visible or were discarded.
+func (pk *parking) remove(p *parked) {
+	pk.gauge.Dec()
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	set := pk.byPlace[p.place]
+	if delete(set.items, p); len(set.items) == 0 {
+		delete(pk.byPlace, p.place)
+	}
+	set.bytes -= p.bytes
+	pk.bytes -= p.bytes
+	close(p.done)
+}
+
+// checkRoom returns Unavailable if the workspace's parked changes use limit bytes, or if those of all
+// workspaces use lagMemoryFactor times as much.
+func (pk *parking) checkRoom(place topology.Place, limit int64) error {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	// A workspace with nothing parked is always admitted, so that slow standbys cannot stop the others.
+	if set := pk.byPlace[place]; set == nil || set.bytes < limit && pk.bytes < lagMemoryFactor*limit {
+		return nil
+	}
+	return errStandbyBehind(nil)
+}
+
+func errStandbyBehind(cause error) error {
+	return &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's standby has not confirmed earlier changes; try again", RetryAfter: time.Second, Cause: cause}
+}
+
+// tryRelease marks the changes as becoming visible. It returns false if the standby must be asked
+// again, because its response may predate a barrier: it may have been degraded then and be joining
+// now.
+func (pk *parking) tryRelease(p *parked) bool {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	p.released, p.recheck = !p.recheck, false
+	return p.released
+}
+
+// of returns the parked changes of the given workspaces.
+func (pk *parking) of(places placeSet) (all []*parked) {
+	pk.each(places, func(p *parked) { all = append(all, p) })
+	return all
+}
+
+// requireRecheck makes the next tryRelease fail for the workspaces' parked changes. It returns those
+// that are already released.
+func (pk *parking) requireRecheck(places placeSet) (released []*parked) {
+	pk.each(places, func(p *parked) {
+		if p.recheck = true; p.released {
+			released = append(released, p)
+		}
+	})
+	return released
+}
+
+// each calls visit with mu held.
+func (pk *parking) each(places placeSet, visit func(*parked)) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	for place := range places {
+		if set := pk.byPlace[place]; set != nil {
+			for p := range set.items {
+				visit(p)
+			}
+		}
+	}
+}
+
+// waitForParked waits until the changes are visible or discarded.
+func waitForParked(ctx context.Context, ps []*parked) error {
+	for _, p := range ps {
+		select {
+		case <-p.done:
+		case <-ctx.Done():
+			return errStandbyBehind(ctx.Err())
+		}
+	}
+	return nil
+}
+
+// awaitStandby blocks until the standby has confirmed cs, or the workspace no longer waits. It has no
+// timeout. It returns Moved if the cell has lost the workspace, and NotOwner if the shard is closed.
+func (sh *shard) awaitStandby(p *parked, ref topology.ChannelRef, cs []change.Change) error {
+	began, backoff := time.Now(), minStandbyBackoff
+	for {
+		switch err := sh.sendToStandby(ref, cs); {
+		case sh.ctx.Err() != nil:
+			return notOwner(sh.id)
+		case problem.Is(err, problem.Moved):
+			return err
+		case err != nil:
+			if backoff == minStandbyBackoff {
+				sh.s.log.Warn("failed to confirm changes with the standby; retrying", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
+			}
+			_ = sleep.For(sh.ctx, backoff) // the next iteration checks the context
+			backoff = min(2*backoff, maxStandbyBackoff)
+		case sh.s.parking.tryRelease(p):
+			sh.s.metrics.standby.Observe(time.Since(began).Seconds())
+			return nil
+		}
+	}
+}
+
+// sendToStandby asks the standby to confirm cs, in parts no larger than a commit.
+func (sh *shard) sendToStandby(ref topology.ChannelRef, cs []change.Change) error {
+	s := sh.s
+	if err := failpoint.At(sh.ctx, failpoint.ChannelParked, string(s.cfg.ID)); err != nil {
+		return err
+	}
+	for len(cs) > 0 {
+		n, bytes := 0, 0
+		for ; n < min(len(cs), s.cfg.BatchMax) && bytes < batchBytes; n++ {
+			bytes += cs[n].ContentBytes()
+		}
+		if err := s.deps.Standby.Confirm(sh.ctx, ref, cs[:n:n]); err != nil {
+			return err
+		}
+		cs = cs[n:]
+	}
+	return failpoint.At(sh.ctx, failpoint.ChannelRelease, string(s.cfg.ID))
+}
