@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"encoding/json"
 	"fmt"
@@ -37,6 +38,7 @@ func appliers() map[Type]applier {
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
 	maps.Copy(all, standbyAppliers())
+	maps.Copy(all, workspaceRestoreAppliers())
 	return all
 }
 
@@ -214,7 +216,7 @@ func createWorkspace(s *State, index uint64, at int64, w Workspace) (string, err
 	if !ids.Valid(ids.Workspace, w.ID) {
 		return "", problem.Field("workspace.id", "%q is not a valid ID", w.ID)
 	}
-	if err := validName("workspace.slug", w.Slug); err != nil {
+	if err := cmp.Or(validName("workspace.slug", w.Slug), s.checkNotRestoring(w.Slug)); err != nil {
 		return "", err
 	}
 	if _, ok := s.slugs[w.Slug]; ok {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +25,7 @@ func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (s
 	if !ok {
 		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
-	if err := checkVersion(b.Expected, w.Version); err != nil {
+	if err := cmp.Or(checkVersion(b.Expected, w.Version), s.checkNotRestoring(w.ID)); err != nil {
 		return "", err
 	}
 	if w.Protected && w.State != WorkspaceDeleting {
@@ -95,7 +96,7 @@ func (s *State) cellInUse(cell string) error {
 			return problem.New(problem.Conflict, "cell %s has a copy of workspace %s from a move in phase %s; %s %d", cell, m.Slug, m.Phase, remedy, m.Number)
 		}
 	}
-	if err := s.copiesInUse(cell); err != nil || s.placed[cell] == 0 {
+	if err := cmp.Or(s.restoresInUse(cell), s.copiesInUse(cell)); err != nil || s.placed[cell] == 0 {
 		return err
 	}
 	live, deleting := s.slugsOf(func(w Workspace) bool { return w.Cell == cell })

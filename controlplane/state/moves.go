@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -23,7 +24,7 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	if !ok {
 		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
-	if err := checkVersion(b.Expected, w.Version); err != nil {
+	if err := cmp.Or(checkVersion(b.Expected, w.Version), s.checkNotRestoring(w.ID)); err != nil {
 		return "", err
 	}
 	if w.State != WorkspaceActive {

@@ -35,7 +35,7 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
-	case s != nil && s.hasReplication():
+	case s != nil && (s.hasReplication() || s.hasRestores()):
 	case s != nil && (s.Reconciling() || len(s.Retired) > 0):
 		v = snapshotWithoutStandbys
 	case s.hasSettings():
@@ -148,6 +148,7 @@ func (s *State) initMaps() {
 	initMap(&s.Keys)
 	initMap(&s.Moves)
 	initMap(&s.Replication)
+	initMap(&s.Restores)
 }
 
 func initMap[K comparable, V any](m *map[K]V) {

@@ -211,7 +211,7 @@ func (s *State) checkStandbyConstraints(w Workspace, cell string) error {
 // CanAttach reports whether a workspace's standby may be attached or replaced now.
 func (s *State) CanAttach(w Workspace) bool {
 	m, moved := s.MoveOf(w.ID)
-	return w.State == WorkspaceActive && (!moved || m.Over())
+	return w.State == WorkspaceActive && (!moved || m.Over()) && s.checkNotRestoring(w.ID) == nil
 }
 
 // ChangedAt returns the workspaces whose record or assignment the entry at a Raft index changed,

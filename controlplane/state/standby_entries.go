@@ -103,7 +103,7 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 	if !ok {
 		return problem.New(problem.NotFound, "workspace %q not found", c.ID)
 	}
-	if err := checkVersion(c.Expected, w.Version); err != nil {
+	if err := cmp.Or(checkVersion(c.Expected, w.Version), s.checkNotRestoring(w.ID)); err != nil {
 		return err
 	}
 	if err := s.checkStandbyChange(w, c); err != nil {

@@ -166,6 +166,8 @@ type State struct {
 
 	Replication map[string]Replication `json:"replication,omitempty"` // by workspace ID
 
+	Restores map[uint64]WorkspaceRestore `json:"restores,omitempty"` // restores from backups, by number
+
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
@@ -182,7 +184,7 @@ func New() *State {
 	s := &State{
 		Regions: map[string]Region{}, Cells: map[string]Cell{}, Workspaces: map[string]Workspace{}, Deleted: map[string]Deleted{},
 		Tokens: map[string]OperatorToken{}, Keys: map[string]SigningKey{}, Moves: map[uint64]migration.Move{},
-		Replication: map[string]Replication{},
+		Replication: map[string]Replication{}, Restores: map[uint64]WorkspaceRestore{},
 	}
 	s.buildIndexes()
 	return s
@@ -208,6 +210,7 @@ func (s *State) buildIndexes() {
 			s.reserveSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
 		}
 	}
+	s.indexRestores()
 	s.pendingDeletes = map[string]string{}
 	for _, d := range s.Deleted {
 		if !d.Told {
@@ -267,7 +270,7 @@ func (s *State) Clone() *State {
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
-		Replication: maps.Clone(s.Replication), activeMoves: maps.Clone(s.activeMoves),
+		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 	}
 }
 

@@ -1,0 +1,50 @@
+package cellapi
+
+import (
+	"strconv"
+
+	"parley/internal/topology"
+)
+
+// PathRestore returns the path of a workspace's restore commands. A PUT takes a RestoreOrder and
+// returns a RestoreState.
+func PathRestore(id topology.WorkspaceID) string { return PathWorkspace(id) + "/restore" }
+
+// PathRestoreData returns the path to which the batches of a restore are POSTed. Package restore
+// defines the request and the response, which the control plane forwards without reading them.
+func PathRestoreData(id topology.WorkspaceID, number topology.Move) string {
+	return PathRestore(id) + "/" + strconv.FormatUint(uint64(number), 10)
+}
+
+// RestoreBatchBytesMax limits the size of one batch.
+const RestoreBatchBytesMax = 48 << 20
+
+// The values of RestoreOrder.Step.
+const (
+	RestoreProbe  = "probe"  // changes nothing
+	RestoreBegin  = "begin"  // creates the empty generation
+	RestoreAbort  = "abort"  // deletes it and puts back the generation that it replaced
+	RestoreFinish = "finish" // deletes the replaced generation once the restored one is promoted
+)
+
+// RestoreOrder is the command for one step of a restore from a backup. It is idempotent.
+type RestoreOrder struct {
+	Step   string        `json:"step"`
+	Number topology.Move `json:"number,omitempty"` // Raft index of the restore, and its generation
+	// Epoch and Owner are the workspace's epoch and cell before the restore. Owner is empty if the
+	// workspace does not exist, or is in the receiving cell.
+	Epoch topology.Epoch  `json:"epoch,omitempty"`
+	Owner topology.CellID `json:"owner,omitempty"`
+	// Keep is the generation that the receiving cell serves, which an abort must put back, or 0.
+	Keep topology.Generation `json:"keep,omitempty"`
+	Slug string              `json:"slug,omitempty"`
+	Name string              `json:"name,omitempty"`
+}
+
+// RestoreState is a cell's response to a RestoreOrder.
+type RestoreState struct {
+	Done   bool           `json:"done"`            // false if the order must be sent again later
+	Epoch  topology.Epoch `json:"epoch,omitempty"` // of the cell's row for the workspace; 0 if there is none
+	Format int            `json:"format"`          // the cell's CopyFormat
+	Files  bool           `json:"files"`           // the cell has file storage
+}
