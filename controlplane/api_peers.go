@@ -44,6 +44,7 @@ type nodeStatus struct {
 	Leads      bool          `json:"leads,omitempty"`
 	Empty      bool          `json:"empty,omitempty"` // has no Raft state
 	DirID      string        `json:"dir_id,omitempty"`
+	Site       string        `json:"site,omitempty"`
 	Founders   []founder     `json:"founders,omitempty"`
 	Cluster    state.Cluster `json:"cluster,omitzero"`      // from the local record
 	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
@@ -68,7 +69,7 @@ func (n *Node) status() nodeStatus {
 	r, p := n.local.get()
 	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.cfg.ID, n.cfg.Peers, p == phaseEmpty, r.DirID, r.Founders
 	c.Cluster, c.HasCluster = r.Cluster, n.cluster().LogID != ""
-	c.LastEntry = n.lastEntry()
+	c.LastEntry, c.Site = n.lastEntry(), n.cfg.Site
 	if m, ok := n.members().find(string(leader)); ok {
 		c.LeaderURL = m.APIURL
 	}

@@ -91,7 +91,7 @@ func (j *joiner) step(ctx context.Context) error {
 
 // identityOf returns c without the members' details.
 func identityOf(c state.Cluster) state.Cluster {
-	c.APIURLs, c.DirIDs = nil, nil
+	c.APIURLs, c.DirIDs, c.Sites = nil, nil, nil
 	return c
 }
 
@@ -99,13 +99,14 @@ func sameIdentity(a, b state.Cluster) bool {
 	return a.ID == b.ID && a.LogID == b.LogID && a.Replaces == b.Replaces
 }
 
-// isRecorded reports whether the node knows a leader and the cluster has its current addresses
-// and directory ID.
+// isRecorded reports whether the node knows a leader and the cluster has its current addresses,
+// directory ID and site.
 func (n *Node) isRecorded(dirID string) bool {
 	_, leader := n.raft.LeaderWithID()
 	m, ok := n.members().find(n.cfg.ID)
 	self, c := n.cfg.self(), n.cluster()
-	return leader != "" && ok && m.RaftAddr == self.RaftAddr && c.APIURLs[self.ID] == self.APIURL && c.DirIDs[self.ID] == dirID
+	return leader != "" && ok && m.RaftAddr == self.RaftAddr && c.APIURLs[self.ID] == self.APIURL && c.DirIDs[self.ID] == dirID &&
+		c.Sites[self.ID] == n.cfg.Site
 }
 
 // consultPeers asks every known node for its status and acts on the responses.

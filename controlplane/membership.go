@@ -101,7 +101,7 @@ func (n *Node) identifyCluster(ctx context.Context) error {
 			known = s.Cluster
 		}
 		if s.ID == members[i].ID {
-			c = withDirID(c, s)
+			c = withNode(c, s)
 		}
 	}
 	c.ID, c.LogID, c.Replaces = cmp.Or(c.ID, known.ID, derived), cmp.Or(known.LogID, derived), known.Replaces
@@ -112,12 +112,13 @@ func (n *Node) identifyCluster(ctx context.Context) error {
 	return nil
 }
 
-// withDirID returns c with the directory ID of the node with status s.
-func withDirID(c state.Cluster, s nodeStatus) state.Cluster {
-	dirs := map[string]string{}
+// withNode returns c with the directory ID and the site of the node with status s.
+func withNode(c state.Cluster, s nodeStatus) state.Cluster {
+	dirs, sites := map[string]string{}, map[string]string{}
 	maps.Copy(dirs, c.DirIDs)
-	dirs[s.ID] = s.DirID
-	c.DirIDs = dirs
+	maps.Copy(sites, c.Sites)
+	dirs[s.ID], sites[s.ID] = s.DirID, s.Site
+	c.DirIDs, c.Sites = dirs, sites
 	return c
 }
 
@@ -134,15 +135,18 @@ func (n *Node) mayLackEntries(s nodeStatus) bool {
 	return s.Health == healthJoining || n.hasOtherDirectory(s)
 }
 
-// recordMembers writes c with the API URLs and directory IDs of the members and of the given nodes.
-// The entry is audited if who has an actor.
+// recordMembers writes c with the API URLs, directory IDs and sites of the members and of the given
+// nodes. The entry is audited if who has an actor.
 func (n *Node) recordMembers(who callerInfo, action, object string, c state.Cluster, more ...Peer) (audit string, index uint64, err error) {
-	dirs := c.DirIDs
-	c.APIURLs, c.DirIDs = map[string]string{}, map[string]string{}
+	dirs, sites := c.DirIDs, c.Sites
+	c.APIURLs, c.DirIDs, c.Sites = map[string]string{}, map[string]string{}, map[string]string{}
 	for _, p := range append(n.members().peers(), more...) {
 		c.APIURLs[p.ID] = p.APIURL
 		if dir := dirs[p.ID]; dir != "" {
 			c.DirIDs[p.ID] = dir
+		}
+		if site := sites[p.ID]; site != "" {
+			c.Sites[p.ID] = site
 		}
 	}
 	return n.propose(state.Note, who, state.NoteBody{Action: action, Object: object, Cluster: &c})
@@ -252,7 +256,7 @@ func (n *Node) addMember(who callerInfo, members memberList, p Peer, s nodeStatu
 			return "", 0, raftError(err)
 		}
 	}
-	if audit, index, err = n.recordMembers(who, "raft.add_peer", p.ID+" "+p.RaftAddr, withDirID(n.cluster(), s), p); err != nil {
+	if audit, index, err = n.recordMembers(who, "raft.add_peer", p.ID+" "+p.RaftAddr, withNode(n.cluster(), s), p); err != nil {
 		return "", 0, err
 	}
 	f := n.raft.AddNonvoter(id, raft.ServerAddress(p.RaftAddr), 0, proposeTimeout) // for a voter, changes only the address
@@ -315,8 +319,9 @@ func (n *Node) admitNode(ctx context.Context, who callerInfo, req joinRequest) (
 	case err != nil:
 	case outcome != outcomeUnchanged:
 		_, _, err = n.addMember(who, members, p, s)
-	case !s.HasCluster && s.Applied >= n.raft.CommitIndex(), n.cluster().APIURLs[p.ID] == "", n.cluster().DirIDs[p.ID] != s.DirID:
-		_, _, err = n.recordMembers(callerInfo{}, "raft.identify", p.ID, withDirID(n.cluster(), s)) // the record is incomplete, or an older build dropped it
+	case !s.HasCluster && s.Applied >= n.raft.CommitIndex(), n.cluster().APIURLs[p.ID] == "", n.cluster().DirIDs[p.ID] != s.DirID,
+		n.cluster().Sites[p.ID] != s.Site:
+		_, _, err = n.recordMembers(callerInfo{}, "raft.identify", p.ID, withNode(n.cluster(), s)) // the record is incomplete, or an older build dropped it
 	}
 	return err == nil, err
 }

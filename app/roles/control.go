@@ -20,6 +20,7 @@ import (
 type Control struct {
 	Process            `yaml:",inline"`
 	ID                 string        `yaml:"id" doc:"name of the node (required)"`
+	Site               string        `yaml:"site" doc:"ID of the region that the node runs in, or any other name for a site outside all regions; used to check that the quorum survives the loss of a region"`
 	RaftAddr           string        `yaml:"raft_addr" doc:"listen address (host:port) for Raft; other nodes connect to the address of this node's entry in peers (required)"`
 	APIAddr            string        `yaml:"api_addr" doc:"listen address (host:port) of the API (required)"`
 	Peers              []Peer        `yaml:"peers" doc:"all control nodes including this one, at most 9; a node without data joins their cluster, or forms a new one if none of them has data, which needs 1, 3, 5 or 7 nodes (required)"`
@@ -83,7 +84,7 @@ func (c Control) dirOwner() string { return "control-plane node " + c.ID }
 
 func (c Control) nodeConfig() controlplane.Config {
 	cfg := controlplane.Config{
-		ID: c.ID, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
+		ID: c.ID, Site: c.Site, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
 		PlainHTTP: c.PlainHTTP, ManualJoin: c.ManualJoin, Snapshots: controlplane.SnapshotSchedule(c.Snapshots),
 	}
 	for _, p := range c.Peers {

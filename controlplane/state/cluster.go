@@ -25,6 +25,8 @@ type Cluster struct {
 	// DirIDs holds the ID of each member's data directory, by node ID. A member from an older build
 	// has none until it contacts the leader.
 	DirIDs map[string]string `json:"dir_ids,omitempty"`
+	// Sites holds the site of each member that has one in its config, by node ID.
+	Sites map[string]string `json:"sites,omitempty"`
 }
 
 // ClusterID returns the ID of the cluster, or "" if no leader has assigned it yet.
