@@ -84,7 +84,7 @@ func (a *api) PlanRebalance(ctx context.Context, r *connect.Request[controlv1.Pl
 
 func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
 	trends := &a.n.lead.trends
-	fleet := a.placementState(func(l regions.Load) placement.Load { return trends.cell(l.Cell) })
+	fleet := a.n.lead.placementState(func(l regions.Load) placement.Load { return trends.cell(l.Cell) })
 	var tenants []placement.Tenant
 	slugs := map[string]string{}
 	a.n.fsm.read(func(s *state.State) {
@@ -96,8 +96,8 @@ func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
 					continue
 				}
 				m, moved := s.MoveOf(w.ID)
-				t := placement.Tenant{Request: placementRequest(w), Cell: c.ID}
-				t.Expected, t.Stays = busy[id], moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown)
+				t := placement.Tenant{Request: placementRequest(w, s.Replication[w.ID]), Cell: c.ID}
+				t.Expected, t.Stays = busy[id], moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
 				tenants = append(tenants, t)
 				slugs[w.ID] = w.Slug
 			}

@@ -142,21 +142,22 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 
 // decide runs placement for w, using the state and the latest load reports.
 func (a *api) decide(w state.Workspace) placement.Decision {
-	in := a.placementState(loadOf)
+	in := a.n.lead.placementState(loadOf)
 	for i := range in.Cells {
 		if c := &in.Cells[i]; w.Cell == string(c.ID) { // do not count the workspace against itself
 			c.Workspaces--
 			c.Groups = without(c.Groups, w.AntiAffinity)
 		}
 	}
-	return placement.Decide(in, placementRequest(w))
+	return placement.Decide(in, placementRequest(w, a.replication(w.ID)))
 }
 
 // placementState returns all cells as input for placement.
-func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {
-	loads, lost := a.n.lead.loads(), a.n.lead.storeFaults()
-	_, gateways, _, _ := a.n.lead.liveEndpoints()
-	a.n.fsm.read(func(s *state.State) {
+func (l *leader) placementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {
+	loads, lost := l.loads(), l.storeFaults()
+	_, gateways, _, _ := l.liveEndpoints()
+	in.Voters = l.n.voterSites()
+	l.n.fsm.read(func(s *state.State) {
 		if free := s.Rules().Headroom; free != nil {
 			if in.Headroom = *free; *free == 0 {
 				in.Headroom = -1 // no headroom; 0 would select the default
@@ -167,20 +168,17 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 			started[s.Cells[string(id)].Region] = true
 		}
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
-			n, groups := s.PlacedIn(c.ID)
 			if lost[c.ID] != "" {
 				c.State = conditionLost // placement accepts only active cells
 			}
-			l, reported := loads[topology.CellID(c.ID)]
-			partial[topology.RegionID(c.Region)] = partial[topology.RegionID(c.Region)] || reported && !l.Whole
-			in.Cells = append(in.Cells, placement.Cell{
-				ID: topology.CellID(c.ID), Region: topology.RegionID(c.Region), State: placement.CellState(c.State), Silent: !reported,
-				Capacity:   placement.Capacity{Workspaces: int(c.Capacity.Workspaces), Connections: int(c.Capacity.Connections), PostsPerS: c.Capacity.PostsPerS},
-				Load:       cellLoad(l),
-				Unseen:     started[c.Region] && len(gateways[topology.CellID(c.ID)]) == 0,
-				Workspaces: n, Groups: groups,
-			})
+			p := placementCell(c)
+			load, reported := loads[p.ID]
+			partial[p.Region] = partial[p.Region] || reported && !load.Whole
+			p.Load, p.Silent, p.Unseen = cellLoad(load), !reported, started[c.Region] && len(gateways[p.ID]) == 0
+			p.Workspaces, p.Groups = s.PlacedIn(c.ID)
+			in.Cells = append(in.Cells, p)
 		}
+		l.countStandbys(s, in.Cells)
 		for i := range in.Cells { // compare these metrics only if every cell in the region reports them
 			if c := &in.Cells[i]; partial[c.Region] {
 				c.Load.DeliveriesPerS, c.Load.BytesStored = 0, 0
@@ -190,15 +188,36 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 	return in
 }
 
+// placementCell returns the fields of c that an operator sets.
+func placementCell(c state.Cell) placement.Cell {
+	return placement.Cell{
+		ID: topology.CellID(c.ID), Region: topology.RegionID(c.Region), State: placement.CellState(c.State),
+		Capacity: placement.Capacity{Workspaces: int(c.Capacity.Workspaces), Connections: int(c.Capacity.Connections), PostsPerS: c.Capacity.PostsPerS},
+	}
+}
+
 // placementRequest returns the placement constraints of w.
-func placementRequest(w state.Workspace) placement.Request {
+func placementRequest(w state.Workspace, copies state.Replication) placement.Request {
 	req := placement.Request{
 		Workspace: topology.WorkspaceID(w.ID), HomeRegion: topology.RegionID(w.HomeRegion), Pin: topology.CellID(w.Pin), AntiAffinity: w.AntiAffinity,
+		Primary: topology.CellID(w.Cell), Standby: topology.CellID(copies.Standby.Cell),
+	}
+	for _, f := range copies.Former {
+		if f.Retained {
+			req.Retained = append(req.Retained, topology.CellID(f.Cell))
+		} else {
+			req.Deleting = append(req.Deleting, topology.CellID(f.Cell))
+		}
 	}
 	for _, r := range w.Residency {
 		req.Residency = append(req.Residency, topology.RegionID(r))
 	}
 	return req
+}
+
+func (a *api) replication(workspace string) (r state.Replication) {
+	a.n.fsm.read(func(s *state.State) { r = s.Replication[workspace] })
+	return r
 }
 
 func without(groups []string, group string) []string {

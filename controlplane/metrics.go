@@ -17,6 +17,7 @@ type metrics struct {
 	proposals *prometheus.HistogramVec // seconds, by outcome
 	moves     *prometheus.CounterVec   // moves completed by this node, by outcome
 	pauses    prometheus.Histogram     // seconds
+	failovers *prometheus.CounterVec   // workspaces, by kind
 }
 
 func newMetrics() *metrics {
@@ -32,6 +33,7 @@ func newMetrics() *metrics {
 			Name: "parley_control_move_pause_seconds", Help: "Duration of the write pause of successful workspace moves.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 12),
 		}),
+		failovers: newFailoverCounter(),
 	}
 	for _, outcome := range []migration.Phase{migration.Moved, migration.Stayed} {
 		m.moves.WithLabelValues(string(outcome)) // start at zero so that the first move shows as an increase
@@ -58,7 +60,7 @@ func (n *Node) register(r *prometheus.Registry) error {
 	}
 	var errs []error
 	for _, c := range []prometheus.Collector{
-		n.metrics.proposals, n.metrics.moves, n.metrics.pauses,
+		n.metrics.proposals, n.metrics.moves, n.metrics.pauses, n.metrics.failovers,
 		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
 		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
 		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),

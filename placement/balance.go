@@ -15,6 +15,15 @@ type Tenant struct {
 	Stays bool // not eligible to move, because it is moving or has just moved
 }
 
+// movedTo returns the load that a move to a cell takes along. After a swap with the standby, both
+// cells still have the workspace's writes and data.
+func (t *Tenant) movedTo(cell topology.CellID) Load {
+	if cell == t.Standby {
+		return t.Expected.Less(t.Expected.replicated())
+	}
+	return t.Expected
+}
+
 // Step is one move of a plan.
 type Step struct {
 	Workspace topology.WorkspaceID
@@ -97,12 +106,11 @@ func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
 		}
 		t := from.tenants[i]
 		steps = append(steps, Step{
-			Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.Expected,
+			Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.movedTo(to.ID),
 			Why: fmt.Sprintf("%s has %s times the regional mean in %s, while %s is at %s", from.ID, formatNumber(r.relativeLoad(from)), in, to.ID, formatNumber(r.relativeLoad(to))),
 		})
 		from.tenants = slices.Delete(from.tenants, i, i+1)
-		from.remove(t)
-		to.add(t)
+		r.move(t, from, to)
 	}
 	return steps
 }
@@ -130,28 +138,33 @@ func (r *regionModel) choose(from *cellModel, in metric) (i int, to *cellModel) 
 		if in.of(t.Expected) <= 0 {
 			break
 		}
-		if to = r.bestTarget(from, t); to != nil {
+		if to = r.bestTarget(from, t, in); to != nil {
 			return i, to
 		}
 	}
 	return 0, nil
 }
 
-// bestTarget returns the eligible cell that would have the lowest relative load with t, or nil.
-func (r *regionModel) bestTarget(from *cellModel, t *Tenant) *cellModel {
+// bestTarget returns the eligible cell that would have the lowest relative load with t, or nil. The
+// move must relieve the source of some load in the given metric.
+func (r *regionModel) bestTarget(from *cellModel, t *Tenant, in metric) *cellModel {
 	type candidate struct {
 		*cellModel
 		heat float64
 	}
 	var candidates []candidate
 	for _, at := range r.cells {
-		if h := r.relativeLoadWith(at, at.Load.Plus(t.Expected)); at != from && (h <= targetLoad || h < maxTargetRatio*r.relativeLoad(from)) {
+		moved := t.movedTo(at.ID)
+		if at == from || in.of(moved) <= 0 {
+			continue
+		}
+		if h := r.relativeLoadWith(at, at.Load.Plus(moved)); h <= targetLoad || h < maxTargetRatio*r.relativeLoad(from) {
 			candidates = append(candidates, candidate{at, h})
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.heat, b.heat) })
 	for _, p := range candidates {
-		if evaluate(r.rules, r.state, t.Request, p.Cell).OK {
+		if evaluate(r.rules, *r.state, t.Request, *p.Cell).OK {
 			return p.cellModel
 		}
 	}

@@ -10,13 +10,14 @@ type dimension struct {
 	name                 string
 	used, expected, size float64
 	minLimit             float64 // always admitted, so that headroom cannot make a small cell unusable
+	reserved             float64 // for failovers
 }
 
 func dimensions(r Request, c Cell) []dimension {
 	return []dimension{
-		{"workspaces", float64(c.Workspaces), 1, float64(c.Capacity.Workspaces), 1},
-		{"connections", float64(c.Load.Connections), float64(r.Expected.Connections), float64(c.Capacity.Connections), 0},
-		{"posts/s", c.Load.PostsPerS, r.Expected.PostsPerS, c.Capacity.PostsPerS, 0},
+		{"workspaces", float64(c.Workspaces), 1, float64(c.Capacity.Workspaces), 1, 0},
+		{"connections", float64(c.Load.Connections), float64(r.Expected.Connections), float64(c.Capacity.Connections), 0, float64(c.Reserved())},
+		{"posts/s", c.Load.PostsPerS, r.Expected.PostsPerS, c.Capacity.PostsPerS, 0, 0},
 	}
 }
 
@@ -25,7 +26,7 @@ func (d dimension) utilization() float64 {
 	if d.size <= 0 {
 		return 0
 	}
-	return (d.used + d.expected) / d.size
+	return (d.used + d.reserved + d.expected) / d.size
 }
 
 // headroom returns the fraction of capacity to leave free.
@@ -51,11 +52,15 @@ func capacity(s State, r Request, c Cell) []string {
 		if limit < d.minLimit {
 			limit, why = d.minLimit, why+", but never below "+formatNumber(d.minLimit)
 		}
-		if d.size <= 0 || d.used+d.expected <= limit {
+		if d.size <= 0 || d.used+d.reserved+d.expected <= limit {
 			continue
 		}
-		reasons = append(reasons, fmt.Sprintf("%s: %s in use plus %s expected exceeds %s (%s)",
-			d.name, formatNumber(d.used), formatNumber(d.expected), formatNumber(limit), why))
+		used := formatNumber(d.used) + " in use"
+		if d.reserved > 0 {
+			used += " and " + formatNumber(d.reserved) + " reserved for failovers"
+		}
+		reasons = append(reasons, fmt.Sprintf("%s: %s plus %s expected exceeds %s (%s)",
+			d.name, used, formatNumber(d.expected), formatNumber(limit), why))
 	}
 	return reasons
 }

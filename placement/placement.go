@@ -2,8 +2,9 @@
 // request always produce the same decision and reasons.
 //
 // Hard rules, one per file, filter the cells: region, residency, pin, cordon, capacity with
-// headroom, and anti-affinity. The remaining cells are scored by load and workspace count. A cell's
-// verdict depends only on that cell and the request, so it can be shown on its own.
+// headroom, anti-affinity, retained copies and partner cells. The remaining cells are scored by load
+// and workspace count. Unless the workspace has a standby, a cell's verdict depends only on that
+// cell and the request. DecideStandby chooses the cell for a standby with the same rules.
 package placement
 
 import (
@@ -34,6 +35,7 @@ type State struct {
 	// Headroom is the fraction of each capacity to leave free, from 0 to 1. Zero selects
 	// DefaultHeadroom, and a negative value means none.
 	Headroom float64
+	Voters   Voters
 }
 
 // Capacity is the load that a cell is provisioned for. Zero means no limit.
@@ -80,8 +82,10 @@ type Cell struct {
 	Unseen     bool
 	Capacity   Capacity
 	Load       Load
-	Workspaces int      // number placed in the cell, according to the control plane
+	Workspaces int      // number placed in the cell, including standbys, according to the control plane
 	Groups     []string // anti-affinity groups of the workspaces there
+	// Standbys is sorted by primary cell. Load includes their writes and data; see CountStandbys.
+	Standbys []StandbyGroup
 }
 
 // Request describes a workspace to place.
@@ -92,6 +96,12 @@ type Request struct {
 	Pin          topology.CellID     // only this cell; "" = any
 	AntiAffinity string              // workspaces of the same group never share a cell; "" = none
 	Expected     Load                // load that the workspace will add
+
+	// These describe a workspace that has been placed before.
+	Primary  topology.CellID
+	Standby  topology.CellID   // "" = none
+	Retained []topology.CellID // cells that keep a copy from before a forced failover or a restore
+	Deleting []topology.CellID // cells that have yet to delete a former copy
 }
 
 // Verdict is the result of evaluating one cell for a request.
@@ -133,17 +143,23 @@ type rule func(s State, r Request, c Cell) []string
 
 // rules returns the hard rules in the order in which their reasons are shown.
 func rules() []rule {
-	return []rule{region, residency, pin, cordon, unseen, capacity, antiAffinity}
+	return []rule{region, residency, pin, cordon, unseen, capacity, antiAffinity, retained, partners}
 }
 
 // Decide picks the eligible cell with the highest score. Ties are broken by a hash of workspace and
 // cell, which spreads workspaces evenly, and then by ID.
 func Decide(s State, r Request) Decision {
-	d := Decision{Verdicts: make([]Verdict, 0, len(s.Cells))}
+	verdicts := make([]Verdict, 0, len(s.Cells))
 	chain := rules()
 	for _, c := range s.Cells {
-		d.Verdicts = append(d.Verdicts, evaluate(chain, s, r, c))
+		verdicts = append(verdicts, evaluate(chain, s, r, c))
 	}
+	return decide(r, verdicts)
+}
+
+// decide sorts the verdicts and picks the best.
+func decide(r Request, verdicts []Verdict) Decision {
+	d := Decision{Verdicts: verdicts}
 	slices.SortFunc(d.Verdicts, func(a, b Verdict) int { return cmp.Compare(a.Cell, b.Cell) })
 	best := -1
 	for i, v := range d.Verdicts {
@@ -158,6 +174,9 @@ func Decide(s State, r Request) Decision {
 }
 
 func evaluate(chain []rule, s State, r Request, c Cell) Verdict {
+	if c.ID == r.Standby { // a move to the standby's cell swaps the roles
+		c.removeStandby(s.cell(r.Primary), r)
+	}
 	v := Verdict{Cell: c.ID}
 	for _, allowed := range chain {
 		v.Reasons = append(v.Reasons, allowed(s, r, c)...)

@@ -9,7 +9,7 @@ import (
 
 // regionModel is the working state of a region's cells during planning.
 type regionModel struct {
-	state State
+	state *State // shared by all regions, and updated by each planned move
 	rules []rule
 	cells []*cellModel
 	// rebalancing is set if workspaces are moving or have just moved. Planning then continues down
@@ -22,7 +22,7 @@ type regionModel struct {
 
 // cellModel is a cell and its workspaces during planning.
 type cellModel struct {
-	Cell
+	*Cell
 	tenants []*Tenant // workspaces eligible to move
 }
 
@@ -58,14 +58,15 @@ func (m metric) minMean() float64 { return [numMetrics]float64{100, 5, 5, 500, 1
 func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 	byRegion := map[topology.RegionID]*regionModel{}
 	byID := map[topology.CellID]*cellModel{}
-	cells := slices.SortedFunc(slices.Values(s.Cells), func(a, b Cell) int { return cmp.Compare(a.ID, b.ID) })
-	for _, c := range cells {
+	s.Cells = slices.SortedFunc(slices.Values(s.Cells), func(a, b Cell) int { return cmp.Compare(a.ID, b.ID) })
+	for i := range s.Cells {
+		c := &s.Cells[i]
 		if c.Silent || c.Unseen {
 			continue
 		}
 		r := byRegion[c.Region]
 		if r == nil {
-			r = &regionModel{state: s, rules: rules()}
+			r = &regionModel{state: &s, rules: rules()}
 			byRegion[c.Region], out = r, append(out, r)
 		}
 		c.Groups = slices.Clone(c.Groups)
@@ -132,6 +133,20 @@ func (r *regionModel) ratioToMean(at *cellModel, l Load, m metric) float64 {
 		return 0
 	}
 	return m.of(l) / at.size(r, m) / r.mean[m]
+}
+
+// move applies a planned move to the cells, including that of the workspace's standby.
+func (r *regionModel) move(t *Tenant, from, to *cellModel) {
+	from.remove(t)
+	if i := slices.IndexFunc(r.state.Cells, func(c Cell) bool { return c.ID == t.Standby }); i >= 0 {
+		standby := &r.state.Cells[i]
+		standby.removeStandby(*from.Cell, t.Request)
+		if standby == to.Cell {
+			standby = from.Cell
+		}
+		standby.AddStandby(*to.Cell, t.Request)
+	}
+	to.add(t)
 }
 
 func (at *cellModel) remove(t *Tenant) {

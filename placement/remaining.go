@@ -13,5 +13,5 @@ func (d dimension) remaining(headroom float64) int {
 	if d.size <= 0 {
 		return -1
 	}
-	return max(0, int(math.Floor(max(d.size*(1-headroom), d.minLimit)-d.used)))
+	return max(0, int(math.Floor(max(d.size*(1-headroom), d.minLimit)-d.used-d.reserved)))
 }

@@ -30,7 +30,7 @@ func score(r Request, c Cell) float64 {
 		fullest = max(fullest, d.utilization())
 	}
 	if c.Capacity.Connections <= 0 && c.Capacity.PostsPerS <= 0 {
-		pressure := loadPressure(c.Load.Plus(r.Expected))
+		pressure := loadPressure(c.Load.Plus(r.Expected).Plus(Load{Connections: c.Reserved()}))
 		limited++
 		sum += pressure
 		fullest = max(fullest, pressure)

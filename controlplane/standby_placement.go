@@ -1,0 +1,184 @@
+package controlplane
+
+import (
+	"slices"
+
+	"parley/controlplane/state"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/placement"
+)
+
+// chooseStandbys picks a cell for a new standby of each workspace, other than the cells in avoid.
+// Each choice counts against the later ones. refused explains the workspaces without a cell.
+func (l *leader) chooseStandbys(ids, avoid []string) (cells map[string]string, refused map[string]error) {
+	cells, refused = map[string]string{}, map[string]error{}
+	in := l.placementState(loadOf)
+	var requests []placement.StandbyRequest
+	slugs := map[topology.WorkspaceID]string{}
+	l.n.fsm.read(func(s *state.State) {
+		loads := l.newLoadEstimates(s)
+		for _, id := range ids {
+			if w, ok := s.Workspaces[id]; ok {
+				requests = append(requests, standbyRequest(w, s.Replication[id], loads, avoid))
+				slugs[topology.WorkspaceID(id)] = w.Slug
+			}
+		}
+	})
+	index := make(map[topology.CellID]*placement.Cell, len(in.Cells))
+	for i := range in.Cells {
+		index[in.Cells[i].ID] = &in.Cells[i]
+	}
+	for _, r := range requests {
+		d := placement.DecideStandby(in, r)
+		if d.Cell == "" {
+			refused[string(r.Workspace)] = noStandbyCellError(slugs[r.Workspace], d)
+			continue
+		}
+		cells[string(r.Workspace)] = string(d.Cell)
+		if primary := index[r.Primary]; primary != nil && d.Cell != r.Standby {
+			index[d.Cell].AddStandby(*primary, r.Request)
+		}
+	}
+	return cells, refused
+}
+
+// decideStandby runs placement for the standby that r's policy asks for.
+func (l *leader) decideStandby(w state.Workspace, r state.Replication, avoid []string) placement.Decision {
+	var req placement.StandbyRequest
+	l.n.fsm.read(func(s *state.State) { req = standbyRequest(w, r, l.newLoadEstimates(s), avoid) })
+	return placement.DecideStandby(l.placementState(loadOf), req)
+}
+
+func noStandbyCellError(slug string, d placement.Decision) error {
+	return problem.New(problem.Conflict, "no cell can hold the standby of workspace %s:\n%s", slug, d.Why())
+}
+
+func standbyRequest(w state.Workspace, r state.Replication, loads *loadEstimates, avoid []string) placement.StandbyRequest {
+	req := placement.StandbyRequest{Request: placementRequest(w, r), Only: topology.CellID(r.Policy.Cell), AllowQuorumLoss: r.Policy.AllowQuorumLoss}
+	req.Expected = loads.sum(w.Cell, w.ID)
+	for _, cell := range avoid {
+		req.Exclude = append(req.Exclude, topology.CellID(cell))
+	}
+	return req
+}
+
+// standbyGroups returns the IDs of the workspaces with a standby, by standby cell and primary cell.
+func standbyGroups(s *state.State) map[string]map[string][]string {
+	out := map[string]map[string][]string{}
+	for id, r := range s.Replication {
+		if r.Standby.Cell == "" {
+			continue
+		}
+		if out[r.Standby.Cell] == nil {
+			out[r.Standby.Cell] = map[string][]string{}
+		}
+		primary := s.Workspaces[id].Cell
+		out[r.Standby.Cell][primary] = append(out[r.Standby.Cell][primary], id)
+	}
+	return out
+}
+
+// countStandbys adds the load of their standbys to cells. A cell's own report covers only the
+// workspaces that it serves.
+func (l *leader) countStandbys(s *state.State, cells []placement.Cell) {
+	loads := l.newLoadEstimates(s)
+	for i := range cells {
+		for primary, ids := range loads.groups[string(cells[i].ID)] {
+			from := placement.Cell{ID: topology.CellID(primary), Region: topology.RegionID(s.Cells[primary].Region)}
+			cells[i].CountStandbys(from, len(ids), loads.sum(primary, ids...))
+		}
+	}
+}
+
+// loadEstimates estimates the load of any workspace. A cell reports only its busiest workspaces, so
+// the others are assumed to share the rest of its load equally. It is valid while the caller holds
+// the state's lock.
+type loadEstimates struct {
+	s      *state.State
+	trends *trends
+	groups map[string]map[string][]string // from standbyGroups
+	cells  map[string]cellEstimate
+}
+
+type cellEstimate struct {
+	busiest map[topology.WorkspaceID]placement.Load
+	rest    placement.Load
+	others  int // number of workspaces that share rest
+}
+
+func (l *leader) newLoadEstimates(s *state.State) *loadEstimates {
+	return &loadEstimates{s: s, trends: &l.trends, groups: standbyGroups(s), cells: map[string]cellEstimate{}}
+}
+
+// sum returns the combined load of workspaces whose primary is cell.
+func (e *loadEstimates) sum(cell string, ids ...string) (total placement.Load) {
+	c, others := e.cell(cell), 0
+	for _, id := range ids {
+		l, known := c.busiest[topology.WorkspaceID(id)]
+		if total = total.Plus(l); !known {
+			others++
+		}
+	}
+	share := float64(others) / float64(max(c.others, others, 1))
+	return total.Plus(placement.Load{
+		Connections: int(share * float64(c.rest.Connections)), PostsPerS: share * c.rest.PostsPerS, BytesStored: int64(share * float64(c.rest.BytesStored)),
+	})
+}
+
+func (e *loadEstimates) cell(id string) cellEstimate {
+	c, ok := e.cells[id]
+	if ok {
+		return c
+	}
+	c = cellEstimate{busiest: e.trends.busiest(topology.CellID(id)), rest: e.trends.cell(topology.CellID(id))}
+	c.others, _ = e.s.PlacedIn(id)
+	for _, ids := range e.groups[id] {
+		c.others -= len(ids)
+	}
+	for _, l := range c.busiest {
+		c.rest, c.others = c.rest.Less(l), c.others-1
+	}
+	c.rest = maxLoad(c.rest, placement.Load{})
+	e.cells[id] = c
+	return c
+}
+
+// voterSites returns the site of each voter. The caller must not hold the state's lock.
+func (n *Node) voterSites() (out placement.Voters) {
+	sites := n.cluster().Sites
+	for _, m := range n.members().voters() {
+		out = append(out, topology.RegionID(sites[m.ID]))
+	}
+	return out
+}
+
+// quorumRemedy tells an operator how to make the quorum survive the loss of a region.
+const quorumRemedy = "run control nodes in three sites, and set site in each node's config"
+
+// quorumWarnings returns a warning for each site whose loss would stop the control plane, and one if
+// that cannot be determined. A cluster with a single region cannot survive its loss anyway.
+func quorumWarnings(voters placement.Voters, regions []state.Region, crossRegionStandbys bool) (out []string) {
+	if len(regions) < 2 {
+		return nil
+	}
+	sites := slices.Clone(voters)
+	for _, r := range regions {
+		sites = append(sites, topology.RegionID(r.ID))
+	}
+	slices.Sort(sites)
+	uncertain := ""
+	for _, site := range slices.Compact(sites) {
+		switch q := voters.Losing(site); {
+		case site == "":
+		case q == placement.QuorumLost:
+			out = append(out, voters.Describe(site)+", and no workspace could fail over automatically; "+quorumRemedy)
+		case q == placement.QuorumUncertain && uncertain == "":
+			uncertain = voters.Describe(site) + "; " + quorumRemedy
+		}
+	}
+	if len(out) == 0 && uncertain != "" && (crossRegionStandbys || len(voters) > 1) {
+		out = append(out, uncertain)
+	}
+	return out
+}
