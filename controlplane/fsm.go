@@ -1,11 +1,11 @@
 package controlplane
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 
@@ -25,6 +25,9 @@ type change struct {
 
 // kindCluster is the kind of the change that assigns the cluster ID.
 const kindCluster = "cluster"
+
+// kindStandby is the kind of a change to a workspace's standby or former copies.
+const kindStandby = "standby"
 
 // changesMax is the minimum number of changes retained; the maximum is twice that. A reader that
 // falls further behind must reload the full state.
@@ -77,13 +80,37 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return applyResult{}
 	}
 	kind, action, _ := strings.Cut(string(e.Type), ".")
+	if kind == kindStandby {
+		f.recordChange(f.standbyChanges(l.Index, e.Type, action)...)
+		return applyResult{}
+	}
 	f.recordChange(change{index: l.Index, kind: kind, action: action, id: objectID(e)})
 	return applyResult{}
 }
 
-// recordChange appends a change and wakes watchers. The caller must hold f.mu.
-func (f *fsm) recordChange(c change) {
-	f.changes = append(f.changes, c)
+// standbyChanges returns a change for each workspace that an entry for standbys has affected. Its kind
+// is "workspace" if the workspace's own record, and so possibly its route, has changed. The caller must
+// hold f.mu.
+func (f *fsm) standbyChanges(index uint64, t state.Type, action string) (out []change) {
+	if t == state.CellTold {
+		return nil
+	}
+	for _, id := range f.state.ChangedAt(index) {
+		c := change{index: index, kind: kindStandby, action: action, id: id}
+		if f.state.Workspaces[id].Version == index {
+			c.kind = "workspace"
+		}
+		if t == state.SetStandby {
+			c.action = "update"
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// recordChange appends the changes of one entry and wakes watchers. The caller must hold f.mu.
+func (f *fsm) recordChange(cs ...change) {
+	f.changes = append(f.changes, cs...)
 	if over := len(f.changes) - changesMax; over >= changesMax {
 		f.since = f.changes[over-1].index
 		f.changes = slices.Clone(f.changes[over:]) // readers may still hold the old slice
@@ -144,10 +171,7 @@ func (f *fsm) read(do func(s *state.State)) {
 func (f *fsm) changesAfter(index uint64) (cs []change, changed <-chan struct{}, ok bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	i, found := slices.BinarySearchFunc(f.changes, index, func(c change, index uint64) int { return cmp.Compare(c.index, index) })
-	if found {
-		i++
-	}
+	i := sort.Search(len(f.changes), func(i int) bool { return f.changes[i].index > index }) // an entry may have several
 	cs = slices.Clip(f.changes[i:])
 	return cs, f.changed, index >= f.since && (len(cs) == 0 || !cs[0].reset)
 }

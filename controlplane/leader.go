@@ -8,10 +8,12 @@ import (
 	"math/big"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
+	"parley/controlplane/failover"
 	"parley/controlplane/state"
 	"parley/internal/ids"
 	"parley/internal/sleep"
@@ -39,6 +41,8 @@ type leader struct {
 	uses          map[string]int64             // by operator token: last use not yet written to the log
 	driver        *migration.Driver            // nil unless this node is the leader
 	orders        *MoveOrders                  // nil unless this node is the leader
+
+	standbys atomic.Pointer[failover.Driver] // nil unless this node is the leader
 
 	trends  trends
 	stores  storeChecks
@@ -115,6 +119,7 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runPublishers(ctx) })
 		tasks.Go(func() { l.runCommands(ctx) })
 		tasks.Go(func() { l.runMoves(ctx) })
+		tasks.Go(func() { l.runStandbys(ctx) })
 		tasks.Go(func() { l.runReconciliation(ctx) })
 		tasks.Go(func() { l.runStoreChecks(ctx) })
 		tasks.Go(func() { l.balance(ctx) })

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -17,7 +18,7 @@ import (
 	"parley/regions"
 )
 
-// MoveOrders sends move commands to cells.
+// MoveOrders sends move commands and assignments to cells.
 type MoveOrders struct {
 	client    *http.Client
 	gateways  func() map[topology.CellID][]regions.Gateway // returns the last observed gateways
@@ -28,7 +29,7 @@ type MoveOrders struct {
 
 // NewMoveOrders returns a MoveOrders that sends commands over transport.
 func NewMoveOrders(transport http.RoundTripper, gateways func() map[topology.CellID][]regions.Gateway) *MoveOrders {
-	return &MoveOrders{client: &http.Client{Transport: transport, Timeout: commandTimeout}, gateways: gateways}
+	return &MoveOrders{client: &http.Client{Transport: transport}, gateways: gateways}
 }
 
 // Order implements migration.World. It tries the cell's gateways in turn until one succeeds.
@@ -43,7 +44,25 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 	if err != nil {
 		return out, err
 	}
-	err = problem.New(problem.Unavailable, "the cell has no registered gateway")
+	trace := startCommandSpan(w.Tracer, m, cell, o.Step)
+	defer func() { trace.End(err) }()
+	err = w.tryGateways(ctx, cell, gateways, func(g regions.Gateway) error {
+		out = cellapi.MoveState{}
+		return w.call(ctx, g, gatewayCall{
+			method: http.MethodPut, path: cellapi.PathMove(topology.WorkspaceID(m.Workspace)), body: body, trace: trace.Parent(),
+			feature: "moves", timeout: commandTimeout, limit: maxCommandResponseBytes,
+		}, &out)
+	})
+	return out, err
+}
+
+func noGatewayError() error {
+	return problem.Wrap(errNoGateway, problem.Unavailable, "the cell has no registered gateway")
+}
+
+// tryGateways calls try for a cell's gateways in turn until it succeeds, starting with the gateway that
+// responded last.
+func (w *MoveOrders) tryGateways(ctx context.Context, cell string, gateways map[topology.CellID][]regions.Gateway, try func(regions.Gateway) error) error {
 	last, _ := w.preferred.Load(cell)
 	gs := slices.Clone(gateways[topology.CellID(cell)])
 	slices.SortStableFunc(gs, func(a, b regions.Gateway) int {
@@ -56,50 +75,61 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 			return 0
 		}
 	})
-	trace := startCommandSpan(w.Tracer, m, cell, o.Step)
-	defer func() { trace.End(err) }()
+	err := noGatewayError()
 	for _, g := range gs {
-		if out, err = w.send(ctx, g, topology.WorkspaceID(m.Workspace), trace.Parent(), body); err == nil {
+		if err = try(g); err == nil {
 			w.preferred.Store(cell, g.ID)
-			return out, nil
+			return nil
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return out, err
+	return err
 }
 
-func (w *MoveOrders) send(ctx context.Context, g regions.Gateway, ws topology.WorkspaceID, trace string, body []byte) (out cellapi.MoveState, err error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodPut, "https://"+g.APIAddr+cellapi.PathMove(ws), bytes.NewReader(body))
+// gatewayCall is a request with a JSON response.
+type gatewayCall struct {
+	method, path string
+	body         []byte
+	trace        string
+	feature      string // what a build without the path does not support
+	timeout      time.Duration
+	limit        int64 // of the response, in bytes
+}
+
+func (w *MoveOrders) call(ctx context.Context, g regions.Gateway, c gatewayCall, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	q, err := http.NewRequestWithContext(ctx, c.method, "https://"+g.APIAddr+c.path, bytes.NewReader(c.body))
 	if err != nil {
-		return out, err
+		return err
 	}
 	q.Header.Set("Content-Type", "application/json")
-	if trace != "" {
-		q.Header.Set(tracing.Header, trace)
+	if c.trace != "" {
+		q.Header.Set(tracing.Header, c.trace)
 	}
 	res, err := w.client.Do(q)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Unavailable, "gateway %s did not respond", g.ID)
+		return problem.Wrap(err, problem.Unavailable, "gateway %s did not respond", g.ID)
 	}
 	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading
-	text, err := io.ReadAll(io.LimitReader(res.Body, maxCommandResponseBytes))
+	text, err := io.ReadAll(io.LimitReader(res.Body, c.limit))
 	if err != nil {
-		return out, err
+		return err
 	}
 	if err := verifyResponder(res, g.Cell); err != nil {
-		return out, err
+		return err
 	}
 	if res.StatusCode != http.StatusOK {
 		var d problem.Document
 		if json.Unmarshal(text, &d) != nil || d.Kind == "" {
-			return out, problem.New(problem.Unavailable, "gateway %s returned %s", g.ID, res.Status)
+			return problem.New(problem.Unavailable, "gateway %s returned %s", g.ID, res.Status)
 		}
 		if d.Kind == problem.NotFound || d.Kind == problem.Method {
-			return out, problem.New(problem.Unsupported, "the cell's build does not support moves; upgrade it first")
+			return problem.New(problem.Unsupported, "the cell's build does not support %s; upgrade it first", c.feature)
 		}
-		return out, problem.New(d.Kind, "%s", d.Detail)
+		return problem.New(d.Kind, "%s", d.Detail)
 	}
-	return out, json.Unmarshal(text, &out)
+	return json.Unmarshal(text, out)
 }

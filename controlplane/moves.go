@@ -8,23 +8,29 @@ import (
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 	"parley/regions"
 )
 
 // runMoves drives workspace moves while this node is the leader.
 func (l *leader) runMoves(ctx context.Context) {
-	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
-	defer func() { _ = requests.Close() }() // no requests are in flight
-	orders := NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
-		_, gateways, _, _ := l.liveEndpoints()
-		return gateways
-	})
+	orders, closeOrders := l.newCellOrders()
+	defer closeOrders()
 	orders.Tracer = l.n.deps.Tracer
 	d := migration.NewDriver(&moveEnv{leader: l, MoveOrders: orders}, l.n.log)
 	l.setDriver(d, orders)
 	defer l.setDriver(nil, nil)
 	d.Run(ctx)
+}
+
+// newCellOrders returns a client for the cells' gateways, and a function that closes its connections.
+func (l *leader) newCellOrders() (orders *MoveOrders, closeAll func()) {
+	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
+	return NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
+		_, gateways, _, _ := l.liveEndpoints()
+		return gateways
+	}), func() { _ = requests.Close() } // no requests are in flight
 }
 
 // setDriver stores the move driver and the cell client, which the API uses for progress and
@@ -46,10 +52,18 @@ func (l *leader) moveProgress(number uint64) migration.Known {
 	return d.Known(number)
 }
 
-// moveEnv implements migration.World.
+// moveEnv implements migration.StandbyWorld.
 type moveEnv struct {
 	*leader
 	*MoveOrders
+}
+
+var _ migration.StandbyWorld = (*moveEnv)(nil)
+
+// Assignment implements migration.StandbyWorld.
+func (l *leader) Assignment(workspace string) (a cellapi.Assignment) {
+	l.n.fsm.read(func(s *state.State) { a, _ = s.Assignment(workspace) })
+	return a
 }
 
 // Moves implements migration.World. During a reconciliation there are none, because their records

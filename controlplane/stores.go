@@ -146,6 +146,9 @@ func checkStore(s *state.State, c state.Cell, store regions.StoreID, open []cell
 	if len(open) > 0 && (c.Store == "" || s.Reconciling()) {
 		return nil
 	}
+	if c.Store != "" && s.HasCopiesIn(c.ID) { // an empty store must never be promoted
+		return problem.New(problem.Conflict, "the cell's recorded store has standbys or retained copies")
+	}
 	epochs := make(map[string]uint64, len(open))
 	for _, h := range open {
 		epochs[string(h.Workspace)] = uint64(h.Epoch)

@@ -111,7 +111,7 @@ func TestFinishSteps(t *testing.T) {
 		{migration.Moved, "target", ""},
 	} {
 		var steps []string
-		err := finishSteps(migration.Move{Number: 7, From: "source", To: "target", Epoch: 1, Phase: tc.phase}, tc.survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) {
+		err := finishSteps(migration.Move{Number: 7, From: "source", To: "target", Epoch: 1, Phase: tc.phase}, cellapi.Assignment{}, tc.survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) {
 			steps = append(steps, o.Step)
 			return after[o.Step], nil
 		})

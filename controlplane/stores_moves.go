@@ -41,7 +41,7 @@ func (l *leader) abortMove(m migration.Move, who callerInfo, why string) error {
 // Order implements migration.World. It withholds the command to drop a copy while the workspace's
 // own cell may be lost, because that copy may be the last. The protocol tolerates lost commands.
 func (w *moveEnv) Order(ctx context.Context, m migration.Move, cell string, o cellapi.MoveOrder) (cellapi.MoveState, error) {
-	if o.Step == "drop" {
+	if o.Step == "drop" && !o.Swap { // an aborted swap deletes nothing
 		var row state.Workspace
 		w.n.fsm.read(func(s *state.State) { row = s.Workspaces[m.Workspace] })
 		if row.State == state.WorkspaceActive && !w.isSafe(ctx, row) {
@@ -109,7 +109,7 @@ func (l *leader) settleMove(ctx context.Context, m migration.Move, lost string, 
 	if orders == nil {
 		return problem.New(problem.Unavailable, "this node is not the leader")
 	}
-	err := finishSteps(m, survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) { return orders.Order(ctx, m, survivor, o) })
+	err := finishSteps(m, l.Assignment(m.Workspace), survivor, func(o cellapi.MoveOrder) (cellapi.MoveState, error) { return orders.Order(ctx, m, survivor, o) })
 	if err == nil {
 		return nil
 	}
@@ -130,8 +130,8 @@ const settleRounds = 3
 
 // finishSteps plans a decided move as if its other cell had confirmed everything, and sends the
 // remaining commands to survivor.
-func finishSteps(m migration.Move, survivor string, send func(cellapi.MoveOrder) (cellapi.MoveState, error)) error {
-	k := migration.Known{Same: cellapi.CopyCompared{Done: true}}
+func finishSteps(m migration.Move, a cellapi.Assignment, survivor string, send func(cellapi.MoveOrder) (cellapi.MoveState, error)) error {
+	k := migration.Known{Same: cellapi.CopyCompared{Done: true}, Assignment: a}
 	reply, other := &k.New, &k.Old
 	if survivor == m.From {
 		reply, other = other, reply

@@ -88,7 +88,13 @@ func (l *leader) cellIDs() (ids []string) {
 // probeCells asks cells for their workspaces, and returns and remembers the results.
 func (l *leader) probeCells(ctx context.Context, cells []string, timeout time.Duration) map[string]cellProbe {
 	var before uint64
-	l.n.fsm.read(func(s *state.State) { before = s.Index })
+	opening := map[string]bool{} // promoted workspaces that their cell may not list yet
+	l.n.fsm.read(func(s *state.State) {
+		before = s.Index
+		for id, r := range s.Replication {
+			opening[id] = r.Opening()
+		}
+	})
 	held, errs := make([]map[string]uint64, len(cells)), make([]error, len(cells))
 	slots := make(chan struct{}, probesMax)
 	var all sync.WaitGroup
@@ -106,7 +112,7 @@ func (l *leader) probeCells(ctx context.Context, cells []string, timeout time.Du
 		p := cellProbe{err: errs[i], active: active[cell]}
 		slices.SortFunc(p.active, func(a, b state.Workspace) int { return cmp.Compare(a.Slug, b.Slug) })
 		for _, w := range p.active {
-			if p.err == nil && held[i][w.ID] < w.Epoch && !unsettled[w.ID] {
+			if p.err == nil && held[i][w.ID] < w.Epoch && !unsettled[w.ID] && !opening[w.ID] {
 				p.missing = append(p.missing, w)
 			}
 		}

@@ -1,11 +1,13 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"time"
 
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -26,16 +28,19 @@ type World interface {
 
 // Driver executes moves while its control node is the leader.
 type Driver struct {
-	world World
-	log   *slog.Logger
+	world    World
+	standbys StandbyWorld // nil if world has no assignments
+	log      *slog.Logger
 
 	mu    sync.Mutex
 	known map[uint64]Known
 }
 
-// NewDriver returns a Driver that operates on w.
+// NewDriver returns a Driver that operates on w, which must be a StandbyWorld if any workspace has an
+// assignment.
 func NewDriver(w World, log *slog.Logger) *Driver {
-	return &Driver{world: w, log: log, known: map[uint64]Known{}}
+	standbys, _ := w.(StandbyWorld)
+	return &Driver{world: w, standbys: standbys, log: log, known: map[uint64]Known{}}
 }
 
 // Known returns the latest state that the cells reported for a move.
@@ -57,6 +62,8 @@ func (d *Driver) updateKnown(number uint64, do func(k *Known)) {
 const (
 	minBackoff = 5 * time.Millisecond
 	maxBackoff = 2 * time.Second
+	// maxPassBackoff applies while the directory is closed for the standby's pass.
+	maxPassBackoff = 50 * time.Millisecond
 )
 
 // Rest describes an idle move: it needs no action before Until, unless its record changes.
@@ -84,6 +91,7 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 		if !known || !m.Active() {
 			return Rest{}
 		}
+		d.refreshAssignment(m)
 		before := d.Known(number)
 		do, again := Plan(m, before, time.Now())
 		if len(do) == 0 {
@@ -93,17 +101,15 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 			wait(ctx, changed, time.Until(again))
 			continue
 		}
-		var work sync.WaitGroup
-		for _, a := range do {
-			work.Go(func() { d.execute(ctx, m, a) })
-		}
-		work.Wait()
+		d.executeAll(ctx, m, do)
 		if now, _, _ := d.world.Move(number); now.Phase != m.Phase || d.Known(number) != before {
 			backoff = minBackoff
 			continue
 		}
 		wait(ctx, changed, backoff)
-		backoff = min(2*backoff, maxBackoff)
+		if backoff = min(2*backoff, maxBackoff); do[0].Request == RequestPass {
+			backoff = min(backoff, maxPassBackoff)
+		}
 	}
 	return Rest{}
 }
@@ -118,18 +124,43 @@ func wait(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
+// executeAll executes actions concurrently, unless a drill holds the move at its failpoint.
+func (d *Driver) executeAll(ctx context.Context, m Move, do []Action) {
+	if failpoint.Enabled && failpoint.At(ctx, failpoint.MoveAction, failpointInstance(m, do[0])) != nil {
+		return
+	}
+	var work sync.WaitGroup
+	for _, a := range do {
+		work.Go(func() { d.execute(ctx, m, a) })
+	}
+	work.Wait()
+}
+
+// failpointInstance names an action for failpoint.MoveAction.
+func failpointInstance(m Move, a Action) string {
+	request := map[Request]string{RequestSupport: "support", RequestPass: "pass"}[a.Request]
+	return string(m.Phase) + "/" + cmp.Or(string(a.Phase), request, a.Order.Step)
+}
+
 func (d *Driver) execute(ctx context.Context, m Move, a Action) {
 	log := d.log.With("move", m.Number, "workspace", m.Workspace)
 	if a.Phase != "" {
 		k := d.Known(m.Number)
 		err := d.world.Record(ctx, Advance{
 			Workspace: m.Workspace, Number: m.Number, To: a.Phase, Why: a.Why, Changes: k.Copy.Changes, Bytes: k.Copy.Bytes, Same: k.Same.Messages,
+			StandbyPassed: k.StandbyPassed(),
 		})
 		if err != nil {
 			log.Warn("failed to record move phase; retrying", "phase", string(a.Phase), "err", err)
 			return
 		}
 		log.Info("move entered a new phase", "phase", string(a.Phase), "from", m.From, "to", m.To, "why", a.Why)
+		return
+	}
+	if a.Request != 0 {
+		if err := d.request(ctx, m, a); err != nil && ctx.Err() == nil {
+			log.Info("cell has not responded to a request about the standby; retrying", "cell", a.Cell, "err", err)
+		}
 		return
 	}
 	state, err := d.world.Order(ctx, m, a.Cell, a.Order)

@@ -56,6 +56,10 @@ type Known struct {
 	Copy   cellapi.CopyProgress // the target cell's progress
 	Same   cellapi.CopyCompared // result of comparing the target's messages with the source's
 	Never  string               // a permanent error returned by a cell, if any
+
+	Assignment cellapi.Assignment // from the Raft state; zero if the workspace has none
+	Supported  bool               // the target cell is known to support assignments
+	Pass       StandbyPass
 }
 
 // Action is a command to send to a cell or, if Phase is set, an entry to append to the Raft log.
@@ -64,6 +68,8 @@ type Action struct {
 	Order cellapi.MoveOrder
 	Phase Phase
 	Why   string
+	// Request, if set, is sent to Cell instead of Order. It occurs only if Known.Assignment is set.
+	Request Request
 }
 
 // Plan returns the actions to execute now, concurrently. If there are none, again is the time to
@@ -77,7 +83,10 @@ func Plan(m Move, k Known, now time.Time) (do []Action, again time.Time) {
 	case Switching:
 		return p.switching(), time.Time{}
 	case Committed: // the source cell stays fenced until it learns of the commit, however late
-		return p.advanceAfter(Moved, p.order(m.To, "open", m.Epoch+1, m.To), p.inState(k.New, "open"), p.moved(), k.New.State == "open" || p.sourceNotified()), time.Time{}
+		if p.superseded() {
+			return nil, now.Add(minBackoff)
+		}
+		return p.advanceAfter(Moved, p.open(), p.inState(k.New, "open"), p.moved(), k.New.State == "open" || p.sourceNotified()), time.Time{}
 	case Aborted:
 		stays := p.inState(k.Old, "open") || k.Old.Move > topology.Move(m.Number) || k.Old.State == "deleted"
 		return p.advanceAfter(Stayed, p.order(m.From, "reopen", m.Epoch, m.From), stays,
@@ -98,6 +107,7 @@ type planner struct {
 func (p planner) order(cell, step string, epoch uint64, owner string) Action {
 	return Action{Cell: cell, Order: cellapi.MoveOrder{
 		Move: topology.Move(p.m.Number), Step: step, Epoch: topology.Epoch(epoch), Owner: topology.CellID(owner), Slug: p.m.Slug, Name: p.m.Name,
+		Swap: p.m.Swap,
 	}}
 }
 
@@ -154,6 +164,8 @@ func (p planner) copying() (do []Action, again time.Time) {
 		return []Action{p.lend()}, time.Time{}
 	case closing && p.now.Sub(k.Closed) > closingTimeout:
 		return p.abort("the final copy of the directory did not finish within " + closingTimeout.String()), time.Time{}
+	case k.Assignment.Version != 0 && !k.Supported: // an older cell would open without waiting for the standby
+		return []Action{{Cell: p.m.To, Request: RequestSupport}}, time.Time{}
 	case k.Copy.Level < cellapi.CopyOnce:
 		return []Action{p.copy(cellapi.CopyOnce)}, time.Time{}
 	case !closing && p.m.AheadUntil != 0:
@@ -166,10 +178,20 @@ func (p planner) copying() (do []Action, again time.Time) {
 		return nil, k.Lent.Add(minLendAge)
 	case !closing || k.Old.Pending:
 		return []Action{p.order(p.m.From, "closing", p.m.Epoch, p.m.From)}, time.Time{}
-	case k.Copy.Level < cellapi.CopyClosed:
-		return []Action{p.copy(cellapi.CopyClosed)}, time.Time{}
 	default:
-		return []Action{{Phase: Switching}}, time.Time{}
+		return []Action{p.closed()}, time.Time{}
+	}
+}
+
+// closed returns the next action once the source cell's directory is final.
+func (p planner) closed() Action {
+	switch {
+	case p.k.Copy.Level < cellapi.CopyClosed:
+		return p.copy(cellapi.CopyClosed)
+	case p.needsPass():
+		return Action{Cell: string(p.k.Assignment.Standby.Cell), Request: RequestPass}
+	default:
+		return Action{Phase: Switching}
 	}
 }
 
@@ -277,6 +299,8 @@ func (p planner) sourceNotified() bool {
 func (p planner) retain() (do []Action, again time.Time) {
 	due := time.UnixMicro(p.m.Ended).Add(Keep)
 	switch {
+	case p.m.Swap: // the source cell's copy is the standby, and the assignment tells it so
+		return []Action{{Phase: Finished}}, time.Time{}
 	case !p.sourceNotified():
 		return []Action{p.moved()}, time.Time{}
 	case !p.m.Drop && p.now.Before(due):

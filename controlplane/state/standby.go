@@ -36,7 +36,7 @@ type Standby struct {
 	Generation uint64                `json:"generation"`
 	Status     cellapi.StandbyStatus `json:"status"`
 	Since      int64                 `json:"since"`              // when it entered Status (µs)
-	Applied    uint64                `json:"applied,omitempty"`  // assignment version that Cell has stored in this role
+	Applied    uint64                `json:"applied,omitempty"`  // assignment version that Cell has stored in this epoch
 	Flaps      int                   `json:"flaps,omitempty"`    // failures without a stable period between them
 	Why        string                `json:"why,omitempty"`      // why it was degraded
 	Diverged   bool                  `json:"diverged,omitempty"` // the copy must be seeded again
@@ -151,6 +151,16 @@ func (s *State) Assignment(id string) (cellapi.Assignment, bool) {
 // StandbysIn returns the workspaces whose standby is in a cell, sorted by slug.
 func (s *State) StandbysIn(cell string) []Workspace {
 	return s.replicated(func(_ Workspace, r Replication) bool { return r.Standby.Cell == cell })
+}
+
+// HasCopiesIn reports whether a cell has a standby or a retained copy.
+func (s *State) HasCopiesIn(cell string) bool {
+	for _, r := range s.Replication {
+		if f, _ := r.FormerIn(cell); f.Retained || r.Standby.Cell == cell {
+			return true
+		}
+	}
+	return false
 }
 
 // replicated returns the matching workspaces that have a replication record, sorted by slug.

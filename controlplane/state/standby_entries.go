@@ -23,7 +23,6 @@ const (
 // changed since the leader planned the step, and are rejected if that leaves none.
 const (
 	AttachStandby   Type = "standby.attach"
-	DetachStandby   Type = "standby.detach" // the standby's cell has lost its data
 	StandbyJoining  Type = "standby.joining"
 	StandbyReady    Type = "standby.ready"
 	StandbyDegraded Type = "standby.degraded"
@@ -33,7 +32,7 @@ const (
 func standbyAppliers() map[Type]applier {
 	return map[Type]applier{
 		SetStandby: withBody(setStandby), Failover: withBody(failover), ForceFailover: withBody(forceFailover), DiscardCopy: withBody(discardCopy),
-		AttachStandby: withSteps(attachStep), DetachStandby: withSteps(detachStep), CellTold: withSteps(toldStep),
+		AttachStandby: withSteps(attachStep), CellTold: withSteps(toldStep),
 		StandbyJoining: withSteps(joiningStep), StandbyReady: withSteps(readyStep), StandbyDegraded: withSteps(degradedStep),
 	}
 }
@@ -65,7 +64,7 @@ type (
 	Step struct {
 		ID       string `json:"id"`
 		Version  uint64 `json:"version,omitempty"`  // the assignment that the step was planned for
-		Standby  uint64 `json:"standby,omitempty"`  // StandbyDegraded and DetachStandby check this ID instead of Version
+		Standby  uint64 `json:"standby,omitempty"`  // StandbyDegraded checks this ID instead of Version
 		Cell     string `json:"cell,omitempty"`     // for AttachStandby and CellTold
 		Diverged bool   `json:"diverged,omitempty"` // for StandbyDegraded
 		Empty    bool   `json:"empty,omitempty"`    // for CellTold: the cell has no copy
@@ -231,14 +230,6 @@ func attachStep(s *State, c stepContext) bool {
 		return false
 	}
 	s.attach(c.r, c.w, c.Cell, c.index, c.at)
-	return true
-}
-
-func detachStep(s *State, c stepContext) bool {
-	if m, _ := s.MoveOf(c.ID); c.r.Standby.Cell == "" || c.r.Standby.ID != c.Standby || m.Swap && !m.Over() {
-		return false
-	}
-	s.detach(c.r, c.w, c.index, c.at)
 	return true
 }
 

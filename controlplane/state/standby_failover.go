@@ -233,10 +233,10 @@ func (s *State) moveAssignment(w Workspace, m migration.Move, index uint64, at i
 	}
 	if m.Swap {
 		generation = r.Standby.Generation
-		r.Standby.Cell, r.Standby.Generation, r.Standby.Applied = m.From, w.Generation, 0
+		r.Standby.Cell, r.Standby.Generation = m.From, w.Generation
 	}
 	if r.Version != 0 {
-		r.Version, r.Applied, r.Promoted, r.Loss = index, 0, false, cellapi.Loss{}
+		r.Version, r.Applied, r.Standby.Applied, r.Promoted, r.Loss = index, 0, 0, false, cellapi.Loss{}
 	}
 	s.putReplication(w.ID, r, at)
 	return generation

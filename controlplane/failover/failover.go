@@ -1,0 +1,84 @@
+// Package failover keeps workspaces' standbys ready and promotes them when a primary cell fails.
+//
+// The control plane's Raft state holds each workspace's assignment and the versions that its cells
+// have stored, so a new leader continues from that state alone. Plan is a pure function that computes
+// one workspace's next actions. Driver executes them in batches, and polls the health of the cells
+// to degrade standbys and to fail over. Timers only decide when an entry is proposed: the state
+// machine checks every condition that safety depends on.
+package failover
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"parley/controlplane/state"
+	"parley/internal/wire/cellapi"
+)
+
+// World gives a Driver access to the Raft state and the cells.
+type World interface {
+	// Read calls do with the state, and returns a channel that is closed when the state changes.
+	Read(do func(s *state.State)) (changed <-chan struct{})
+	// Propose appends an entry to the Raft log and returns the result of applying it.
+	Propose(ctx context.Context, t state.Type, body any) error
+	// Assign delivers orders to a cell and returns a response for each.
+	Assign(ctx context.Context, cell string, orders []cellapi.AssignmentOrder) ([]cellapi.AssignmentState, error)
+	// Report returns a cell's replication report.
+	Report(ctx context.Context, cell string) (cellapi.ReplicationReport, error)
+	// Quarantine returns why a cell refuses to serve from its store, or "" if it does not.
+	Quarantine(cell string) string
+	// Choose returns a cell for a new standby of each workspace that has an eligible one.
+	Choose(workspaces, avoid []string) map[string]string
+}
+
+// Defaults of Config.
+const (
+	DefaultAfter        = 10 * time.Second
+	DefaultReplaceAfter = 5 * time.Minute
+)
+
+// Config configures a Driver.
+type Config struct {
+	// After is how long a primary cell must fail before its workspaces fail over.
+	After time.Duration
+	// Manual turns automatic failover off.
+	Manual bool
+	// ReplaceAfter is how long a standby's cell must fail before an automatic standby is replaced.
+	ReplaceAfter time.Duration
+	// FailedOver, if set, is called with the number of workspaces after each automatic failover.
+	FailedOver func(workspaces int)
+}
+
+// Driver manages standbys while its control node is the leader.
+type Driver struct {
+	world World
+	cfg   Config
+	log   *slog.Logger
+	wake  chan struct{} // signals that a batch has finished
+
+	mu     sync.Mutex       // lock order: the state's lock before mu
+	known  map[string]Known // by workspace; only those with work to do
+	busy   map[lane]bool
+	health map[string]Health // by cell
+}
+
+// NewDriver returns a Driver that operates on w.
+func NewDriver(w World, cfg Config, log *slog.Logger) *Driver {
+	cfg.After, cfg.ReplaceAfter = cmp.Or(cfg.After, DefaultAfter), cmp.Or(cfg.ReplaceAfter, DefaultReplaceAfter)
+	return &Driver{
+		world: w, cfg: cfg, log: log, wake: make(chan struct{}, 1),
+		known: map[string]Known{}, busy: map[lane]bool{}, health: map[string]Health{},
+	}
+}
+
+// Run delivers assignments and watches the cells until ctx is done. It does neither while the control
+// plane is reconciling, because the records may be stale.
+func (d *Driver) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	tasks.Go(func() { d.runDetector(ctx) })
+	d.runPlanner(ctx)
+	tasks.Wait()
+}

@@ -1,0 +1,135 @@
+package failover
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"parley/controlplane/state"
+	"parley/internal/wire/cellapi"
+)
+
+// Delays between orders that have failed or whose work is still in progress.
+const (
+	minRetryDelay = 20 * time.Millisecond
+	maxRetryDelay = time.Second
+)
+
+// A standby joins only if its lag is within these limits, because writes wait while it catches up.
+const (
+	maxJoinBacklog     = 1000
+	maxJoinFileBacklog = 32 << 20
+)
+
+// Known is what the current leader has learned about one workspace. None of it is needed for safety.
+type Known struct {
+	Version uint64 // the assignment that Pass, Retries and Proposals belong to
+	Pass    uint64 // the value for cellapi.AssignmentOrder.Pass
+
+	Retries   map[string]Retry         // by cell
+	Proposals map[state.Type]time.Time // when a step that did not apply may be proposed again
+	Refused   string                   // why no standby could be attached
+
+	Standby uint64                  // ID of the standby that State describes
+	State   cellapi.AssignmentState // its latest response
+	Heard   time.Time
+}
+
+// Retry schedules the next order to one cell.
+type Retry struct {
+	At    time.Time
+	Delay time.Duration
+	Error string // why the last order failed, if it did
+}
+
+// For returns k for planning an assignment version. A new version gets a new pass and is delivered
+// without delay.
+func (k Known) For(version uint64) Known {
+	if k.Pass == 0 || k.Version != version {
+		k.Version, k.Pass, k.Refused = version, newPass(), ""
+		k.Retries, k.Proposals = map[string]Retry{}, map[state.Type]time.Time{}
+	}
+	return k
+}
+
+func newPass() uint64 {
+	const limit = 1<<53 - 1        // exact in every JSON implementation
+	return 1 + rand.Uint64N(limit) //nolint:gosec // the value must only differ from earlier ones
+}
+
+// Current returns the standby's latest response if it is for r's version.
+func (k Known) Current(r state.Replication) cellapi.AssignmentState {
+	if k.State.Version != r.Version {
+		return cellapi.AssignmentState{}
+	}
+	return k.State
+}
+
+// Learn records the outcome of an order, and reports whether the cell has stored it. It ignores an
+// order for another version than k's.
+func (k *Known) Learn(a Action, res cellapi.AssignmentState, err error, now time.Time) (stored bool) {
+	if a.Order.Version != k.Version {
+		return false
+	}
+	retry := Retry{Delay: min(max(2*k.Retries[a.Cell].Delay, minRetryDelay), maxRetryDelay)}
+	if retry.At = now.Add(retry.Delay); err != nil {
+		retry.Error = err.Error()
+	} else {
+		retry.Error = refusal(a, res)
+	}
+	k.Retries[a.Cell] = retry
+	if retry.Error != "" {
+		return false
+	}
+	if res.Role == cellapi.RoleStandby {
+		k.Standby, k.State, k.Heard = uint64(a.Order.Standby.ID), res, now
+		if res.Passed == k.Pass && (!res.Seeded || a.Order.Standby.Status == cellapi.StandbyDegraded && lags(res.Copy)) {
+			k.Pass = newPass()
+		}
+	}
+	return true
+}
+
+func lags(c *cellapi.CopyProgress) bool {
+	return c != nil && (c.Behind > maxJoinBacklog || c.FileBytesBehind > maxJoinFileBacklog)
+}
+
+// refusal returns why a response does not confirm its order, or "" if it does.
+func refusal(a Action, res cellapi.AssignmentState) string {
+	want := cellapi.RoleNone
+	switch {
+	case a.Cell == string(a.Order.Primary):
+		want = cellapi.RolePrimary
+	case a.Cell == string(a.Order.Standby.Cell):
+		want = cellapi.RoleStandby
+	case a.Order.Retain && res.Role != cellapi.RoleNone: // a cell without data has nothing to retain
+		want = cellapi.RoleRetained
+	}
+	if res.Version == a.Order.Version && res.Role == want {
+		return ""
+	}
+	return cmp.Or(res.Error, fmt.Sprintf("it has role %q at version %d instead of role %q at version %d", res.Role, res.Version, want, a.Order.Version))
+}
+
+// Progress is the live state of a workspace whose standby is not ready, or whose assignment has not
+// reached all of its cells.
+type Progress struct {
+	State cellapi.AssignmentState // the standby's latest response
+	At    time.Time               // of that response; zero if there is none
+	Error string                  // why no standby is attached, or the last delivery error
+}
+
+// progress returns the part of k that concerns the current standby and primary.
+func (k Known) progress(primary string, standby state.Standby) Progress {
+	p := Progress{Error: k.Refused}
+	if standby.Cell != "" && k.Standby == standby.ID {
+		p.State, p.At = k.State, k.Heard
+	}
+	for _, cell := range []string{primary, standby.Cell} {
+		if text := k.Retries[cell].Error; text != "" && p.Error == "" {
+			p.Error = "cell " + cell + ": " + text
+		}
+	}
+	return p
+}

@@ -1,0 +1,236 @@
+package failover
+
+import (
+	"time"
+
+	"parley/controlplane/state"
+	"parley/internal/failpoint"
+	"parley/internal/wire/cellapi"
+)
+
+// Intervals and thresholds of the planner.
+const (
+	// recheckInterval is how often the planner looks again while it waits for a cell's health to change.
+	recheckInterval = 500 * time.Millisecond
+	// minRejoinDelay is the delay before a standby joins after its second failure in a row. It doubles
+	// with each further failure, because each one stalls writes.
+	minRejoinDelay = 4 * time.Second
+	maxRejoinDelay = 5 * time.Minute
+)
+
+// View is what the Raft state and the detector say about one workspace.
+type View struct {
+	state.Replication
+	Assignment cellapi.Assignment // zero while Version is 0
+	ID         string
+	State      string // of the workspace; empty once it has been deleted
+	CanAttach  bool   // see state.State.CanAttach
+	InCutover  bool   // see state.State.InCutover
+
+	PrimaryUp   bool // the primary's cell responds and can write
+	Connected   bool // the standby's cell does too, and the primary's heartbeats reach it
+	StandbyLost bool // the standby's cell has failed for Config.ReplaceAfter
+}
+
+// Class separates the orders to one cell, so that slow ones do not delay urgent ones.
+type Class int
+
+// The classes of orders.
+const (
+	Release Class = iota // lets a primary stop waiting, which users may be waiting for
+	Primary              // any other order to a primary
+	Standby              // a new version or a copy pass for a join
+	Poll                 // the progress of a degraded standby
+	Former               // makes a cell drop or retain its former copy
+)
+
+// Action is an order to send to a cell or, if Entry is set, a step to append to the Raft log. An
+// AttachStandby step without a cell leaves the choice to placement.
+type Action struct {
+	Cell  string
+	Class Class
+	Order cellapi.AssignmentOrder
+
+	Entry state.Type
+	Step  state.Step
+	Why   string
+}
+
+// Settled reports whether a workspace needs no action until its record changes or a cell fails.
+func Settled(r state.Replication) bool {
+	for _, f := range r.Former {
+		if !f.Told {
+			return false
+		}
+	}
+	if r.Standby.Cell == "" {
+		return r.Applied == r.Version && r.Policy.Mode == state.StandbyNone
+	}
+	return r.Applied == r.Version && r.Standby.Applied == r.Version && r.Standby.Ready() && !misplaced(r)
+}
+
+// misplaced reports whether the policy names another cell than the standby's.
+func misplaced(r state.Replication) bool {
+	return r.Policy.Mode == state.StandbyNamed && r.Policy.Cell != r.Standby.Cell
+}
+
+// Plan returns the actions to execute now, concurrently, and the time to call Plan again even if
+// nothing changes, or zero for never. k must be current for v.Version; see Known.For.
+func Plan(v View, k Known, now time.Time) (do []Action, again time.Time) {
+	p := planner{v: v, k: k, now: now}
+	p.formerCopies()
+	if v.State == state.WorkspaceActive {
+		p.primary()
+		p.attach()
+		p.standby()
+	}
+	return p.do, p.again
+}
+
+type planner struct {
+	v   View
+	k   Known
+	now time.Time
+
+	do    []Action
+	again time.Time
+}
+
+// due reports whether t has passed. If not, it schedules the next call of Plan.
+func (p *planner) due(t time.Time) bool {
+	if !p.now.Before(t) {
+		return true
+	}
+	p.again = earliest(p.again, t)
+	return false
+}
+
+// earliest returns the earlier of two times, where zero means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// healthy returns ok. If it is false, it schedules another look at the cells' health.
+func (p *planner) healthy(ok bool) bool { return ok || p.due(p.now.Add(recheckInterval)) }
+
+func (p *planner) send(cell string, class Class, o cellapi.AssignmentOrder) {
+	if p.due(p.k.Retries[cell].At) {
+		o.Assignment = p.v.Assignment
+		p.do = append(p.do, Action{Cell: cell, Class: class, Order: o})
+	}
+}
+
+func (p *planner) propose(t state.Type, cell, why string) {
+	if p.due(p.k.Proposals[t]) {
+		p.do = append(p.do, Action{Entry: t, Step: state.Step{ID: p.v.ID, Version: p.v.Version, Cell: cell}, Why: why})
+	}
+}
+
+func (p *planner) primary() {
+	class := Release
+	if p.v.Standby.Waits() || p.v.Opening() {
+		class = Primary
+	}
+	if p.v.Applied != p.v.Version {
+		p.send(string(p.v.Assignment.Primary), class, cellapi.AssignmentOrder{})
+	}
+}
+
+// formerCopies lets a cell drop its copy only after the primary has stored the assignment that ended
+// the cell's role. Until then the primary may be waiting for that copy, or may not have opened.
+func (p *planner) formerCopies() {
+	for _, f := range p.v.Former {
+		if !f.Told && (f.Retained || p.v.Applied >= f.Version || p.v.State == "") {
+			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: f.Retained})
+		}
+	}
+}
+
+func (p *planner) diverged() bool {
+	return p.v.Standby.Diverged || p.k.Current(p.v.Replication).Diverged
+}
+
+// attach plans a new standby. It replaces one only while the primary is up, because the old standby
+// may otherwise be the last copy.
+func (p *planner) attach() {
+	v := p.v
+	switch {
+	case v.Policy.Mode == state.StandbyNone || !v.CanAttach || v.Opening():
+	case v.Standby.Cell == "":
+		p.propose(state.AttachStandby, v.Policy.Cell, "")
+	case misplaced(v.Replication):
+		if p.healthy(v.PrimaryUp) {
+			p.propose(state.AttachStandby, v.Policy.Cell, "")
+		}
+	case p.diverged():
+		if p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected) {
+			p.propose(state.AttachStandby, v.Standby.Cell, "the standby's copy had diverged")
+		}
+	case v.Policy.Mode == state.StandbyAuto && !v.Standby.Ready():
+		if p.healthy(v.StandbyLost && v.PrimaryUp) {
+			p.propose(state.AttachStandby, "", "the standby's cell is lost")
+		}
+	}
+}
+
+// rejoinTime returns the earliest time at which a degraded standby may join.
+func rejoinTime(b state.Standby) time.Time {
+	const maxDoublings = 10
+	if b.Flaps < 2 {
+		return time.Time{}
+	}
+	return time.UnixMicro(b.Since).Add(min(minRejoinDelay<<min(b.Flaps-2, maxDoublings), maxRejoinDelay))
+}
+
+func (p *planner) standby() {
+	v, b := p.v, p.v.Standby
+	switch {
+	case b.Cell == "":
+	case b.ID == v.Version && v.Applied != v.Version: // the primary would not admit a new standby yet
+	case b.Status == cellapi.StandbyDegraded:
+		p.catchUp()
+	case b.Status == cellapi.StandbyJoining && !v.InCutover:
+		p.join()
+	case b.Applied != v.Version:
+		p.send(b.Cell, Standby, cellapi.AssignmentOrder{})
+	}
+}
+
+// passed reports whether the standby has completed this version's pass and can be promoted.
+func (p *planner) passed() bool {
+	s := p.k.Current(p.v.Replication)
+	return s.Passed == p.k.Pass && s.Seeded && !p.diverged()
+}
+
+// catchUp polls a degraded standby. It may join once a pass has shown that it keeps up.
+func (p *planner) catchUp() {
+	v := p.v
+	mayJoin := v.Applied == v.Version && !v.InCutover && !p.diverged() && p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected)
+	class, order := Poll, cellapi.AssignmentOrder{}
+	if v.Standby.Applied != v.Version {
+		class = Standby
+	}
+	if mayJoin {
+		order.Pass = p.k.Pass
+	}
+	if mayJoin && p.passed() {
+		p.propose(state.StandbyJoining, "", "")
+		return
+	}
+	p.send(v.Standby.Cell, class, order)
+}
+
+// join asks for a pass only after the primary has run its barrier. The pass then covers every change
+// that was acknowledged without waiting.
+func (p *planner) join() {
+	switch {
+	case p.v.Applied != p.v.Version:
+	case p.passed() || failpoint.Mutant(failpoint.JoinNoPass):
+		p.propose(state.StandbyReady, "", "")
+	default:
+		p.send(p.v.Standby.Cell, Standby, cellapi.AssignmentOrder{Pass: p.k.Pass})
+	}
+}

@@ -1,0 +1,99 @@
+package controlplane
+
+import (
+	"context"
+
+	"parley/controlplane/failover"
+	"parley/controlplane/state"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// runStandbys delivers assignments and detects failed cells while this node is the leader. It has its
+// own connections, so that its polls do not queue behind move commands.
+func (l *leader) runStandbys(ctx context.Context) {
+	cells, closeCells := l.newCellOrders()
+	defer closeCells()
+	d := failover.NewDriver(&standbyEnv{leader: l, MoveOrders: cells}, failover.Config{
+		FailedOver: func(workspaces int) { l.n.countFailovers(failoverAutomatic, workspaces) },
+	}, l.n.log)
+	l.standbys.Store(d)
+	defer l.standbys.Store(nil)
+	d.Run(ctx)
+}
+
+// standbyProgress returns the live state of a workspace's standby. It is empty once the standby is
+// ready, and on a follower. The caller must not hold the state's lock.
+func (l *leader) standbyProgress(workspace string) failover.Progress {
+	if d := l.standbys.Load(); d != nil {
+		return d.Progress(workspace)
+	}
+	return failover.Progress{}
+}
+
+// cellHealth returns the health and replication lag of the cells that have a standby relationship.
+func (l *leader) cellHealth() map[string]failover.Health {
+	if d := l.standbys.Load(); d != nil {
+		return d.Health()
+	}
+	return nil
+}
+
+// inspectStandbys asks the standbys of the given workspaces for their current state.
+func (l *leader) inspectStandbys(ctx context.Context, workspaces []string) (map[string]cellapi.AssignmentState, error) {
+	d := l.standbys.Load()
+	if d == nil {
+		return nil, errLeaderStarting()
+	}
+	return d.Inspect(ctx, workspaces)
+}
+
+// checkStandbySupport returns an error unless a cell responds and all of its gateways support standbys.
+func (l *leader) checkStandbySupport(ctx context.Context, cell string) error {
+	l.mu.Lock()
+	orders := l.orders
+	l.mu.Unlock()
+	if orders == nil {
+		return errLeaderStarting()
+	}
+	return orders.CheckSupport(ctx, cell)
+}
+
+func errLeaderStarting() error {
+	return problem.New(problem.Unavailable, "this node is not the leader, or has only just been elected; try again")
+}
+
+// standbyEnv implements failover.World.
+type standbyEnv struct {
+	*leader
+	*MoveOrders
+}
+
+// Read implements failover.World.
+func (w *standbyEnv) Read(do func(s *state.State)) (changed <-chan struct{}) {
+	changed = w.n.fsm.nextChange()
+	w.n.fsm.read(do)
+	return changed
+}
+
+// Propose implements failover.World. It audits the entries that change a workspace's protection.
+func (w *standbyEnv) Propose(_ context.Context, t state.Type, body any) error {
+	var who callerInfo
+	if t != state.CellTold && t != state.StandbyJoining {
+		who.actor = "control plane"
+	}
+	_, _, err := w.n.propose(t, who, body)
+	return err
+}
+
+// Quarantine implements failover.World.
+func (w *standbyEnv) Quarantine(cell string) string {
+	return w.loads()[topology.CellID(cell)].StoreFault
+}
+
+// Choose implements failover.World.
+func (w *standbyEnv) Choose(workspaces, avoid []string) map[string]string {
+	cells, _ := w.chooseStandbys(workspaces, avoid) // the API explains a refusal on demand
+	return cells
+}
