@@ -70,7 +70,7 @@ func (e *Edge) forwardAuth(w http.ResponseWriter, r *http.Request) error {
 	if res.StatusCode >= http.StatusBadRequest && res.StatusCode < http.StatusInternalServerError {
 		e.countFailure(r)
 	}
-	relay(w, res)
+	relayResponse(w, res)
 	return nil
 }
 

@@ -170,10 +170,14 @@ func (c *cellClient) isSuspect(id topology.GatewayID, now time.Time) bool {
 }
 
 func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest, attempt int) (cellResponse, error) {
-	ctx, body := c.watchAttempt(ctx, g, req, attempt)
-	res, err := c.roundTrip(ctx, g, e, req) //nolint:bodyclose // the caller closes it through attemptBody
+	attemptCtx, body := c.watchAttempt(ctx, g, req, attempt)
+	path := c.pool.paths.current(g)
+	res, err := c.roundTrip(attemptCtx, g, path, e, req) //nolint:bodyclose // the caller closes it through attemptBody
 	if err != nil {
 		body.cancel()
+		if ctx.Err() == nil && c.pool.linkDone(g) == nil { // a live link shows that the path works
+			c.pool.paths.failed(g, path)
+		}
 		return cellResponse{}, err
 	}
 	body.ReadCloser, res.Body = res.Body, body
@@ -214,7 +218,7 @@ func (c *cellClient) watchAttempt(ctx context.Context, g regions.Gateway, req ce
 	return ctx, &attemptBody{timer: timer, cancel: func() { timer.Stop(); cancel() }}
 }
 
-func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest) (*http.Response, error) {
+func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, path *relayedPath, e topology.Epoch, req cellRequest) (*http.Response, error) {
 	var body io.Reader // http3 starts a goroutine and allocates a buffer even for http.NoBody
 	switch {
 	case len(req.body) > 0:
@@ -228,9 +232,12 @@ func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, e topolog
 	}
 	q.Header = req.header.Clone()
 	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
-	transport := c.requests
+	transport, bulk := c.requests, c.bulk
+	if path != nil {
+		transport, bulk = path.requests, path.bulk
+	}
 	if req.bulk {
-		transport = c.bulk
+		transport = bulk
 	}
 	res, err := transport.RoundTrip(q)
 	if err == nil && res.TLS != nil {

@@ -48,6 +48,11 @@ type Config struct {
 	// PROXY protocol. The edge closes them at shutdown [none].
 	Listeners []net.Listener
 
+	// RelayListen is the TCP host:port at which the edge relays for other edges [none].
+	RelayListen string
+	// DirectEvery is how often the direct path to a relayed gateway is tried [10 s].
+	DirectEvery time.Duration
+
 	ColdCells []CellSeed
 	ColdKeys  []token.Key   // public signing keys trusted in addition to the registry's
 	ColdEvery time.Duration // retry interval for bootstrapping from ColdCells [2 s]
@@ -79,6 +84,7 @@ func setDefault[T comparable](v *T, def T) {
 
 func (c Config) withDefaults() Config {
 	setDefault(&c.ColdEvery, 2*time.Second)
+	setDefault(&c.DirectEvery, 10*time.Second)
 	setDefault(&c.SocketsMax, 50_000)
 	setDefault(&c.QueueBytesMax, 2<<20)
 	setDefault(&c.Heartbeat, 10*time.Second)

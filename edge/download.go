@@ -43,7 +43,7 @@ func (e *Edge) download(w http.ResponseWriter, r *http.Request) error {
 	}
 	t.extendWriteDeadline()
 	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusPartialContent {
-		relay(w, res)
+		relayResponse(w, res)
 		return nil
 	}
 	body := &resumingBody{cells: e.cells, req: req, body: res.Body}

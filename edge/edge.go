@@ -22,6 +22,7 @@ package edge
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -31,6 +32,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/edge/relay"
 	"parley/edge/slackapi"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -143,15 +145,19 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	if len(e.cfg.ProxyProtocolFrom) > 0 {
 		ln = proxyListener{ln, e}
 	}
-	e.addr = ln.Addr().String()
-	close(e.bound)
 	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests must outlive the sockets
 	defer cancel()
+	if err := e.startRelay(workCtx); err != nil {
+		return errors.Join(err, ln.Close())
+	}
+	e.addr = ln.Addr().String()
+	close(e.bound)
 	e.transfers.background = workCtx
 	e.loadKeys()
 	e.peers.start(workCtx)
 	e.wg.Go(func() { e.watchRoutes(workCtx) })
 	e.wg.Go(func() { e.cells.bootstrap(workCtx, e.cfg.ColdEvery) })
+	e.wg.Go(func() { e.cells.restoreDirectPaths(workCtx, e.cfg.DirectEvery) })
 	e.wg.Go(func() { e.sockets.run(workCtx) })
 	e.wg.Go(func() { e.peers.run(workCtx) })
 	srv := e.newServer(workCtx)
@@ -195,6 +201,21 @@ func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
 	cancel()
 	e.wg.Wait()
 	e.cells.close()
+	e.peers.paths.close()
+}
+
+// startRelay relays for other edges until ctx is done, if a relay address is configured.
+func (e *Edge) startRelay(ctx context.Context) error {
+	if e.cfg.RelayListen == "" {
+		return nil
+	}
+	ln, err := e.cfg.Net.ListenTCP(ctx, e.cfg.RelayListen)
+	if err != nil {
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on relay address %s; check whether another process is using it", e.cfg.RelayListen)
+	}
+	s := &relay.Server{TLS: e.identity.Server(pki.RoleEdge), Net: e.cfg.Net, Allowed: e.routes.hasGatewayAt, Log: e.log}
+	e.wg.Go(func() { s.Serve(ctx, ln) })
+	return nil
 }
 
 // Drain asks all clients to reconnect to another edge, spread over Config.DrainSpread, and closes

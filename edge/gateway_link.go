@@ -1,6 +1,8 @@
 package edge
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +24,7 @@ type gatewayLink struct {
 	peer      *peer
 	gateway   regions.Gateway
 	createdAt time.Time
+	relayed   bool
 	drained   atomic.Bool   // the gateway sent Draining
 	ready     chan struct{} // closed once conn, incarnation and abandoned are set
 	conn      *link.Conn
@@ -115,6 +118,18 @@ func (w *gatewayLink) all() []*attachment {
 	as := make([]*attachment, 0, len(w.attachments))
 	for _, a := range w.attachments {
 		as = append(as, a)
+	}
+	return as
+}
+
+// stranded returns the attachments of the workspaces that the routes have assigned to another cell.
+func (w *gatewayLink) stranded() (as []*attachment) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for ws, attached := range w.byWorkspace {
+		if r, ok := w.pool.routes.Route(ws); ok && r.Cell != w.gateway.Cell && r.Cell != regions.Nowhere {
+			as = slices.AppendSeq(as, maps.Keys(attached))
+		}
 	}
 	return as
 }

@@ -357,7 +357,7 @@ func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, err)
 		return
 	}
-	relay(w, res)
+	relayResponse(w, res)
 }
 
 // proxy forwards a request to the caller's cell.
@@ -369,7 +369,7 @@ func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
-	return e.forward(w, r, func(res cellResponse) { relay(w, res) })
+	return e.forward(w, r, func(res cellResponse) { relayResponse(w, res) })
 }
 
 // checkRateLimits applies the per-user rate limits to a request.
@@ -568,8 +568,8 @@ func copyHeaders(to, from http.Header) {
 	}
 }
 
-// relay copies a cell's response to the client.
-func relay(w http.ResponseWriter, res cellResponse) {
+// relayResponse copies a cell's response to the client.
+func relayResponse(w http.ResponseWriter, res cellResponse) {
 	defer func() { _ = res.Body.Close() }() // a close error cannot affect the response
 	copyHeaders(w.Header(), res.Header)
 	w.WriteHeader(res.StatusCode)

@@ -14,6 +14,7 @@ import (
 type metrics struct {
 	sockets    prometheus.Gauge
 	links      prometheus.Gauge
+	relayed    prometheus.Gauge
 	delivered  prometheus.Counter
 	slow       prometheus.Counter
 	reattached prometheus.Counter
@@ -40,6 +41,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{
 		sockets:    gauge("sockets", "Open client sockets."),
 		links:      gauge("links", "Open links to gateways."),
+		relayed:    gauge("relayed_gateways", "Gateways that the edge reaches, or is trying to reach, through another region's edge."),
 		delivered:  counter("delivered_total", "Total events queued for delivery to client sockets."),
 		slow:       counter("slow_total", "Total sockets closed because the client read too slowly."),
 		reattached: counter("rehomed_total", "Total sessions reattached to another gateway or link."),
@@ -62,7 +64,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	if r != nil {
 		for _, c := range []prometheus.Collector{
 			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.transfers, m.refused, m.signIns,
-			m.proxyHeaderErrors, pauses.NewCollector(time.Now, m.pauses.list),
+			m.relayed, m.proxyHeaderErrors, pauses.NewCollector(time.Now, m.pauses.list),
 		} {
 			_ = r.Register(c) // a second edge in the same process does not export its metrics
 		}

@@ -91,11 +91,26 @@ func (q *peer) inBackoff(now time.Time) bool {
 	return now.Before(q.backoffUntil)
 }
 
-// enqueue queues a session to be opened on this gateway. The caller must call notify afterwards.
-func (q *peer) enqueue(s *session) {
+// enqueue queues a session to be opened on this gateway. The caller must call notify afterwards. If
+// the gateway is down, enqueue only requests a link and returns false, so that the session can
+// follow a failover without waiting for the dial to time out.
+func (q *peer) enqueue(s *session) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.isDown() {
+		q.wantLink = true
+		q.notify()
+		return false
+	}
 	q.waiting = append(q.waiting, s)
+	return true
+}
+
+// currentLink returns the link to the gateway, or nil.
+func (q *peer) currentLink() *gatewayLink {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.link
 }
 
 func (q *peer) notify() {
@@ -170,9 +185,7 @@ func (q *peer) run(ctx context.Context) {
 
 // disconnect closes the link at shutdown and waits for it.
 func (q *peer) disconnect() {
-	q.mu.Lock()
-	w := q.link
-	q.mu.Unlock()
+	w := q.currentLink()
 	if w != nil {
 		w.conn.Close(nil)
 		w.conn.Wait()
@@ -190,7 +203,7 @@ func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 	q.wantLink = false
 	q.mu.Unlock()
 	if n == 0 {
-		if wantLink && w == nil {
+		if wantLink && w == nil && !q.inBackoff(time.Now()) {
 			q.connect(ctx)
 		}
 		return false
@@ -222,10 +235,14 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	p := q.pool
+	via, path := p.cfg.Net, p.paths.current(w.gateway)
+	if w.relayed = path != nil; w.relayed {
+		via = path.links
+	}
 	conn, welcome, err := link.Dial(ctx, link.DialConfig{
 		Addr: w.gateway.LinkAddr, TLS: p.identity.Client(pki.RoleGateway), Handler: w, Log: p.log,
 		Hello:    frame.Hello{Edge: p.cfg.ID, Region: p.cfg.Region, Incarnation: p.cfg.Incarnation},
-		ResetKey: p.cfg.ResetKey, Liveness: p.cfg.Liveness, Net: p.cfg.Net,
+		ResetKey: p.cfg.ResetKey, Liveness: p.cfg.Liveness, Net: via,
 	})
 	if err == nil && (welcome.Cell != w.gateway.Cell || !validForCell(conn.Peer(), w.gateway.Cell)) { // another cell now uses this address
 		w.abandoned = true
@@ -237,6 +254,7 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	if err != nil {
 		q.recordFailure()
 		q.mu.Unlock()
+		p.paths.failed(w.gateway, path)
 		if ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			p.log.Warn("failed to connect to gateway", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
 		}
@@ -250,15 +268,14 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	q.mu.Unlock()
 	p.metrics.links.Inc()
 	close(w.ready)
-	p.log.Info("link established", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr)
+	p.log.Info("link established", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr, "relayed", w.relayed)
+	p.retryUnassigned()
 	return w
 }
 
 // closeIdle closes the link if it has had no sessions for linkIdleTimeout.
 func (q *peer) closeIdle() {
-	q.mu.Lock()
-	w := q.link
-	q.mu.Unlock()
+	w := q.currentLink()
 	if w == nil {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -30,6 +31,7 @@ type pool struct {
 	// it is high.
 	inFlight atomic.Int64
 	flushers *flushers
+	paths    paths
 	wg       sync.WaitGroup
 
 	mu         sync.Mutex
@@ -41,10 +43,12 @@ type pool struct {
 }
 
 func newPool(cfg Config, t *routeTable, id *pki.Bundle, m *metrics, log *slog.Logger) *pool {
-	return &pool{
+	p := &pool{
 		cfg: cfg, routes: t, identity: id, metrics: m, log: log, flushers: newFlushers(),
 		peers: map[topology.GatewayID]*peer{}, retryTimer: time.NewTimer(assignRetryInterval), wake: make(chan struct{}, 1),
 	}
+	p.paths = paths{pool: p, relayed: map[topology.GatewayID]*relayedPath{}}
+	return p
 }
 
 const (
@@ -91,8 +95,25 @@ func (p *pool) stop() {
 	p.wg.Wait()
 }
 
-// routesChanged retries the unassigned sessions immediately.
+// routesChanged moves the sessions whose workspace has changed cell. A cell that was failed over
+// may still be connected without knowing it, so it would never redirect them.
 func (p *pool) routesChanged() {
+	p.mu.Lock()
+	peers := slices.Collect(maps.Values(p.peers))
+	p.mu.Unlock()
+	for _, q := range peers {
+		if w := q.currentLink(); w != nil {
+			if as := w.stranded(); len(as) > 0 {
+				p.reattach(as, false)
+				w.closeLater(as)
+			}
+		}
+	}
+	p.retryUnassigned()
+}
+
+// retryUnassigned retries the unassigned sessions immediately.
+func (p *pool) retryUnassigned() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -135,8 +156,9 @@ func (p *pool) assignOne(s *session, now time.Time) *peer {
 		ranked := rank(p.routes.gateways(r.Cell), s.claims.User, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
 		if len(ranked) > 0 && !p.inBackoff(ranked[0], now) {
 			q := p.peerOf(ranked[0])
-			q.enqueue(s)
-			return q
+			if q.enqueue(s) {
+				return q
+			}
 		}
 	}
 	p.assignLater(s)
@@ -198,12 +220,10 @@ func (p *pool) linkDone(g regions.Gateway) <-chan struct{} {
 	if q == nil {
 		return nil
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.link == nil {
-		return nil
+	if w := q.currentLink(); w != nil {
+		return w.conn.Done()
 	}
-	return q.link.conn.Done()
+	return nil
 }
 
 func (p *pool) inBackoff(g regions.Gateway, now time.Time) bool {

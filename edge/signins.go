@@ -410,7 +410,7 @@ func dropCookie(w http.ResponseWriter, r *http.Request, c cellapi.Credential, se
 func (e *Edge) endSession(w http.ResponseWriter, r *http.Request) {
 	err := e.forward(w, r, func(res cellResponse) {
 		e.clearSessionCookie(w, r, res.StatusCode)
-		relay(w, res)
+		relayResponse(w, res)
 	})
 	if err != nil {
 		problem.Write(w, err)

@@ -92,7 +92,7 @@ func (e *Edge) putSSO(w http.ResponseWriter, r *http.Request) error {
 		workspace: c.Workspace, user: c.User, method: r.Method, uri: r.URL.RequestURI(), header: header, body: body, idempotent: true, timeout: requestTimeout,
 	})
 	if err == nil {
-		relay(w, res)
+		relayResponse(w, res)
 	}
 	return err
 }

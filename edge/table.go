@@ -54,6 +54,13 @@ func (t *routeTable) gateways(cell topology.CellID) []regions.Gateway {
 	return nil
 }
 
+// hasGatewayAt reports whether addr is the link or API address of a known gateway.
+func (t *routeTable) hasGatewayAt(addr string) bool {
+	return slices.ContainsFunc(t.cellIDs(), func(cell topology.CellID) bool {
+		return slices.ContainsFunc(t.gateways(cell), func(g regions.Gateway) bool { return g.LinkAddr == addr || g.APIAddr == addr })
+	})
+}
+
 // deleted reports whether a workspace is known to be deleted. A missing route does not count,
 // because the table may be stale.
 func (t *routeTable) deleted(ws topology.WorkspaceID) bool {

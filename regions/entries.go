@@ -33,6 +33,8 @@ type Edge struct {
 	ID     topology.EdgeID   `json:"id"`
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
+	// RelayAddr is the TCP address at which the edge relays for other edges; empty if it does not.
+	RelayAddr string `json:"relay_addr,omitempty"`
 }
 
 // Cell is a cell's record as published by the control plane.

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -28,6 +29,8 @@ type Edge struct {
 	Region            topology.RegionID `yaml:"region" doc:"region of the edge (required)"`
 	Listen            string            `yaml:"listen" doc:"listen address (host:port) for clients (required)"`
 	URL               string            `yaml:"url" doc:"public URL that clients connect to (required)"`
+	RelayAddr         string            `yaml:"relay_addr" doc:"TCP host:port advertised to the edges of other regions, which relay through this edge when they cannot reach a cell directly; empty disables relaying"`
+	RelayListen       string            `yaml:"relay_listen" doc:"listen address (host:port) for relaying, if different from relay_addr"`
 	PlainHTTP         bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
 	PublicCerts       string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem, tls.crt and tls.key, or fullchain.pem and privkey.pem; defaults to cert_dir"`
 	Etcd              []string          `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
@@ -70,6 +73,10 @@ func (c Edge) Validate() error {
 	f.check(c.ID != "", "id", "is required")
 	f.check(c.Region != "", "region", "is required")
 	f.addr("listen", c.Listen)
+	if c.RelayAddr != "" || c.RelayListen != "" {
+		f.addr("relay_addr", c.RelayAddr)
+		f.addr("relay_listen", cmp.Or(c.RelayListen, c.RelayAddr))
+	}
 	f.check(strings.HasPrefix(c.URL, "http"), "url", "%q must be http://host or https://host", c.URL)
 	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
@@ -130,7 +137,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 		return err
 	}
 	register := untilDone(func(ctx context.Context) (func(), error) {
-		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL})
+		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, RelayAddr: c.RelayAddr})
 		if err != nil {
 			return nil, err
 		}
@@ -171,6 +178,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL,
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
 		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom), Handlers: c.Handlers, Listeners: c.Listeners,
+		RelayListen: cmp.Or(c.RelayListen, c.RelayAddr),
 	}
 	certs := certificatesOf(identity)
 	if !c.PlainHTTP {

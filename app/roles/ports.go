@@ -29,7 +29,14 @@ func (c Control) listeners() []listener {
 }
 
 func (c Edge) listeners() []listener {
-	return append(c.Process.listeners(), listener{"listen", "tcp", c.Listen})
+	all := append(c.Process.listeners(), listener{"listen", "tcp", c.Listen})
+	switch {
+	case c.RelayListen != "":
+		all = append(all, listener{"relay_listen", "tcp", c.RelayListen})
+	case c.RelayAddr != "":
+		all = append(all, listener{"relay_addr", "tcp", c.RelayAddr})
+	}
+	return all
 }
 
 func (c Cell) listeners() []listener {
