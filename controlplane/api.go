@@ -134,6 +134,7 @@ func (a *api) handler() http.Handler {
 	mux.Handle("/"+controlv1connect.ControlServiceName+"/", a.withCORS(a.forwardToLeader(a.service)))
 	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{api: a}, a.n.handlerOptions()...)
 	mux.Handle(path, a.withCORS(a.forwardToLeader(withClientAddr(console))))
+	a.registerRestores(mux)
 	if a.n.deps.Console != nil {
 		mux.Handle("/", a.n.deps.Console)
 	}

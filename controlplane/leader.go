@@ -44,10 +44,11 @@ type leader struct {
 
 	standbys atomic.Pointer[failover.Driver] // nil unless this node is the leader
 
-	trends  trends
-	stores  storeChecks
-	balance func(context.Context) // runs automatic rebalancing
-	batches func(context.Context) // runs migration batches
+	trends   trends
+	stores   storeChecks
+	restores restores
+	balance  func(context.Context) // runs automatic rebalancing
+	batches  func(context.Context) // runs migration batches
 }
 
 // regionStatus holds the live edges, gateways and load reports last read from a region's etcd.
@@ -122,6 +123,7 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runStandbys(ctx) })
 		tasks.Go(func() { l.runReconciliation(ctx) })
 		tasks.Go(func() { l.runStoreChecks(ctx) })
+		tasks.Go(func() { l.runRestores(ctx) })
 		tasks.Go(func() { l.balance(ctx) })
 		tasks.Go(func() { l.batches(ctx) })
 	})

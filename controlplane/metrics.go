@@ -16,6 +16,7 @@ import (
 type metrics struct {
 	proposals *prometheus.HistogramVec // seconds, by outcome
 	moves     *prometheus.CounterVec   // moves completed by this node, by outcome
+	restores  *prometheus.CounterVec   // restores ended by this node, by outcome
 	pauses    prometheus.Histogram     // seconds
 	failovers *prometheus.CounterVec   // workspaces, by kind
 }
@@ -29,6 +30,9 @@ func newMetrics() *metrics {
 		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_control_moves_total", Help: "Workspace moves completed by this node, by outcome: moved, or stayed (aborted).",
 		}, []string{"outcome"}),
+		restores: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "parley_control_restores_total", Help: "Workspace restores ended by this node, by outcome: finished or aborted.",
+		}, []string{"outcome"}),
 		pauses: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "parley_control_move_pause_seconds", Help: "Duration of the write pause of successful workspace moves.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 12),
@@ -37,6 +41,9 @@ func newMetrics() *metrics {
 	}
 	for _, outcome := range []migration.Phase{migration.Moved, migration.Stayed} {
 		m.moves.WithLabelValues(string(outcome)) // start at zero so that the first move shows as an increase
+	}
+	for _, outcome := range []string{state.RestoreFinished, state.RestoreAborted} {
+		m.restores.WithLabelValues(outcome)
 	}
 	return m
 }
@@ -60,7 +67,7 @@ func (n *Node) register(r *prometheus.Registry) error {
 	}
 	var errs []error
 	for _, c := range []prometheus.Collector{
-		n.metrics.proposals, n.metrics.moves, n.metrics.pauses, n.metrics.failovers,
+		n.metrics.proposals, n.metrics.moves, n.metrics.restores, n.metrics.pauses, n.metrics.failovers,
 		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
 		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
 		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),

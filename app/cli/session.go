@@ -221,12 +221,19 @@ func setting(cmd *cobra.Command, flag, env string) string {
 //
 //nolint:ireturn // the generated Connect client is an interface
 func (s *session) control() (controlv1connect.ControlServiceClient, error) {
+	return controlService(s, controlv1connect.NewControlServiceClient)
+}
+
+// controlService is like session.control for any service of the control plane.
+//
+//nolint:ireturn // the generated Connect client is an interface
+func controlService[T any](s *session, newClient operator.Constructor[T]) (none T, _ error) {
 	if len(s.info.Control) == 0 {
-		return nil, usage("no control plane configured: set --control, set --data to the directory of `parley serve` (for the packaged service, use sudo), or start `parley dev`")
+		return none, usage("no control plane configured: set --control, set --data to the directory of `parley serve` (for the packaged service, use sudo), or start `parley dev`")
 	}
-	c, err := operator.New(operator.Config{URLs: s.info.Control, Token: s.token, TLS: s.tls})
+	c, err := operator.NewService(operator.Config{URLs: s.info.Control, Token: s.token, TLS: s.tls}, newClient)
 	if p, ok := errors.AsType[*problem.Error](err); ok {
-		return nil, usage("--%s: %s", p.Field, p.Msg)
+		return none, usage("--%s: %s", p.Field, p.Msg)
 	}
 	return c, err
 }

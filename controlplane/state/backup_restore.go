@@ -50,9 +50,10 @@ type RestoreRequest struct {
 	Lease    int64  `json:"lease"`              // µs without a write after which the leader aborts the restore
 
 	// These settings apply if the workspace does not exist. Otherwise it keeps its own.
-	Slug      string   `json:"slug"`
-	Name      string   `json:"name"`
-	Residency []string `json:"residency,omitempty"`
+	Slug         string   `json:"slug"`
+	Name         string   `json:"name"`
+	Residency    []string `json:"residency,omitempty"`
+	AntiAffinity string   `json:"anti_affinity,omitempty"`
 
 	PointTime int64 `json:"point_time"` // see cellapi.Loss.From
 	// The restored workspace gets a higher epoch and timeline than these.
@@ -135,7 +136,7 @@ func (s *State) hasRestores() bool {
 func (s *State) indexRestores() {
 	for _, r := range s.Restores {
 		if r.holdsSlot() {
-			s.reserveSlot(r.Cell, r.Replaced.AntiAffinity)
+			s.reserveSlot(r.Cell, r.AntiAffinity)
 		}
 	}
 }
@@ -155,10 +156,10 @@ func beginWorkspaceRestore(s *State, index uint64, at int64, b RestoreRequest) (
 	w, live := s.LiveWorkspace(b.ID)
 	r := WorkspaceRestore{RestoreRequest: b, Number: index, Phase: RestoreCopying, Begun: at, Replaced: w, PriorEpoch: max(1, w.Epoch, s.Deleted[b.ID].Epoch)}
 	if live {
-		r.Slug, r.Name = w.Slug, w.Name
+		r.Slug, r.Name, r.AntiAffinity = w.Slug, w.Name, w.AntiAffinity
 	}
 	if r.holdsSlot() {
-		s.reserveSlot(r.Cell, w.AntiAffinity)
+		s.reserveSlot(r.Cell, r.AntiAffinity)
 	}
 	// The cell stops acting as the primary, so it cannot vouch for the standby until that joins again.
 	if repl := s.Replication[b.ID]; r.InPlace() && repl.Standby.Waits() {
@@ -184,7 +185,7 @@ func (s *State) CheckRestore(b RestoreRequest) error {
 	}
 	switch m, moved := s.MoveOf(b.ID); {
 	case !live:
-		return cmp.Or(s.checkRestoredSlug(b), s.checkNotRestoring(b.Slug), s.validateWorkspace(Workspace{Name: b.Name, Residency: b.Residency}))
+		return cmp.Or(s.checkRestoredSlug(b), s.checkNotRestoring(b.Slug), s.validateWorkspace(Workspace{Name: b.Name, Residency: b.Residency, AntiAffinity: b.AntiAffinity}))
 	case !b.Replace:
 		return problem.New(problem.Precond, "workspace %s exists in cell %s, and the restore would replace its data; confirm that with --replace", w.Slug, w.Cell)
 	case w.State != WorkspaceActive:
@@ -207,15 +208,15 @@ func (s *State) checkRestoredSlug(b RestoreRequest) error {
 func (s *State) CheckRestoreCell(b RestoreRequest) error {
 	w, live := s.LiveWorkspace(b.ID)
 	if !live {
-		w = Workspace{ID: b.ID, Slug: b.Slug}
+		w = Workspace{ID: b.ID, Slug: b.Slug, AntiAffinity: b.AntiAffinity}
 	}
 	if err := cmp.Or(s.checkRestoredResidency(b), s.CheckNoFormerCopy(w, b.Cell), s.checkNoMoveIn(w, b.Cell)); err != nil {
 		return err
 	}
 	_, unfinished := s.FindRestore(func(r WorkspaceRestore) bool { return r.ID == b.ID && r.Cell == b.Cell && r.Ended == 0 })
 	switch {
-	case unfinished, s.pendingDeletes[b.ID] == b.Cell:
-		return problem.New(problem.Unavailable, "cell %s has not yet completed an earlier restore or the deletion of workspace %s; try again", b.Cell, w.Slug)
+	case unfinished, s.pendingDeletes[b.ID] == b.Cell, w.Cell == b.Cell && s.Replication[b.ID].Opening():
+		return problem.New(problem.Unavailable, "cell %s has not yet completed a restore, failover or deletion of workspace %s; try again", b.Cell, w.Slug)
 	case s.Replication[b.ID].Standby.Cell == b.Cell:
 		return problem.New(problem.Conflict, "cell %s has the standby of workspace %s; fail over to it, or first run: parley workspace update %s --standby none", b.Cell, w.Slug, w.Slug)
 	case w.Cell == b.Cell:
@@ -288,7 +289,7 @@ func finishWorkspaceRestore(s *State, index uint64, at int64, b RestoreStep) (st
 		return "", err
 	}
 	if r.holdsSlot() {
-		s.releaseSlot(r.Cell, r.Replaced.AntiAffinity)
+		s.releaseSlot(r.Cell, r.AntiAffinity)
 	}
 	w, live := s.LiveWorkspace(r.ID)
 	if !live {
@@ -312,7 +313,8 @@ func (s *State) revive(r WorkspaceRestore, index uint64, at int64) Workspace {
 		s.removeWorkspace(old)
 	}
 	w := Workspace{
-		ID: r.ID, Slug: r.Slug, Name: r.Name, HomeRegion: s.Cells[r.Cell].Region, Residency: r.Residency, State: WorkspaceActive, Cell: r.Cell, Created: at,
+		ID: r.ID, Slug: r.Slug, Name: r.Name, HomeRegion: s.Cells[r.Cell].Region, Residency: r.Residency, AntiAffinity: r.AntiAffinity,
+		State: WorkspaceActive, Cell: r.Cell, Created: at,
 	}
 	s.Workspaces[w.ID] = w
 	s.indexWorkspace(w)
@@ -335,7 +337,7 @@ func abortWorkspaceRestore(s *State, _ uint64, _ int64, b RestoreStep) (string, 
 		return "", err
 	}
 	if r.holdsSlot() {
-		s.releaseSlot(r.Cell, r.Replaced.AntiAffinity)
+		s.releaseSlot(r.Cell, r.AntiAffinity)
 	}
 	r.Phase, r.Why = RestoreAborted, b.Why
 	s.Restores[r.Number] = r

@@ -59,6 +59,7 @@ func (s restoring) restore(r state.RestoreRequest) cellapi.Assignment {
 	number := s.must(state.BeginWorkspaceRestore, r)
 	s.must(state.FinishWorkspaceRestore, state.RestoreStep{ID: r.ID, Number: number})
 	s.must(state.EndWorkspaceRestore, state.RestoreStep{ID: r.ID, Number: number})
+	s.must(state.CellTold, state.StepsBody{Steps: []state.Step{{ID: r.ID, Version: s.Replication[r.ID].Version, Cell: r.Cell}}})
 	a, _ := s.Assignment(r.ID)
 	if string(a.Primary) != r.Cell || uint64(a.Generation) != number || !a.Promoted || a.Loss.Cause != cellapi.LossRestore || a.Loss.From != r.PointTime {
 		s.t.Fatalf("restore %d ended with the assignment %+v", number, a)

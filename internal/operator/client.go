@@ -36,16 +36,26 @@ const (
 //
 //nolint:ireturn // the generated client is an interface
 func New(c Config, o ...connect.ClientOption) (controlv1connect.ControlServiceClient, error) {
+	return NewService(c, controlv1connect.NewControlServiceClient, o...)
+}
+
+// Constructor is the generated function that returns a service's client.
+type Constructor[T any] = func(connect.HTTPClient, string, ...connect.ClientOption) T
+
+// NewService is like New for any service of the control plane.
+//
+//nolint:ireturn // the generated client is an interface
+func NewService[T any](c Config, newClient Constructor[T], o ...connect.ClientOption) (none T, _ error) {
 	if len(c.URLs) == 0 {
-		return nil, problem.Field("control", "no control plane URL is configured")
+		return none, problem.Field("control", "no control plane URL is configured")
 	}
 	for _, u := range c.URLs {
 		if !strings.HasPrefix(u, "https://") { // never send a token in plaintext
-			return nil, problem.Field("control", "%q must be https://host:port", u)
+			return none, problem.Field("control", "%q must be https://host:port", u)
 		}
 	}
 	if c.Token == "" {
-		return nil, problem.Field("token", "no operator token is configured")
+		return none, problem.Field("token", "no operator token is configured")
 	}
 	web := &http.Client{Transport: &failover{
 		urls: c.URLs, next: &http.Transport{
@@ -54,7 +64,7 @@ func New(c Config, o ...connect.ClientOption) (controlv1connect.ControlServiceCl
 			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout,
 		},
 	}}
-	return controlv1connect.NewControlServiceClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authInterceptor{c.Token}))...), nil
+	return newClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authInterceptor{c.Token}))...), nil
 }
 
 // failover sends a request to the first node that is reachable and accepts it. Mutations are not

@@ -43,8 +43,7 @@ type RestoreOrder struct {
 
 // RestoreState is a cell's response to a RestoreOrder.
 type RestoreState struct {
-	Done   bool           `json:"done"`            // false if the order must be sent again later
-	Epoch  topology.Epoch `json:"epoch,omitempty"` // of the cell's row for the workspace; 0 if there is none
-	Format int            `json:"format"`          // the cell's CopyFormat
-	Files  bool           `json:"files"`           // the cell has file storage
+	Done   bool `json:"done"`   // false if the order must be sent again later
+	Format int  `json:"format"` // the cell's CopyFormat
+	Files  bool `json:"files"`  // the cell has file storage
 }

@@ -1,0 +1,238 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// restoreAPI implements WorkspaceRestoreService. Its RPCs are not in requiredScopes, so they need the
+// scope "all".
+type restoreAPI struct{ *api }
+
+func (a *api) registerRestores(mux *http.ServeMux) {
+	options := append(a.n.handlerOptions(), connect.WithReadMaxBytes(cellapi.RestoreBatchBytesMax))
+	path, service := controlv1connect.NewWorkspaceRestoreServiceHandler(restoreAPI{a}, options...)
+	mux.Handle(path, a.forwardToLeader(a.authenticate(service)))
+}
+
+// Bounds of a restore's lease.
+const (
+	defaultRestoreLease = time.Minute
+	minRestoreLease     = 2 * time.Second
+	maxRestoreLease     = time.Hour
+)
+
+// A cluster that has no record of a workspace cannot know whether it had epochs and timelines after
+// its last backup, so the restore skips a random number of them. The limit leaves room for at least 60
+// such restores below topology.MaxTimeline.
+const (
+	minRestoreSkip = 16
+	maxRestoreSkip = 256
+)
+
+// BeginWorkspaceRestore implements WorkspaceRestoreService.
+func (a restoreAPI) BeginWorkspaceRestore(ctx context.Context, q *connect.Request[controlv1.BeginWorkspaceRestoreRequest]) (*connect.Response[controlv1.BeginWorkspaceRestoreResponse], error) {
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	in, done := q.Msg, &controlv1.Done{}
+	var r state.WorkspaceRestore
+	retried := false
+	a.n.fsm.read(func(s *state.State) {
+		r, retried = s.FindRestore(func(r state.WorkspaceRestore) bool { return r.Key == in.GetKey() })
+	})
+	if !retried {
+		var err error
+		if r, done, err = a.propose(ctx, in); err != nil {
+			return nil, err
+		}
+	}
+	if !in.GetMutation().GetDryRun() {
+		if err := a.open(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	return connect.NewResponse(&controlv1.BeginWorkspaceRestoreResponse{Restore: restoreProto(r), Done: done}), nil
+}
+
+// propose chooses a cell and records the restore. For a dry run, it returns the would-be record.
+func (a restoreAPI) propose(ctx context.Context, in *controlv1.BeginWorkspaceRestoreRequest) (r state.WorkspaceRestore, _ *controlv1.Done, err error) {
+	if r, err = a.newRestore(ctx, in); err != nil {
+		return r, nil, err
+	}
+	if err := a.checkEntrySupport(ctx, state.BeginWorkspaceRestore); err != nil {
+		return r, nil, err
+	}
+	if r.Cell, err = a.chooseCell(ctx, r, in); err != nil {
+		return r, nil, err
+	}
+	done, err := a.mutate(ctx, in.GetMutation(), state.BeginWorkspaceRestore, r.RestoreRequest)
+	if err == nil && !in.GetMutation().GetDryRun() {
+		r, err = a.restore(done.GetIndex())
+	}
+	return r, done, err
+}
+
+// newRestore validates a request and returns its record, without a cell.
+func (a restoreAPI) newRestore(ctx context.Context, in *controlv1.BeginWorkspaceRestoreRequest) (r state.WorkspaceRestore, err error) {
+	const keyBytesMax, epochMax = 64, 1 << 52
+	b, lease := in.GetBackup(), cmp.Or(in.GetLeaseUs(), defaultRestoreLease.Microseconds())
+	switch {
+	case in.GetKey() == "" || len(in.GetKey()) > keyBytesMax:
+		return r, problem.Field("key", "must have 1 to %d bytes", keyBytesMax)
+	case lease < minRestoreLease.Microseconds() || lease > maxRestoreLease.Microseconds():
+		return r, problem.Field("lease_us", "must be between %s and %s", minRestoreLease, maxRestoreLease)
+	case max(b.GetHighestEpoch(), b.GetHighestTimeline()) > epochMax:
+		return r, problem.Field("backup.highest_epoch", "and the timeline must be at most 2^52")
+	}
+	r.RestoreRequest = state.RestoreRequest{
+		ID: b.GetWorkspace(), Key: in.GetKey(), Actor: callerOf(ctx).actor, Expected: in.GetMutation().GetExpectedVersion(),
+		Replace: in.GetReplace() || in.GetMutation().GetDryRun(), Lease: lease,
+		Slug: b.GetSlug(), Name: cmp.Or(b.GetName(), b.GetSlug()), Residency: b.GetResidency(), AntiAffinity: b.GetAntiAffinity(),
+		PointTime: b.GetTimeUs(), MinEpoch: b.GetHighestEpoch(), MinTimeline: b.GetHighestTimeline(),
+	}
+	a.n.fsm.read(func(s *state.State) {
+		r.Replaced, _ = s.LiveWorkspace(r.ID)
+		// Another cluster may also have served the workspace since this one did.
+		if known := max(r.Replaced.Epoch, s.Deleted[r.ID].Epoch); known == 0 || known < r.MinEpoch {
+			skip := minRestoreSkip + rand.Uint64N(maxRestoreSkip-minRestoreSkip) //nolint:gosec // not a secret
+			r.MinEpoch, r.MinTimeline = r.MinEpoch+skip*maxRestoreSkip, r.MinTimeline+skip
+		}
+		if r.Replaced.ID == "" {
+			r.Residency, err = knownResidency(s, r.Residency)
+		}
+		err = cmp.Or(s.CheckReconciled(), err, s.CheckRestore(r.RestoreRequest))
+	})
+	r.Slug, r.Phase = cmp.Or(r.Replaced.Slug, r.Slug), state.RestoreCopying
+	return r, err
+}
+
+// knownResidency narrows a backup's residency to the regions of this cluster.
+func knownResidency(s *state.State, residency []string) ([]string, error) {
+	known := slices.DeleteFunc(slices.Clone(residency), func(region string) bool { return s.Regions[region].ID == "" })
+	if len(known) == 0 && len(residency) > 0 {
+		return nil, problem.New(problem.Conflict, "the backup's data must stay in the regions %.200q, and this cluster has none of them; create one, or state the allowed regions with --residency", residency)
+	}
+	return known, nil
+}
+
+// open creates the generation in the cell. It aborts the restore if the cell refuses for good.
+func (a restoreAPI) open(ctx context.Context, r state.WorkspaceRestore) error {
+	if err := r.CheckCopying(); err != nil {
+		return err
+	}
+	a.n.lead.restores.renew(r.Number)
+	_, err := a.n.lead.orderRestore(ctx, r.Cell, r.ID, restoreOrder(r, cellapi.RestoreBegin))
+	if err != nil && !problem.Is(err, problem.Unavailable) && !problem.Is(err, problem.Unknown) {
+		// If this fails, the lease expires.
+		_, _, _ = a.n.propose(state.AbortWorkspaceRestore, callerOf(ctx), state.RestoreStep{ID: r.ID, Number: r.Number, Why: problem.Show(err)})
+	}
+	return err
+}
+
+func (a restoreAPI) restore(number uint64) (r state.WorkspaceRestore, err error) {
+	ok := false
+	if a.n.fsm.read(func(s *state.State) { r, ok = s.Restores[number] }); !ok {
+		err = problem.New(problem.NotFound, "restore %d not found", number)
+	}
+	return r, err
+}
+
+// currentRestore is like restore, but reads linearizably.
+func (a restoreAPI) currentRestore(number uint64) (state.WorkspaceRestore, error) {
+	if err := a.n.linearizable(); err != nil {
+		return state.WorkspaceRestore{}, err
+	}
+	return a.restore(number)
+}
+
+// WriteWorkspaceRestore implements WorkspaceRestoreService.
+func (a restoreAPI) WriteWorkspaceRestore(ctx context.Context, q *connect.Request[controlv1.WriteWorkspaceRestoreRequest]) (*connect.Response[controlv1.WriteWorkspaceRestoreResponse], error) {
+	r, err := a.currentRestore(q.Msg.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	if err := r.CheckCopying(); err != nil {
+		return nil, err
+	}
+	a.n.lead.restores.renew(r.Number)
+	out := &controlv1.WriteWorkspaceRestoreResponse{}
+	if batch := q.Msg.GetBatch(); len(batch) > 0 {
+		path := cellapi.PathRestoreData(topology.WorkspaceID(r.ID), topology.Move(r.Number))
+		if out.Result, err = a.n.lead.sendToCell(ctx, r.Cell, restoreCall{http.MethodPost, path, batch, restoreRequestTimeout}); err != nil {
+			return nil, err
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+// FinishWorkspaceRestore implements WorkspaceRestoreService.
+func (a restoreAPI) FinishWorkspaceRestore(ctx context.Context, q *connect.Request[controlv1.FinishWorkspaceRestoreRequest]) (*connect.Response[controlv1.FinishWorkspaceRestoreResponse], error) {
+	r, err := a.currentRestore(q.Msg.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	done := &controlv1.Done{}
+	if r.Phase != state.RestoreFinished {
+		if done, err = a.mutate(ctx, nil, state.FinishWorkspaceRestore, state.RestoreStep{ID: r.ID, Number: r.Number}); err != nil {
+			return nil, err
+		}
+	}
+	r, err = a.restore(r.Number)
+	return connect.NewResponse(&controlv1.FinishWorkspaceRestoreResponse{Restore: restoreProto(r), Done: done}), err
+}
+
+// AbortWorkspaceRestore implements WorkspaceRestoreService.
+func (a restoreAPI) AbortWorkspaceRestore(ctx context.Context, q *connect.Request[controlv1.AbortWorkspaceRestoreRequest]) (*connect.Response[controlv1.AbortWorkspaceRestoreResponse], error) {
+	const reasonRunesMax = 300
+	in := q.Msg
+	r, err := a.currentRestore(in.GetNumber())
+	if in.GetNumber() == 0 && problem.Is(err, problem.NotFound) {
+		running := false
+		if a.n.fsm.read(func(s *state.State) { r, running = s.RunningRestore(in.GetWorkspace()) }); !running {
+			return nil, problem.New(problem.NotFound, "workspace %.80q is not being restored", in.GetWorkspace())
+		}
+	} else if err != nil {
+		return nil, err
+	}
+	done := &controlv1.Done{}
+	if r.Phase != state.RestoreAborted {
+		why := []rune(cmp.Or(in.GetReason(), "canceled by "+callerOf(ctx).actor))
+		step := state.RestoreStep{ID: r.ID, Number: r.Number, Why: string(why[:min(len(why), reasonRunesMax)])}
+		if done, err = a.mutate(ctx, in.GetMutation(), state.AbortWorkspaceRestore, step); err != nil {
+			return nil, err
+		}
+	}
+	r, err = a.restore(r.Number)
+	return connect.NewResponse(&controlv1.AbortWorkspaceRestoreResponse{Restore: restoreProto(r), Done: done}), err
+}
+
+// GetWorkspaceRestore implements WorkspaceRestoreService.
+func (a restoreAPI) GetWorkspaceRestore(_ context.Context, q *connect.Request[controlv1.GetWorkspaceRestoreRequest]) (*connect.Response[controlv1.GetWorkspaceRestoreResponse], error) {
+	r, err := a.currentRestore(q.Msg.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&controlv1.GetWorkspaceRestoreResponse{Restore: restoreProto(r)}), nil
+}
+
+func restoreProto(r state.WorkspaceRestore) *controlv1.WorkspaceRestore {
+	return &controlv1.WorkspaceRestore{
+		Number: r.Number, Workspace: r.ID, Slug: r.Slug, Cell: r.Cell, Phase: r.Phase, Ended: r.Ended != 0,
+		ReplacesCell: r.Replaced.Cell, ReplacesVersion: r.Replaced.Version, Epoch: r.Epoch, Timeline: r.Timeline,
+		Reason: r.Why, Actor: r.Actor, BegunUs: r.Begun,
+	}
+}
