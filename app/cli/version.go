@@ -17,7 +17,7 @@ import (
 
 // Latest schema versions in cell/directory and cell/cassandra.
 const (
-	directoryFormat = 17
+	directoryFormat = 18
 	cassandraFormat = 2
 )
 

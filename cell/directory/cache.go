@@ -69,6 +69,7 @@ type Cache struct {
 	subscribers     subscribers
 	workspaceReads  coalescer[Workspace]
 	writeCountReads coalescer[uint64]
+	positionReads   coalescer[Replication]
 	moveWaiters     moveWaiters
 }
 
@@ -128,6 +129,7 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
 	c.warmLists, c.warmChannels = make(chan userKey, warmQueueSize), make(chan channelKey, warmQueueSize)
 	d.watcher.listen(c.Invalidate)
+	d.caches.add(c.Invalidate)
 	d.watcher.spawn(c.warmLoop)
 	return c
 }

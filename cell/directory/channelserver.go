@@ -48,13 +48,10 @@ func (f channelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) 
 	return openAt(p)(f.Workspace(ctx, p.Workspace))
 }
 
-// Copying reports whether the workspace generation is being copied to this cell.
+// Copying reports whether the workspace generation is being copied to this cell. The result is
+// never stale, because a promoted standby must refuse its former primary's changes.
 func (f channelAdapter) Copying(ctx context.Context, p topology.Place) (bool, error) {
-	load := f.Workspace
-	if known, ok := f.Rows.(*Fresh); ok {
-		load = known.Cache.Workspace // called for every copied page; a late page has nothing new to add
-	}
-	w, err := load(ctx, p.Workspace)
+	w, err := f.Workspace(ctx, p.Workspace)
 	if problem.Is(err, problem.NotFound) {
 		return false, nil
 	}

@@ -9,6 +9,8 @@
 //	D2 A membership change, its outbox entry and the next urev of every affected
 //	   user are written in one transaction.
 //	D3 A workspace's epoch never decreases.
+//	D4 While a workspace waits for its standby, no transaction returns a result that
+//	   depends on data that the standby has not confirmed.
 package directory
 
 import (
@@ -19,12 +21,14 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"parley/cell/change"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 )
 
 // State determines whether a cell serves a workspace.
@@ -38,7 +42,7 @@ const (
 	StateClosing State = "closing"
 	StateFenced  State = "fenced" // moving out: requests wait until the move commits or aborts
 	StateMoved   State = "moved"  // another cell owns the workspace
-	StateCopy    State = "copy"   // moving in: not served yet
+	StateCopy    State = "copy"   // moving in, being restored, or a standby: not served
 	// StateDeleted is permanent for the row's generation, whose data is purged.
 	StateDeleted State = "deleted"
 )
@@ -58,6 +62,21 @@ type Workspace struct {
 	Reading topology.Move   // the move for which Reader has access
 
 	ToolsSince int64 // service tokens issued up to this time (µs) are revoked
+
+	Timeline topology.Timeline
+	Assigned uint64          // the version of the latest assignment; 0 if none
+	Role     cellapi.Role    // this cell's role under that assignment; empty if none
+	Standby  cellapi.Standby // set in the rows of both the primary and the standby
+	// Promoting means that the row is fenced at its new epoch until OpenPromoted.
+	Promoting bool
+	// Swapping means that the row is the source or the target of a move to the standby.
+	Swapping bool
+	Journal  bool // ReadJournal can list the changed rows
+	// Copied is the primary's position that a copy has, or zero while the copy is not consistent.
+	// ApplyJournal does not notify other processes, so read it without the cache.
+	Copied  Position
+	Seeded  bool          // the copy also has the workspace's logs and files
+	Restore topology.Move // the latest restore known to this cell; 0 if none
 }
 
 // Open reports whether the cell serves the workspace.
@@ -148,12 +167,18 @@ type Entry struct {
 	AtRev    topology.Rev // for a deletion, the required head rev; 0 means any
 	Settings string       // for an update, chat.ChannelSettings as JSON
 	Blocks   bool         // posts to the channel wait until the entry is completed
+
+	LogKey string // the stored idempotency key; empty if Key derives it
 }
 
 // Key returns the entry's idempotency key in the channel's log. A log copied from another cell
 // contains keys from that cell's counter, which could collide with ours, so the key includes the
-// generation. The first generation omits it, to match the keys in existing logs.
+// generation. The first generation omits it, to match the keys in existing logs. An entry
+// that was copied from a primary keeps the key that it had there.
 func (e Entry) Key() string {
+	if e.LogKey != "" {
+		return e.LogKey
+	}
 	key := "outbox-" + strconv.FormatUint(e.ID, 10)
 	if e.Place.Generation > 1 && !failpoint.Mutant(failpoint.OldKeys) {
 		key += "-" + strconv.FormatUint(uint64(e.Place.Generation), 10)
@@ -253,6 +278,10 @@ type Directory struct {
 	watcher     *watcher // nil for an embedded database, which is always reachable
 	now         func() time.Time
 	log         *slog.Logger
+
+	confirmer atomic.Pointer[Confirmer]
+	confirmed confirmedPositions
+	caches    subscribers // the caches of this process, for writes that invalidate them before returning
 }
 
 // initBatchers connects the query batchers to d and returns d.
@@ -288,21 +317,34 @@ func lockForOutbox(ctx context.Context, tx *txn, p topology.Place) error {
 }
 
 func lockInState(ctx context.Context, tx *txn, p topology.Place, states ...State) error {
-	var state State
-	var generation topology.Generation
+	var row Replication
 	err := sql.ErrNoRows
 	if storable(string(p.Workspace)) {
-		err = tx.QueryRowContext(ctx, `UPDATE workspaces SET writes = writes + 1 WHERE id = $1 RETURNING state, generation`, p.Workspace).Scan(&state, &generation)
+		row, err = scanReplication(tx.QueryRowContext(ctx, `UPDATE workspaces SET writes = writes + 1 WHERE id = $1 RETURNING `+replicationColumns, p.Workspace))
 	}
-	if errors.Is(err, sql.ErrNoRows) || (err == nil && (!slices.Contains(states, state) || generation != p.Generation)) {
-		return problem.New(problem.Moved, "this cell does not serve the workspace")
+	if errors.Is(err, sql.ErrNoRows) || (err == nil && (!slices.Contains(states, row.State) || row.Generation != p.Generation)) {
+		return errNotServed()
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if tx.locked.ID == "" {
+		tx.writesBefore = row.Writes - 1
+	}
+	tx.locked = row
+	return trimJournal(ctx, tx, row)
+}
+
+func errNotServed() error {
+	return problem.New(problem.Moved, "this cell does not serve the workspace")
 }
 
 // nextChangeID increments the cell's change counter. The row stays locked until the transaction
 // ends, so IDs increase in commit order.
 func nextChangeID(ctx context.Context, tx *txn) (n uint64, err error) {
 	err = tx.QueryRowContext(ctx, `UPDATE counters SET value = value + 1 WHERE name = 'outbox' RETURNING value`).Scan(&n)
+	if tx.firstChange == 0 {
+		tx.firstChange = n
+	}
 	return n, err
 }

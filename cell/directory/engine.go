@@ -43,6 +43,10 @@ type txn struct {
 	forUpdate string
 	inList    func(column, values string) (from, and string)
 	now       func() time.Time
+
+	locked       Replication // the row that lockInState returned last; zero if it was not called
+	writesBefore uint64      // that workspace's write counter before the transaction
+	firstChange  uint64      // the first change ID that the transaction took; 0 if none
 }
 
 const (
@@ -92,17 +96,22 @@ func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish fu
 }
 
 // tx runs do in a transaction. It may retry, so do must reset its state on each run. A failed
-// transaction has no effect, unless the error is of kind Unknown.
+// transaction has no effect, unless the error is of kind Unknown. If the workspace has a standby
+// that must confirm its changes, tx waits for that after it has released the connection (D4).
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
-	return d.call(ctx, func(ctx context.Context) error { return d.txOnce(ctx, do) })
+	var tx txn
+	err := d.call(ctx, func(ctx context.Context) error {
+		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, now: d.now}
+		return d.txOnce(ctx, &tx, do)
+	})
+	return d.afterTx(ctx, &tx, err)
 }
 
-func (d *Directory) txOnce(ctx context.Context, do func(*txn) error) error {
-	tx, err := d.write.BeginTx(ctx, nil)
-	if err != nil {
+func (d *Directory) txOnce(ctx context.Context, tx *txn, do func(*txn) error) (err error) {
+	if tx.Tx, err = d.write.BeginTx(ctx, nil); err != nil {
 		return err
 	}
-	err = do(&txn{tx, d.engine.forUpdate(), d.engine.inList, d.now})
+	err = do(tx)
 	if err == nil {
 		err = ctx.Err() // after this point, cancellation would leave the outcome unknown
 	}

@@ -62,6 +62,47 @@ func parseFeed(rows []feedRow) (head uint64, inv Invalidation) {
 	return head, inv
 }
 
+// txInvalidating is like tx, for a write whose caller cannot list the rows that it changes. It
+// invalidates those that the transaction added to the change feed.
+func (d *Directory) txInvalidating(ctx context.Context, do func(*txn) error) error {
+	var first uint64
+	err := d.tx(ctx, func(tx *txn) error {
+		err := do(tx)
+		if first = 0; err == nil {
+			first = tx.firstChange
+		}
+		return err
+	})
+	d.invalidateSince(ctx, first)
+	return err
+}
+
+// invalidateSince invalidates this process's caches for the changes from a change ID on, without
+// waiting for the watcher. If the feed cannot be read, it invalidates everything.
+func (d *Directory) invalidateSince(ctx context.Context, first uint64) {
+	if first == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), coalescedReadTimeout)
+	defer cancel()
+	rows, err := queryAll(ctx, d, scanFeedRow, feedQuery, clampInt64(first-1), maxChangesPerPoll+1)
+	head, inv := parseFeed(rows)
+	inv.All = err != nil || head >= first+maxChangesPerPoll || len(rows) > maxChangesPerPoll+1
+	if inv.All || len(rows) > 1 {
+		d.caches.notify(inv)
+	}
+}
+
+// touchAll makes every process invalidate all of its cached rows, by advancing the change counter
+// further than a watcher follows.
+func touchAll(ctx context.Context, tx *txn) error {
+	if _, err := nextChangeID(ctx, tx); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE counters SET value = value + $1 WHERE name = 'outbox'`, maxChangesPerPoll)
+	return err
+}
+
 // touchChannel adds a channel's row to the change feed.
 func touchChannel(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
 	entry, err := nextChangeID(ctx, tx)

@@ -304,11 +304,16 @@ func (d *Directory) HasBlob(ctx context.Context, p topology.Place, id topology.F
 }
 
 // MarkStored records that the blobs of a copy's chunks have been copied. Only the latest claimant of
-// the copy may call it.
+// the copy may call it, or any process with claim 0 if the copy follows the journal.
 func (d *Directory) MarkStored(ctx context.Context, p topology.Place, claim uint64, chunks []Chunk) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := lockForCopy(ctx, tx, p, claim); err != nil {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
 			return err
+		}
+		if follows := tx.locked.IsStandby() || tx.locked.Copied != (Position{}); claim != 0 || !follows {
+			if err := checkClaim(ctx, tx, p, claim); err != nil {
+				return err
+			}
 		}
 		for _, c := range chunks {
 			_, err := tx.ExecContext(ctx, `UPDATE file_chunks SET stored = 1 WHERE workspace = $1 AND generation = $2 AND file = $3 AND start = $4 AND blob_name = $5`,

@@ -61,8 +61,9 @@ type subscribers struct {
 
 // OnChange calls do for every invalidation until stop is called. The Cache has already evicted the
 // rows by then. do may be called concurrently, and must not block or modify its argument.
-func (c *Cache) OnChange(do func(Invalidation)) (stop func()) {
-	s := &c.subscribers
+func (c *Cache) OnChange(do func(Invalidation)) (stop func()) { return c.subscribers.add(do) }
+
+func (s *subscribers) add(do func(Invalidation)) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = append(s.all, &do)
@@ -76,9 +77,13 @@ func (c *Cache) OnChange(do func(Invalidation)) (stop func()) {
 // Invalidate evicts rows from the cache and then notifies the subscribers.
 func (c *Cache) Invalidate(inv Invalidation) {
 	c.evict(inv)
-	c.subscribers.mu.Lock()
-	all := slices.Clone(c.subscribers.all)
-	c.subscribers.mu.Unlock()
+	c.subscribers.notify(inv)
+}
+
+func (s *subscribers) notify(inv Invalidation) {
+	s.mu.Lock()
+	all := slices.Clone(s.all)
+	s.mu.Unlock()
 	for _, do := range all {
 		(*do)(inv)
 	}

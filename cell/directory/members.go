@@ -173,16 +173,25 @@ func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
 }
 
 // insertOutbox assigns e an ID and inserts it into the outbox.
-func insertOutbox(ctx context.Context, tx *txn, e *Entry) error {
+func insertOutbox(ctx context.Context, tx *txn, e *Entry) (err error) {
+	if e.ID, err = nextChangeID(ctx, tx); err != nil {
+		return err
+	}
+	// A restored log may have keys from another cluster, whose generations can equal ours.
+	if e.LogKey = ""; tx.locked.Timeline > 0 {
+		e.LogKey = e.Key() + "-t" + strconv.FormatUint(uint64(tx.locked.Timeline), 10)
+	}
+	return storeEntry(ctx, tx, *e)
+}
+
+// storeEntry inserts an entry that has an ID into the outbox.
+func storeEntry(ctx context.Context, tx *txn, e Entry) error {
 	subjects, err := json.Marshal(e.Subjects)
 	if err != nil {
 		return err
 	}
-	if e.ID, err = nextChangeID(ctx, tx); err != nil {
-		return err
-	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (`+entryColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev), e.Settings, boolToInt(e.Blocks))
+	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (`+entryColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev), e.Settings, boolToInt(e.Blocks), e.LogKey)
 	return err
 }
 

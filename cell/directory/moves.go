@@ -3,8 +3,10 @@ package directory
 import (
 	"context"
 
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 )
 
 // Step identifies a command that a cell receives during a workspace move.
@@ -32,6 +34,11 @@ type Order struct {
 	Epoch      topology.Epoch
 	Owner      topology.CellID
 	Slug, Name string
+	// Swap is set on every step of a move to the workspace's standby. The target continues its copy,
+	// and neither cell deletes its data.
+	Swap bool
+	// Assignment, if not nil, is stored with StepOpen.
+	Assignment *cellapi.Assignment
 }
 
 func (o Order) check() error {
@@ -58,12 +65,18 @@ func (o Order) check() error {
 	if err := validateText("slug", o.Slug); err != nil {
 		return err
 	}
-	return validateText("name", o.Name)
+	if err := validateText("name", o.Name); err != nil || o.Step != StepOpen || o.Assignment == nil {
+		return err
+	}
+	if a := o.Assignment; a.Workspace != o.Workspace || a.Epoch != o.Epoch || a.Primary != o.Owner {
+		return problem.Field("assignment", "must name the workspace, epoch and owner of the command")
+	}
+	return checkAssignment(*o.Assignment)
 }
 
 // After returns the row with the command applied, or unchanged if the row does not allow it.
 func (o Order) After(w Workspace) Workspace {
-	if !o.appliesTo(w) {
+	if !o.appliesTo(w) || o.excludedBy(w) {
 		return w
 	}
 	next := w
@@ -72,22 +85,63 @@ func (o Order) After(w Workspace) Workspace {
 	case StepLend:
 		next.Move, next.Reader, next.Reading = w.Move, o.Owner, o.Move
 	case StepCopy:
-		next.State, next.Generation, next.Epoch, next.Owner = StateCopy, topology.Generation(o.Move), o.Epoch, o.Owner
-		next.Slug, next.Name = o.Slug, o.Name
+		if !o.Swap {
+			next = next.withoutRole()
+			next.State, next.Generation, next.Epoch, next.Owner = StateCopy, topology.Generation(o.Move), o.Epoch, o.Owner
+		}
+		next.Slug, next.Name, next.Swapping = o.Slug, o.Name, o.Swap
 	case StepClosing:
-		next.State = StateClosing
+		next.State, next.Swapping = StateClosing, o.Swap
 	case StepFence:
 		next.State = StateFenced
 	case StepReopen:
-		next.State = StateOpen
+		next.State, next.Swapping = StateOpen, false
 	case StepOpen:
+		next = next.withoutRole()
 		next.State, next.Epoch, next.Owner = StateOpen, o.Epoch, ""
+		if o.Assignment != nil {
+			next = next.asPrimary(*o.Assignment)
+		}
 	case StepMoved:
-		next.State, next.Epoch, next.Owner = StateMoved, o.Epoch, o.Owner
+		next = next.withoutRole()
+		next.State, next.Epoch, next.Owner, next.Swapping = StateMoved, o.Epoch, o.Owner, o.Swap
+		if o.Swap && failpoint.Mutant(failpoint.SwapEmptiesSource) {
+			next.Generation = 0
+		}
 	case StepDrop:
-		next.State, next.Epoch, next.Owner, next.Generation = StateMoved, max(w.Epoch, o.Epoch), o.Owner, 0
+		next = o.afterDrop(next)
 	}
 	return next
+}
+
+// afterDrop deletes the row's data, unless an assignment decides what happens to it.
+func (o Order) afterDrop(w Workspace) Workspace {
+	switch {
+	case w.IsStandby():
+		w.Swapping = false
+	case o.Swap, w.Retained():
+	default:
+		w = w.withoutRole()
+		w.State, w.Epoch, w.Owner, w.Generation = StateMoved, max(w.Epoch, o.Epoch), o.Owner, 0
+	}
+	return w
+}
+
+// excludedBy reports whether the row's assignment, or a restore, rules out a command that
+// appliesTo allows.
+func (o Order) excludedBy(w Workspace) bool {
+	switch {
+	case w.Promoting, w.Restoring():
+		return true
+	case o.Step == StepCopy && o.Swap:
+		return !w.IsStandby() || o.Epoch != w.Epoch
+	case o.Step == StepCopy: // a failover ends a move without sending its commands, and raises the epoch
+		return w.IsStandby() || w.Retained() || w.Assigned > 0 && o.Epoch < w.Epoch
+	case o.Step == StepOpen:
+		return w.IsStandby() && !w.Swapping
+	default:
+		return false
+	}
 }
 
 // appliesTo reports whether the row allows the command. docs/adr/0021-moves.md explains why each
@@ -137,15 +191,13 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 	if w, done := d.alreadyCopying(ctx, o); done {
 		return w, nil
 	}
-	err = d.tx(ctx, func(tx *txn) error {
-		if o.Step == StepCopy || o.Step == StepDrop { // if two processes race to insert the row, the loser uses the winner's
-			_, err := tx.ExecContext(ctx, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ($1, $2, 0, $3, $4, $5) ON CONFLICT (id) DO NOTHING`,
-				o.Workspace, o.Epoch, StateMoved, o.Slug, o.Name)
-			if err != nil {
-				return err
-			}
+	err = d.tx(ctx, func(tx *txn) (err error) {
+		var was Workspace
+		if o.Step == StepCopy || o.Step == StepDrop {
+			was, err = lockOrInsert(ctx, tx, Workspace{ID: o.Workspace, Epoch: o.Epoch, Slug: o.Slug, Name: o.Name})
+		} else {
+			was, err = lockWorkspace(ctx, tx, o.Workspace)
 		}
-		was, err := lockWorkspace(ctx, tx, o.Workspace)
 		if err != nil {
 			return err
 		}
@@ -162,13 +214,18 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 
 // replaceWorkspace stores a locked row after a step, and cleans up what the step made obsolete.
 func (d *Directory) replaceWorkspace(ctx context.Context, tx *txn, was, w Workspace) error {
-	if was.Generation != 0 && w.Generation != was.Generation {
+	if was.Generation != 0 && w.Generation != was.Generation && was.State != StateDeleted {
 		if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
 			return err
 		}
 	}
-	if err := clearRowChanges(ctx, tx, w); err != nil {
+	if err := updateJournal(ctx, tx, was, w); err != nil {
 		return err
+	}
+	if was.IsStandby() && w.Open() { // a swap, whose source has drained its outbox
+		if err := clearCopiedOutbox(ctx, tx, w.Place()); err != nil {
+			return err
+		}
 	}
 	return updateWorkspace(ctx, tx, w)
 }

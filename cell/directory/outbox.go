@@ -27,12 +27,12 @@ func (d *Directory) OutboxOf(ctx context.Context, p topology.Place, ch topology.
 		p.Workspace, p.Generation, ch, clampInt64(upTo), clampLimit(limit))
 }
 
-const entryColumns = `id, workspace, generation, channel, kind, author, subjects, at, at_rev, settings, blocks`
+const entryColumns = `id, workspace, generation, channel, kind, author, subjects, at, at_rev, settings, blocks, log_key`
 
 func scanEntry(s scanner) (e Entry, err error) {
 	var subjects string
 	var at int64
-	if err = s.Scan(&e.ID, &e.Place.Workspace, &e.Place.Generation, &e.Channel, &e.Kind, &e.Author, &subjects, &at, &e.AtRev, &e.Settings, &e.Blocks); err != nil {
+	if err = s.Scan(&e.ID, &e.Place.Workspace, &e.Place.Generation, &e.Channel, &e.Kind, &e.Author, &subjects, &at, &e.AtRev, &e.Settings, &e.Blocks, &e.LogKey); err != nil {
 		return e, err
 	}
 	e.At = time.UnixMicro(at)

@@ -20,7 +20,7 @@ import (
 
 const (
 	// schemaVersion is the latest schema version that this build supports.
-	schemaVersion = 17
+	schemaVersion = 18
 	// minPostgresVersion is the oldest Postgres release with upstream support.
 	minPostgresVersion = 14_00_00
 )

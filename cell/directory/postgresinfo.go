@@ -31,6 +31,7 @@ func expectedTables() map[string]string {
 		"channels":       "workspace text, generation bigint, id text, number bigint, name text, topic text, private integer, importing integer, import_digest text, created_by text, created_ts bigint, members bigint, origin text",
 		"members":        "workspace text, generation bigint, channel text, member text, joined_seq bigint, joined_rev bigint",
 		"outbox":         "id bigint, workspace text, generation bigint, channel text, kind bigint, author text, subjects text, at bigint, at_rev bigint",
+		"copied_outbox":  "workspace text, generation bigint, id bigint, channel text, kind bigint, subjects text, log_key text",
 		"user_changes":   "workspace text, generation bigint, member text, urev bigint, kind text, channel text, author text, at bigint, entry bigint",
 		"row_changes":    "workspace text, generation bigint, name text, row_key text, writes bigint",
 		"settings":       "workspace text, generation bigint, name text, channel text, value text",

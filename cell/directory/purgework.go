@@ -41,7 +41,7 @@ type table struct {
 // workspaceTables returns the tables that hold a workspace generation's rows. A test checks the
 // list against the migrations.
 func workspaceTables() []table {
-	changes := []table{{name: "row_changes", key: "name, row_key"}}
+	changes := []table{{name: "row_changes", key: "name, row_key"}, {name: copiedOutbox, key: "id"}}
 	return slices.Concat(changes, botEventTables(), botTables(), ssoTables(), accountTables(), roleTables(), []table{
 		{name: "members", key: "channel, member", ofChannel: true},
 		{name: "looks", key: "channel, since, person", ofChannel: true},
@@ -68,6 +68,12 @@ func workspaceTables() []table {
 func (d *Directory) ForgetRows(ctx context.Context, p Purge, limit int) (more bool, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		more = false
+		if p.Channel != "" { // the journal lists the deleted rows under a new position
+			_, err := tx.ExecContext(ctx, `UPDATE workspaces SET writes = writes + 1 WHERE id = $1 AND generation = $2 AND journal = 1`, p.Place.Workspace, p.Place.Generation)
+			if err != nil {
+				return err
+			}
+		}
 		// Do not trust the caller: delete only what a pending purge covers.
 		found, err := exists(ctx, tx, `SELECT 1 FROM purges WHERE entry = $1 AND workspace = $2 AND generation = $3 AND channel = $4`+tx.forUpdate,
 			p.Entry, p.Place.Workspace, p.Place.Generation, p.Channel)

@@ -34,8 +34,7 @@ type RowChanges struct {
 // ChangedRows returns the current state of up to limit rows whose last change comes after the
 // cursor and no later than write upTo. Changes are recorded from StepLend until the move ends.
 func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after RowCursor, upTo uint64, limit int) (out RowChanges, err error) {
-	scan := func(s scanner) (c RowCursor, err error) { err = s.Scan(&c.Writes, &c.Table, &c.Key); return c, err }
-	changed, err := queryAll(ctx, d, scan, `SELECT writes, name, row_key FROM row_changes WHERE workspace = $1 AND generation = $2
+	changed, err := queryAll(ctx, d, scanRowCursor, `SELECT writes, name, row_key FROM row_changes WHERE workspace = $1 AND generation = $2
 		AND (writes, name, row_key) > ($3, $4, $5) AND writes <= $6 ORDER BY writes, name, row_key LIMIT $7`,
 		p.Workspace, p.Generation, clampInt64(after.Writes), after.Table, after.Key, clampInt64(upTo), clampLimit(limit))
 	if err != nil || len(changed) == 0 {
@@ -60,11 +59,16 @@ func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after Row
 	return out, nil
 }
 
+func scanRowCursor(s scanner) (c RowCursor, err error) {
+	err = s.Scan(&c.Writes, &c.Table, &c.Key)
+	return c, err
+}
+
 // keysByTable decodes the keys of changed rows.
 func keysByTable(changed []RowCursor) (map[string][][]any, error) {
 	keys := map[string][][]any{}
 	for _, c := range changed {
-		t, err := copiedTable(c.Table) // a newer process may have added a table
+		t, err := journalTable(c.Table) // a newer process may have added a table
 		if err != nil {
 			return nil, err
 		}
@@ -113,13 +117,17 @@ func (d *Directory) enqueueCopiedPurges(ctx context.Context, tx *txn, p topology
 	return nil
 }
 
-// clearRowChanges deletes the changes recorded for an aborted move, unless a later move has begun.
-// After a committed move they are purged with the generation.
+// clearRowChanges deletes the changes recorded for an aborted move, unless a later move has begun or
+// the journal needs them. After a committed move they are purged with the generation.
 func clearRowChanges(ctx context.Context, tx *txn, w Workspace) error {
-	if w.Leaving() {
+	if w.Leaving() || w.Journal {
 		return nil
 	}
-	_, err := tx.ExecContext(ctx, `DELETE FROM row_changes WHERE workspace = $1 AND generation = $2`, w.ID, w.Generation)
+	return deleteRowChanges(ctx, tx, w.Place())
+}
+
+func deleteRowChanges(ctx context.Context, tx *txn, p topology.Place) error {
+	_, err := tx.ExecContext(ctx, `DELETE FROM row_changes WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
 	return err
 }
 

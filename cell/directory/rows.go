@@ -30,22 +30,32 @@ type TablePage struct {
 // copiedTables returns the tables that a move copies, in dependency order. It omits the outbox,
 // which is empty at cutover, and the tables that each cell derives.
 func copiedTables() []table {
-	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name == "outbox" || t.name == "row_changes" || t.name == "user_prefixes" })
+	local := []string{outboxTable, copiedOutbox, "row_changes", "user_prefixes"}
+	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return slices.Contains(local, t.name) })
 	slices.Reverse(all)
 	return append(all, table{name: "purges", key: "channel"})
 }
 
-// CopiedTables returns the table names that Table accepts.
-func CopiedTables() []string {
+// journalTables returns the tables that a standby or a backup copies.
+func journalTables() []table { return append(copiedTables(), table{name: outboxTable, key: "id"}) }
+
+// CopiedTables returns the names of the tables that a move copies.
+func CopiedTables() []string { return tableNames(copiedTables()) }
+
+// JournalTables returns the names of the tables that a standby or a backup copies, which are those
+// that Table accepts.
+func JournalTables() []string { return tableNames(journalTables()) }
+
+func tableNames(tables []table) []string {
 	var names []string
-	for _, t := range copiedTables() {
+	for _, t := range tables {
 		names = append(names, t.name)
 	}
 	return names
 }
 
-func copiedTable(name string) (table, error) {
-	all := copiedTables()
+func journalTable(name string) (table, error) {
+	all := journalTables()
 	i := slices.IndexFunc(all, func(t table) bool { return t.name == name })
 	if i < 0 {
 		return table{}, problem.Field("table", "unknown workspace table %.80q; this cell runs an older version", name)
@@ -61,7 +71,7 @@ func (t table) keys() []string { return strings.Split(t.key, ", ") }
 
 // Table returns a page of a workspace generation's rows in key order, starting after the given key.
 func (d *Directory) Table(ctx context.Context, p topology.Place, name string, after []any, limit int) (out TablePage, err error) {
-	t, err := copiedTable(name)
+	t, err := journalTable(name)
 	if err != nil {
 		return TablePage{}, err
 	}
@@ -72,7 +82,7 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 		out, err = t.page(ctx, d.queries, p, after, nil, clampLimit(limit))
 		return err
 	})
-	return out, err
+	return withLogKeys(p, out), err
 }
 
 // parseKey validates and normalizes a row key received from another cell.
@@ -176,7 +186,7 @@ func normalizeValues(row []any) error {
 
 // Last returns the key of the page's last row, which is the cursor for the next page.
 func (r TablePage) Last() ([]any, error) {
-	t, err := copiedTable(r.Table)
+	t, err := journalTable(r.Table)
 	if err != nil || len(r.Rows) == 0 {
 		return nil, err
 	}
@@ -216,7 +226,7 @@ func (d *Directory) ClaimCopy(ctx context.Context, p topology.Place) (claim uint
 
 // check validates the page and returns its start key and table.
 func (r TablePage) check() (after []any, t table, err error) {
-	if t, err = copiedTable(r.Table); err != nil {
+	if t, err = journalTable(r.Table); err != nil {
 		return nil, t, err
 	}
 	if after, err = t.parseKey(r.After); err != nil {
@@ -242,31 +252,48 @@ func (r TablePage) check() (after []any, t table, err error) {
 // rows that differ, deletes rows that the page lacks, and returns the number of changes. Columns
 // that an older source cell lacks get their default values.
 func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64, r TablePage) (changed int, err error) {
-	after, t, err := r.check()
-	if err != nil {
-		return 0, err
-	}
-	err = d.tx(ctx, func(tx *txn) error {
+	err = d.txInvalidating(ctx, func(tx *txn) (err error) {
 		changed = 0
 		if err := lockForCopy(ctx, tx, p, claim); err != nil {
 			return err
 		}
-		have, err := t.coveredBy(ctx, tx, p, r, after)
-		if err != nil {
-			return err
+		if tx.locked.Copied != (Position{}) {
+			return problem.New(problem.Conflict, "the copy is consistent, so only the journal may change it; call BeginSeed to compare its tables again")
 		}
-		if i := slices.IndexFunc(r.Columns, func(c string) bool { return !slices.Contains(have.Columns, c) }); i >= 0 {
-			return problem.New(problem.Unsupported, "the source cell has column %.80q in table %s, which the target cell's version does not support; upgrade the target cell first", r.Columns[i], t.name)
-		}
-		if changed, err = t.replace(ctx, tx, p, have, r); err != nil {
-			return err
-		}
-		if t.name == "users" {
-			return indexCopiedUsers(ctx, tx, p, have, r)
-		}
-		return d.enqueueCopiedPurges(ctx, tx, p, r)
+		changed, err = d.putPage(ctx, tx, p, r)
+		return err
 	})
 	return changed, err
+}
+
+// putPage writes a page to a locked copy and returns the number of changes.
+func (d *Directory) putPage(ctx context.Context, tx *txn, p topology.Place, r TablePage) (changed int, err error) {
+	after, t, err := r.check()
+	if err != nil {
+		return 0, err
+	}
+	if t.name == outboxTable {
+		t.name = copiedOutbox
+	}
+	have, err := t.coveredBy(ctx, tx, p, r, after)
+	if err != nil {
+		return 0, err
+	}
+	if i := slices.IndexFunc(r.Columns, func(c string) bool { return !slices.Contains(have.Columns, c) }); i >= 0 {
+		return 0, problem.New(problem.Unsupported, "the source cell has column %.80q in table %s, which the target cell's version does not support; upgrade the target cell first", r.Columns[i], r.Table)
+	}
+	if changed, err = t.replace(ctx, tx, p, have, r); err != nil {
+		return 0, err
+	}
+	if tx.locked.IsStandby() {
+		if err := d.afterStandbyPage(ctx, tx, have, r, changed); err != nil {
+			return 0, err
+		}
+	}
+	if t.name == "users" {
+		return changed, indexCopiedUsers(ctx, tx, p, have, r)
+	}
+	return changed, d.enqueueCopiedPurges(ctx, tx, p, r)
 }
 
 // lockForCopy is like lockForWrite, but for the latest claimant of a copy.
@@ -274,6 +301,10 @@ func lockForCopy(ctx context.Context, tx *txn, p topology.Place, claim uint64) e
 	if err := lockInState(ctx, tx, p, StateCopy); err != nil {
 		return err
 	}
+	return checkClaim(ctx, tx, p, claim)
+}
+
+func checkClaim(ctx context.Context, tx *txn, p topology.Place, claim uint64) error {
 	var present uint64
 	if err := tx.QueryRowContext(ctx, `SELECT copier FROM workspaces WHERE id = $1`, p.Workspace).Scan(&present); err != nil {
 		return err
@@ -395,7 +426,7 @@ func (t table) dropConflicts(ctx context.Context, tx *txn, p topology.Place, col
 			return err
 		}
 		for _, v := range taken {
-			if err := t.drop(ctx, tx, p, column, v); err != nil {
+			if err := t.dropConflict(ctx, tx, p, column, v); err != nil {
 				return err
 			}
 		}
@@ -403,8 +434,24 @@ func (t table) dropConflicts(ctx context.Context, tx *txn, p topology.Place, col
 	return nil
 }
 
+// dropConflict deletes the row that has a value in a unique column, with the rows derived from it.
+func (t table) dropConflict(ctx context.Context, tx *txn, p topology.Place, column string, value any) error {
+	if t.name == "users" {
+		var n userNames
+		err := tx.QueryRowContext(ctx, `SELECT name, display_name FROM users WHERE workspace = $1 AND generation = $2 AND `+column+` = $3`,
+			p.Workspace, p.Generation, value).Scan(&n.name, &n.displayName)
+		if err != nil {
+			return err
+		}
+		if err := deletePrefixes(ctx, tx, p, n); err != nil {
+			return err
+		}
+	}
+	return t.drop(ctx, tx, p, column, value)
+}
+
 // entry returns the local change ID for a copied row. A purge needs a unique ID. Membership changes
-// use 0, because no cache holds entries for a copy that they could invalidate.
+// use 0, because no cache holds entries for a move's copy; for a standby, see afterStandbyPage.
 func (t table) entry(ctx context.Context, tx *txn) (int64, error) {
 	if t.name != "purges" {
 		return 0, nil

@@ -3,34 +3,71 @@ package directory
 import (
 	"fmt"
 	"io/fs"
+	"path"
 	"strings"
 
 	"github.com/pressly/goose/v3"
 )
 
-// withRowTriggers expands two directives in migrations, because the databases have no common syntax
-// for triggers. "TRACK ROWS OF table;" creates the triggers that fill row_changes, and "IGNORE ROWS
-// OF table;" drops them. Every copied table needs them, and its key columns must never be updated.
-func withRowTriggers(from fs.FS, dialect goose.Dialect) rewriteFS {
-	var pairs []string
-	for _, t := range copiedTables() {
-		events := []string{"INSERT", "UPDATE", "DELETE"}
-		if t.name == "purges" { // each cell runs a purge at its own pace
-			events = events[:1]
-		}
-		var up, down strings.Builder
-		for _, event := range events {
-			create, drop := t.rowTrigger(dialect, event)
-			up.WriteString(create)
-			down.WriteString(drop)
-		}
-		pairs = append(pairs, "TRACK ROWS OF "+t.name+";", up.String(), "IGNORE ROWS OF "+t.name+";", down.String())
+// Conditions on the workspace's row w under which a trigger records a changed row.
+const (
+	whileMoving     = `w.reading > w.move OR w.state = 'closing'`
+	whileJournaling = `w.journal = 1`
+)
+
+// journalMigration is the number of the migration that adds the column workspaces.journal.
+const journalMigration = "0018"
+
+// triggerFS expands the trigger directives in migrations. Those before journalMigration get
+// triggers that record only during a move.
+type triggerFS struct{ before, since rewriteFS }
+
+// Open implements fs.FS.
+func (f triggerFS) Open(name string) (fs.File, error) {
+	if path.Base(name) < journalMigration {
+		return f.before.Open(name)
 	}
-	return rewriteFS{from, strings.NewReplacer(pairs...)}
+	return f.since.Open(name)
 }
 
-// rowTrigger returns the statements that create and drop the table's trigger for one kind of event.
-func (t table) rowTrigger(dialect goose.Dialect, event string) (create, drop string) {
+// withRowTriggers expands directives in migrations, because the databases have no common syntax for
+// triggers. "TRACK ROWS OF table;" creates the triggers that fill row_changes, and "IGNORE ROWS OF
+// table;" drops them. Every copied table needs them, and its key columns must never be updated.
+// "JOURNAL ROWS OF table;" extends triggers from before journalMigration to the journal, and
+// "UNJOURNAL ROWS OF table;" reverts that.
+func withRowTriggers(from fs.FS, dialect goose.Dialect) triggerFS {
+	var before, since []string
+	for _, t := range journalTables() {
+		when := whileMoving + ` OR ` + whileJournaling
+		if t.name == outboxTable { // a move does not copy it
+			when = whileJournaling
+		}
+		old, current := t.rowTriggers(dialect, whileMoving), t.rowTriggers(dialect, when)
+		of := " ROWS OF " + t.name + ";"
+		before = append(before, "TRACK"+of, old.create, "IGNORE"+of, old.drop)
+		since = append(since, "TRACK"+of, current.create, "IGNORE"+of, current.drop, "JOURNAL"+of, current.replace, "UNJOURNAL"+of, old.replace)
+	}
+	return triggerFS{rewriteFS{from, strings.NewReplacer(before...)}, rewriteFS{from, strings.NewReplacer(since...)}}
+}
+
+// triggerSQL holds the statements that manage a table's triggers.
+type triggerSQL struct{ create, replace, drop string }
+
+func (t table) rowTriggers(dialect goose.Dialect, when string) (all triggerSQL) {
+	events := []string{"INSERT", "UPDATE", "DELETE"}
+	if t.name == "purges" { // each cell runs a purge at its own pace
+		events = events[:1]
+	}
+	for _, event := range events {
+		one := t.rowTrigger(dialect, event, when)
+		all = triggerSQL{all.create + one.create, all.replace + one.replace, all.drop + one.drop}
+	}
+	return all
+}
+
+// rowTrigger returns the statements for the table's trigger for one kind of event. In Postgres,
+// replace changes only the function, which does not lock the table.
+func (t table) rowTrigger(dialect goose.Dialect, event, when string) triggerSQL {
 	const begin, end = "-- +goose StatementBegin\n", "\n-- +goose StatementEnd\n"
 	name, row := "track_"+t.name+"_"+strings.ToLower(event), "NEW."
 	if event == "DELETE" {
@@ -39,15 +76,16 @@ func (t table) rowTrigger(dialect goose.Dialect, event string) (create, drop str
 	record := func(arrayFunc string) string {
 		return fmt.Sprintf(`INSERT INTO row_changes (workspace, generation, name, row_key, writes)
 			SELECT w.id, w.generation, '%[1]s', CAST(%[2]s(%[3]s%[4]s) AS TEXT), w.writes FROM workspaces w
-			WHERE w.id = %[3]sworkspace AND w.generation = %[3]sgeneration AND (w.reading > w.move OR w.state = 'closing')
+			WHERE w.id = %[3]sworkspace AND w.generation = %[3]sgeneration AND (%[5]s)
 			ON CONFLICT (workspace, generation, name, row_key) DO UPDATE SET writes = excluded.writes;`,
-			t.name, arrayFunc, row, strings.Join(t.keys(), ", "+row))
+			t.name, arrayFunc, row, strings.Join(t.keys(), ", "+row), when)
 	}
 	trigger := "CREATE TRIGGER " + name + " AFTER " + event + " ON " + t.name + " FOR EACH ROW "
 	if dialect != goose.DialectPostgres {
-		return begin + trigger + "BEGIN " + record("json_array") + " END;" + end, "DROP TRIGGER " + name + ";\n"
+		create, drop := begin+trigger+"BEGIN "+record("json_array")+" END;"+end, "DROP TRIGGER "+name+";\n"
+		return triggerSQL{create, drop + create, drop}
 	}
-	function := "CREATE FUNCTION " + name + "() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN " +
-		record("json_build_array") + " RETURN NULL; END $$;"
-	return begin + function + end + trigger + "EXECUTE FUNCTION " + name + "();\n", "DROP FUNCTION " + name + " CASCADE;\n"
+	function := begin + "CREATE OR REPLACE FUNCTION " + name + "() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN " +
+		record("json_build_array") + " RETURN NULL; END $$;" + end
+	return triggerSQL{function + trigger + "EXECUTE FUNCTION " + name + "();\n", function, "DROP FUNCTION " + name + " CASCADE;\n"}
 }

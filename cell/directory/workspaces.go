@@ -58,9 +58,24 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 				}
 			}
 		}
-		w.Move, w.Owner, w.Reader, w.Reading = was.Move, "", was.Reader, was.Reading
-		return updateWorkspace(ctx, tx, w)
+		return updateWorkspace(ctx, tx, afterPut(was, w))
 	})
+}
+
+// afterPut returns the stored row with the fields that PutWorkspace changes taken from w.
+func afterPut(was, w Workspace) Workspace {
+	next := was
+	next.Epoch, next.Generation, next.State, next.Slug, next.Name = w.Epoch, w.Generation, w.State, w.Slug, w.Name
+	if w.State == StateDeleted {
+		next = next.withoutRole()
+	}
+	if !next.IsStandby() {
+		next.Owner = ""
+	}
+	if next.Epoch != was.Epoch { // journal positions belong to one epoch
+		next.Journal = false
+	}
+	return next
 }
 
 // updateWorkspace updates an existing, locked workspace row and notifies caches.
@@ -70,8 +85,12 @@ func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
 		return err
 	}
 	_, err = tx.ExecContext(ctx, `UPDATE workspaces SET epoch = $2, generation = $3, state = $4, slug = $5, name = $6, changed = $7,
-		move = $8, owner = $9, reader = $10, reading = $11 WHERE id = $1`,
-		w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name, changed, w.Move, w.Owner, w.Reader, w.Reading)
+		move = $8, owner = $9, reader = $10, reading = $11, timeline = $12, assigned = $13, assigned_role = $14,
+		standby_id = $15, standby_cell = $16, standby_generation = $17, standby_status = $18, promoting = $19, swapping = $20,
+		journal = $21, copied_epoch = $22, copied_writes = $23, seeded = $24, restore_id = $25 WHERE id = $1`,
+		w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name, changed, w.Move, w.Owner, w.Reader, w.Reading, w.Timeline, w.Assigned, w.Role,
+		w.Standby.ID, w.Standby.Cell, w.Standby.Generation, w.Standby.Status, boolToInt(w.Promoting), boolToInt(w.Swapping),
+		boolToInt(w.Journal), w.Copied.Epoch, w.Copied.Writes, boolToInt(w.Seeded), w.Restore)
 	return err
 }
 
@@ -86,31 +105,40 @@ func lockWorkspace(ctx context.Context, tx *txn, ws topology.WorkspaceID) (Works
 
 // checkTransition locks and returns the stored row, and checks that w may replace it (D3).
 func checkTransition(ctx context.Context, tx *txn, w Workspace) (was Workspace, err error) {
-	was, err = lockWorkspace(ctx, tx, w.ID)
-	deleted, deletes := was.State == StateDeleted, w.State == StateDeleted
-	switch {
-	case err != nil:
+	if was, err = lockWorkspace(ctx, tx, w.ID); err != nil {
 		return was, err
-	case w.Epoch < was.Epoch:
-		return was, problem.New(problem.Conflict, "epoch %d is lower than the stored epoch %d", w.Epoch, was.Epoch)
-	case w.Epoch == was.Epoch && deleted != deletes:
-		return was, problem.New(problem.Conflict, "the workspace is %s at epoch %d; deleting or reopening it requires a higher epoch", was.State, was.Epoch)
-	case deleted && !deletes && w.Generation <= was.Generation:
-		return was, problem.New(problem.Conflict, "generation %d was deleted; reopening the workspace requires a higher generation", was.Generation)
-	case was.Move > 0 && w.State != was.State && !deletes: // a delayed open command must not undo a fence
-		return was, problem.New(problem.Conflict, "cannot change workspace state %s: it is controlled by move %d", was.State, was.Move)
-	case w.Epoch == was.Epoch && w.Generation != was.Generation && !deletes:
-		return was, problem.New(problem.Conflict, "epoch %d is stored with generation %d, not %d", was.Epoch, was.Generation, w.Generation)
 	}
-	return was, nil
+	return was, checkPut(was, w)
 }
 
-const workspaceColumns = `id, epoch, generation, state, slug, name, move, owner, reader, reading, tools_since`
+func checkPut(was, w Workspace) error {
+	deleted, deletes := was.State == StateDeleted, w.State == StateDeleted
+	switch {
+	case w.Epoch < was.Epoch:
+		return problem.New(problem.Conflict, "epoch %d is lower than the stored epoch %d", w.Epoch, was.Epoch)
+	case w.Epoch == was.Epoch && deleted != deletes:
+		return problem.New(problem.Conflict, "the workspace is %s at epoch %d; deleting or reopening it requires a higher epoch", was.State, was.Epoch)
+	case deleted && !deletes && w.Generation <= was.Generation:
+		return problem.New(problem.Conflict, "generation %d was deleted; reopening the workspace requires a higher generation", was.Generation)
+	case was.Move > 0 && w.State != was.State && !deletes: // a delayed open command must not undo a fence
+		return problem.New(problem.Conflict, "cannot change workspace state %s: it is controlled by move %d", was.State, was.Move)
+	case was.Assigned > 0 && !deletes && (w.State != was.State || w.Epoch != was.Epoch):
+		return problem.New(problem.Conflict, "cannot change workspace state %s at epoch %d: it is controlled by assignment %d", was.State, was.Epoch, was.Assigned)
+	case w.Epoch == was.Epoch && w.Generation != was.Generation && !deletes:
+		return problem.New(problem.Conflict, "epoch %d is stored with generation %d, not %d", was.Epoch, was.Generation, w.Generation)
+	}
+	return nil
+}
+
+const workspaceColumns = `id, epoch, generation, state, slug, name, move, owner, reader, reading, tools_since, timeline, assigned, assigned_role,
+	standby_id, standby_cell, standby_generation, standby_status, promoting, swapping, journal, copied_epoch, copied_writes, seeded, restore_id`
 
 type scanner interface{ Scan(to ...any) error }
 
 func scanWorkspace(s scanner) (w Workspace, err error) {
-	err = s.Scan(&w.ID, &w.Epoch, &w.Generation, &w.State, &w.Slug, &w.Name, &w.Move, &w.Owner, &w.Reader, &w.Reading, &w.ToolsSince)
+	err = s.Scan(&w.ID, &w.Epoch, &w.Generation, &w.State, &w.Slug, &w.Name, &w.Move, &w.Owner, &w.Reader, &w.Reading, &w.ToolsSince,
+		&w.Timeline, &w.Assigned, &w.Role, &w.Standby.ID, &w.Standby.Cell, &w.Standby.Generation, &w.Standby.Status, &w.Promoting, &w.Swapping,
+		&w.Journal, &w.Copied.Epoch, &w.Copied.Writes, &w.Seeded, &w.Restore)
 	return w, err
 }
 

@@ -49,8 +49,9 @@ func sources() map[string]source {
 			"settings": rows, "files": rows, "file_usage": rows,
 			"audit_log": rows, "accounts": rows, "auth_tokens": rows, "auth_attempts": rows, "invitations": rows, "sso_providers": rows, "sso_identities": rows,
 			"bots": rows, "webhooks": rows, "bot_tickets": rows, "bot_sockets": rows, "bot_leases": rows, "bot_commands": rows, "command_runs": rows,
-			"file_chunks": {"the directory's ForgetRows, and the purger deletes their blobs", "copied with their blobs: package replica"},
-			"counters":    kept, "leases": kept,
+			"file_chunks":   {"the directory's ForgetRows, and the purger deletes their blobs", "copied with their blobs: package replica"},
+			"copied_outbox": {"the directory's ForgetRows", "a move drains the outbox; standbys and backups read it as one of JournalTables"},
+			"counters":      kept, "leases": kept,
 		}},
 		"Cassandra": {"cassandra/migrations/*.cql", `CREATE TABLE IF NOT EXISTS (\w+)`, map[string]way{
 			"fence": kept, "log": log, "dirty": log, "mark": history, "message": history, "reply": history, "dedupe": history, "message_index": history,

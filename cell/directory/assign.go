@@ -1,0 +1,200 @@
+package directory
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// AssignResult is the outcome of one order.
+type AssignResult struct {
+	Was, Row Workspace // the row before and after the order
+	Err      error     // why the order was not applied; nil for a version that is not newer
+}
+
+type rowsByID = map[topology.WorkspaceID]Workspace
+
+// Assign applies up to cellapi.MaxAssignments orders to the rows of cell self in one transaction;
+// see AfterAssignment. An order that is refused does not affect the others.
+//
+// A promotion leaves the row fenced with Promoting set, so that it accepts neither requests nor the
+// former primary's changes. The caller then runs the barrier and calls OpenPromoted.
+func (d *Directory) Assign(ctx context.Context, self topology.CellID, orders []cellapi.AssignmentOrder) ([]AssignResult, error) {
+	if len(orders) > cellapi.MaxAssignments {
+		return nil, problem.Field("orders", "must be at most %d", cellapi.MaxAssignments)
+	}
+	// The control plane repeats orders to poll their state, which needs no transaction.
+	stored, err := d.Replications(ctx, workspacesOf(orders))
+	if err != nil {
+		return nil, err
+	}
+	rows := rowsByID{}
+	for id, r := range stored {
+		rows[id] = r.Workspace
+	}
+	out, changed := applyOrders(rows, self, orders)
+	if len(changed) == 0 {
+		return out, nil
+	}
+	err = d.tx(ctx, func(tx *txn) error {
+		// All rows are locked in ID order and before the change counter, which prevents deadlocks.
+		locked := rowsByID{}
+		for _, id := range slices.Sorted(maps.Keys(changed)) {
+			w, err := lockOrInsert(ctx, tx, changed[id])
+			if err != nil {
+				return err
+			}
+			locked[id], rows[id] = w, w
+		}
+		var final rowsByID
+		out, final = applyOrders(rows, self, orders) // the rows that are not locked stay unchanged again
+		for id, w := range final {
+			if err := d.replaceWorkspace(ctx, tx, locked[id], w); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func workspacesOf(orders []cellapi.AssignmentOrder) []topology.WorkspaceID {
+	ids := make([]topology.WorkspaceID, len(orders))
+	for i := range orders {
+		ids[i] = orders[i].Workspace
+	}
+	return ids
+}
+
+// applyOrders returns the result of each order, and the final state of the rows that they change.
+func applyOrders(rows rowsByID, self topology.CellID, orders []cellapi.AssignmentOrder) (out []AssignResult, changed rowsByID) {
+	out, changed = make([]AssignResult, len(orders)), rowsByID{}
+	for i, o := range orders {
+		was, ok := changed[o.Workspace]
+		if !ok {
+			was, ok = rows[o.Workspace]
+		}
+		if !ok {
+			was = Workspace{ID: o.Workspace, Epoch: o.Epoch, State: StateMoved, Slug: o.Slug, Name: o.Name}
+		}
+		r := AssignResult{Was: was, Row: was, Err: checkAssignment(o.Assignment)}
+		if r.Err == nil {
+			r.Row, r.Err = AfterAssignment(was, self, o)
+		}
+		if out[i] = r; r.Row != was {
+			changed[o.Workspace] = r.Row
+		}
+	}
+	return out, changed
+}
+
+// lockOrInsert locks a workspace's row. If there is none, it first inserts one without data.
+func lockOrInsert(ctx context.Context, tx *txn, w Workspace) (Workspace, error) {
+	// If two processes race to insert the row, the loser uses the winner's.
+	_, err := tx.ExecContext(ctx, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ($1, $2, 0, $3, $4, $5) ON CONFLICT (id) DO NOTHING`,
+		w.ID, w.Epoch, StateMoved, w.Slug, w.Name)
+	if err != nil {
+		return Workspace{}, err
+	}
+	return lockWorkspace(ctx, tx, w.ID)
+}
+
+// OpenPromoted completes promotions in one transaction: it opens each row that is still being
+// promoted at the given row's epoch, and makes its copied outbox entries pending. It returns the
+// resulting rows in input order.
+func (d *Directory) OpenPromoted(ctx context.Context, promoted []Workspace) (out []Workspace, err error) {
+	if len(promoted) > cellapi.MaxAssignments {
+		return nil, problem.Field("rows", "must be at most %d", cellapi.MaxAssignments)
+	}
+	if len(promoted) == 0 {
+		return nil, nil
+	}
+	err = d.txInvalidating(ctx, func(tx *txn) (err error) {
+		rows := rowsByID{}
+		for _, id := range slices.Sorted(slices.Values(idsOf(promoted))) {
+			if rows[id], err = lockWorkspace(ctx, tx, id); err != nil {
+				return err
+			}
+		}
+		out = make([]Workspace, len(promoted))
+		for i, w := range promoted {
+			if row := rows[w.ID]; row.Promoting && row.Epoch == w.Epoch {
+				if rows[w.ID], err = openPromoted(ctx, tx, row); err != nil {
+					return err
+				}
+			}
+			out[i] = rows[w.ID]
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func idsOf(rows []Workspace) []topology.WorkspaceID {
+	ids := make([]topology.WorkspaceID, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].ID
+	}
+	return ids
+}
+
+func openPromoted(ctx context.Context, tx *txn, w Workspace) (Workspace, error) {
+	// A new standby may be following the journal already, so the changes need a new position.
+	if _, err := tx.ExecContext(ctx, `UPDATE workspaces SET writes = writes + 1 WHERE id = $1`, w.ID); err != nil {
+		return w, err
+	}
+	if err := adoptCopiedOutbox(ctx, tx, w.Place()); err != nil {
+		return w, err
+	}
+	w.State, w.Promoting = StateOpen, false
+	return w, updateWorkspace(ctx, tx, w)
+}
+
+// Assign applies assignment orders to the rows of cell self.
+func (c *Cache) Assign(ctx context.Context, self topology.CellID, orders []cellapi.AssignmentOrder) ([]AssignResult, error) {
+	// Repeated orders leave the cache alone. A cached version is never newer than the stored one.
+	var ids []topology.WorkspaceID
+	for _, o := range orders {
+		if known, ok := c.workspaces.lookup(o.Workspace); !ok || known.value.Assigned != o.Version {
+			ids = append(ids, o.Workspace)
+		}
+	}
+	defer c.beginWorkspaceWrites(ids)()
+	out, err := c.Directory.Assign(ctx, self, orders)
+	if len(ids) > 0 {
+		c.invalidateAfter(err, Invalidation{Workspaces: ids})
+	}
+	return out, err
+}
+
+// OpenPromoted completes promotions.
+func (c *Cache) OpenPromoted(ctx context.Context, promoted []Workspace) ([]Workspace, error) {
+	ids := idsOf(promoted)
+	defer c.beginWorkspaceWrites(ids)()
+	out, err := c.Directory.OpenPromoted(ctx, promoted)
+	c.invalidateAfter(err, Invalidation{Workspaces: ids})
+	return out, err
+}
+
+// beginWorkspaceWrites is like beginWorkspaceWrite for several rows.
+func (c *Cache) beginWorkspaceWrites(ids []topology.WorkspaceID) (done func()) {
+	all := make([]func(), len(ids))
+	for i, id := range ids {
+		all[i] = c.beginWorkspaceWrite(id)
+	}
+	return func() {
+		for _, done := range all {
+			done()
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package directory
+
+import (
+	"context"
+	"slices"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// BeginSeed claims a copy, as ClaimCopy does, in order to compare all of its tables. The copy is not
+// consistent until FinishSeed. It returns Conflict for a consistent standby that its primary may be
+// waiting for, because the control plane could promote it at any time.
+func (d *Directory) BeginSeed(ctx context.Context, p topology.Place) (claim uint64, err error) {
+	err = d.tx(ctx, func(tx *txn) error {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+			return err
+		}
+		if w := tx.locked; w.Standby.Waits() && w.Copied != (Position{}) {
+			return problem.New(problem.Conflict, "cannot seed the standby again while it is %s; wait until it is degraded", w.Standby.Status)
+		}
+		return tx.QueryRowContext(ctx, `UPDATE workspaces SET copier = copier + 1, copied_epoch = 0, copied_writes = 0, seeded = 0
+			WHERE id = $1 RETURNING copier`, p.Workspace).Scan(&claim)
+	})
+	return claim, err
+}
+
+// FinishSeed makes a copy consistent after PutTable has written all of JournalTables. j is the
+// journal since a position from before the first page was read.
+func (d *Directory) FinishSeed(ctx context.Context, p topology.Place, claim uint64, j Journal) error {
+	if err := j.check(); err != nil {
+		return err
+	}
+	return d.txInvalidating(ctx, func(tx *txn) error {
+		if err := lockForCopy(ctx, tx, p, claim); err != nil {
+			return err
+		}
+		switch w := tx.locked; {
+		case w.IsStandby() && j.To.Epoch != w.Epoch:
+			return problem.New(problem.Conflict, "the tables were copied at epoch %d, but the standby is at epoch %d; seed it again", j.To.Epoch, w.Epoch)
+		case w.Copied.Covers(j.To): // a retry
+			return nil
+		case w.Copied != Position{} && !w.Copied.Covers(j.From):
+			return problem.New(problem.Conflict, "the copy is already consistent at another position")
+		}
+		return d.applyJournal(ctx, tx, p, j)
+	})
+}
+
+// ApplyJournal brings a consistent copy up to j.To in one transaction, and returns the copy's
+// position. Any process may call it at any time: it has no effect if the copy already has j.To, and
+// returns Conflict unless the copy has j.From.
+func (d *Directory) ApplyJournal(ctx context.Context, p topology.Place, j Journal) (at Position, err error) {
+	if err := j.check(); err != nil {
+		return Position{}, err
+	}
+	err = d.txInvalidating(ctx, func(tx *txn) error {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+			return err
+		}
+		if at = tx.locked.Copied; at.Covers(j.To) {
+			return nil
+		}
+		if !at.Covers(j.From) {
+			return problem.New(problem.Conflict, "the journal starts at write %d of epoch %d, but the copy is at write %d of epoch %d; read it again from the copy's position",
+				j.From.Writes, j.From.Epoch, at.Writes, at.Epoch)
+		}
+		at = j.To
+		return d.applyJournal(ctx, tx, p, j)
+	})
+	if err != nil {
+		return Position{}, err
+	}
+	return at, nil
+}
+
+func (j Journal) check() error {
+	if j.From.Epoch == 0 || !j.To.Covers(j.From) || uint64(clampInt64(j.To.Writes)) != j.To.Writes || uint64(clampInt64(j.To.Epoch)) != uint64(j.To.Epoch) { //nolint:gosec // clampInt64 is not negative
+		return problem.Field("to", "must be a position at or after from, in the same epoch")
+	}
+	if slices.ContainsFunc(j.Pages, func(page TablePage) bool { return len(page.Keys) == 0 }) {
+		return problem.Field("pages", "must list the keys of their rows")
+	}
+	return nil
+}
+
+func (d *Directory) applyJournal(ctx context.Context, tx *txn, p topology.Place, j Journal) error {
+	for _, page := range j.Pages {
+		if _, err := d.putPage(ctx, tx, p, page); err != nil {
+			return err
+		}
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE workspaces SET copied_epoch = $2, copied_writes = $3,
+		tools_since = CASE WHEN tools_since < $4 THEN $4 ELSE tools_since END WHERE id = $1`, p.Workspace, j.To.Epoch, j.To.Writes, j.ToolsSince)
+	return err
+}
+
+// afterStandbyPage runs after a page has replaced the rows in have. Unlike a move's copy, a standby
+// lives long and may have been the primary, so caches can hold its rows and must be invalidated.
+func (d *Directory) afterStandbyPage(ctx context.Context, tx *txn, have, page TablePage, changed int) error {
+	p := tx.locked.Place()
+	if len(page.Keys) > 0 {
+		return touchRows(ctx, tx, p, page)
+	}
+	if changed == 0 || len(have.Rows) == 0 || page.Table != "users" && page.Table != "channels" {
+		return nil // the first seeding, or a table that is cached only with these
+	}
+	if page.Table == "channels" {
+		if err := d.purgeMissingChannels(ctx, tx, p, have, page); err != nil {
+			return err
+		}
+	}
+	return touchAll(ctx, tx)
+}
+
+// touchRows adds the rows of a journal page to the change feed.
+func touchRows(ctx context.Context, tx *txn, p topology.Place, page TablePage) error {
+	if page.Table != "users" && page.Table != "channels" && page.Table != "user_changes" {
+		return nil
+	}
+	t, err := journalTable(page.Table)
+	if err != nil {
+		return err
+	}
+	entry, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for _, key := range page.Keys {
+		args := []any{p.Workspace, p.Generation, clampInt64(entry)}
+		query := `UPDATE ` + t.name + ` SET entry = $3 WHERE workspace = $1 AND generation = $2 AND (` + t.key + `) = (` + placeholders(&args, key) + `)`
+		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// purgeMissingChannels queues a purge of the channels in have that page lacks. The primary may have
+// finished its own purge while the standby was not following the journal.
+func (d *Directory) purgeMissingChannels(ctx context.Context, tx *txn, p topology.Place, have, page TablePage) error {
+	kept := page.texts("id")
+	for id := range have.texts("id") {
+		if kept[id] || id == "" {
+			continue
+		}
+		if err := enqueuePurge(ctx, tx, Purge{Place: p, Channel: topology.ChannelID(id), Since: d.now()}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// texts returns the set of values in a text column.
+func (r TablePage) texts(column string) map[string]bool {
+	out := map[string]bool{}
+	if i := slices.Index(r.Columns, column); i >= 0 {
+		for _, row := range r.Rows {
+			s, _ := row[i].(string)
+			out[s] = true
+		}
+	}
+	return out
+}
+
+// MarkSeeded records that a copy whose directory is consistent at an epoch also has the workspace's
+// logs and files. It returns Conflict if the directory is not consistent at that epoch.
+func (d *Directory) MarkSeeded(ctx context.Context, p topology.Place, epoch topology.Epoch) error {
+	return d.tx(ctx, func(tx *txn) error {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+			return err
+		}
+		w := tx.locked.Workspace
+		if w.Copied.Epoch != epoch || epoch == 0 {
+			return problem.New(problem.Conflict, "the copy's directory is not consistent at epoch %d; seed it again", epoch)
+		}
+		w.Seeded = true
+		return updateWorkspace(ctx, tx, w)
+	})
+}
+
+// BeginSeed claims a copy in order to compare all of its tables.
+func (c *Cache) BeginSeed(ctx context.Context, p topology.Place) (claim uint64, err error) {
+	defer c.copyChanged(p)
+	return c.Directory.BeginSeed(ctx, p)
+}
+
+// FinishSeed makes a copy consistent.
+func (c *Cache) FinishSeed(ctx context.Context, p topology.Place, claim uint64, j Journal) error {
+	defer c.copyChanged(p)
+	return c.Directory.FinishSeed(ctx, p, claim, j)
+}
+
+// ApplyJournal brings a consistent copy up to j.To.
+func (c *Cache) ApplyJournal(ctx context.Context, p topology.Place, j Journal) (Position, error) {
+	defer c.copyChanged(p)
+	return c.Directory.ApplyJournal(ctx, p, j)
+}
+
+// MarkSeeded records that a copy has the workspace's logs and files.
+func (c *Cache) MarkSeeded(ctx context.Context, p topology.Place, epoch topology.Epoch) error {
+	defer c.copyChanged(p)
+	return c.Directory.MarkSeeded(ctx, p, epoch)
+}
+
+// copyChanged evicts a copy's row and its prefetched data.
+func (c *Cache) copyChanged(p topology.Place) {
+	c.prefetched.drop(p)
+	c.workspaces.invalidate(p.Workspace)
+}
