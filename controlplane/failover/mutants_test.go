@@ -1,0 +1,35 @@
+//go:build failpoints
+
+package failover_test
+
+import (
+	"strings"
+	"testing"
+
+	"parley/internal/failpoint"
+)
+
+// TestMutants removes each guard of the control plane in turn; some schedule must then fail. The state
+// package tests StaleReady, which needs an interleaving that random schedules rarely produce.
+func TestMutants(t *testing.T) { //nolint:paralleltest // mutants are global
+	for _, name := range []string{
+		failpoint.JoinNoPass, failpoint.PromoteUnready, failpoint.MoveSurvives, failpoint.KeepTimeline,
+		failpoint.DropRetained, failpoint.MoveAheadOfCopy, failpoint.InheritReady,
+	} {
+		t.Run(name, func(t *testing.T) {
+			undo, err := failpoint.Set(failpoint.Order{Name: name, Do: "mutate"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer undo()
+			for seed := range uint64(3000) {
+				if err := runSchedule(t, seed, map[string]int{}); err != nil {
+					reason, _, _ := strings.Cut(err.Error(), "\n")
+					t.Logf("seed %d: %s", seed, reason)
+					return
+				}
+			}
+			t.Error("no schedule fails without this guard")
+		})
+	}
+}
