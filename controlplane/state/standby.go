@@ -40,6 +40,8 @@ type Standby struct {
 	Flaps      int                   `json:"flaps,omitempty"`    // failures without a stable period between them
 	Why        string                `json:"why,omitempty"`      // why it was degraded
 	Diverged   bool                  `json:"diverged,omitempty"` // the copy must be seeded again
+	// ReadyUntil is when it last stopped being ready (µs). It has every change acknowledged before then.
+	ReadyUntil int64 `json:"ready_until,omitempty"`
 }
 
 // Ready reports whether the standby has every acknowledged change.

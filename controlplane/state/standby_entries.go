@@ -242,6 +242,9 @@ func (s *State) InCutover(workspace string) bool {
 
 // setStatus changes the standby's status in a new version of the assignment.
 func (r *Replication) setStatus(status cellapi.StandbyStatus, why string, index uint64, at int64) {
+	if r.Standby.Ready() {
+		r.Standby.ReadyUntil = at
+	}
 	r.Standby.Status, r.Standby.Why, r.Standby.Since, r.Version = status, why, at, index
 }
 

@@ -81,7 +81,7 @@ func forceFailover(s *State, index uint64, at int64, b ForceFailoverBody) (strin
 		w, standby := s.Workspaces[f.ID], s.Replication[f.ID].Standby
 		p := Promotion{Cell: standby.Cell, Generation: standby.Generation}
 		if !standby.Ready() {
-			p.Loss = cellapi.Loss{Cause: cellapi.LossFailover, From: f.AsOf, Until: at, Actor: b.Actor}
+			p.Loss = cellapi.Loss{Cause: cellapi.LossFailover, From: max(f.AsOf, standby.ReadyUntil), Until: at, Actor: b.Actor}
 			lossy++
 		}
 		s.promote(w, p, index, at)
