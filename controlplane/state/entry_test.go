@@ -247,9 +247,9 @@ func TestSnapshotsThatBreakRules(t *testing.T) {
 		}
 	}
 	var newer bytes.Buffer
-	newer.Write(bytes.Replace(saved(t, begun(t)), []byte(`{"v":1,`), []byte(`{"v":6,`), 1))
+	newer.Write(bytes.Replace(saved(t, begun(t)), []byte(`{"v":1,`), fmt.Appendf(nil, `{"v":%d,`, state.SnapshotVersion+1), 1))
 	if _, err := state.Read(&newer); !problem.Is(err, problem.Unsupported) {
-		t.Errorf("version 5: %v", err)
+		t.Errorf("a newer version: %v", err)
 	}
 	lacking := &state.State{Index: 3}
 	s, err := state.Read(bytes.NewReader(saved(t, lacking)))
