@@ -153,6 +153,7 @@ func finishSteps(m migration.Move, a cellapi.Assignment, survivor string, send f
 		if *reply, err = send(do[0].Order); err != nil {
 			return err
 		}
+		k.SwapEnded = m.Swap && do[0].Order.Step == "drop"
 	}
 	return problem.New(problem.Conflict, "the workspace is in state %q there", reply.State)
 }

@@ -204,6 +204,7 @@ func (k *Known) recordTarget(m Move, state cellapi.MoveState, now time.Time) {
 func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now time.Time) {
 	if a.Cell == m.To {
 		k.recordTarget(m, state, now)
+		k.SwapEnded = m.Swap && a.Order.Step == "drop" && state.Move == a.Order.Move
 		return
 	}
 	k.Old = state

@@ -60,6 +60,7 @@ type Known struct {
 	Assignment cellapi.Assignment // from the Raft state; zero if the workspace has none
 	Supported  bool               // the target cell is known to support assignments
 	Pass       StandbyPass
+	SwapEnded  bool // the standby has responded to "drop", which leaves its state unchanged
 }
 
 // Action is a command to send to a cell or, if Phase is set, an entry to append to the Raft log.
@@ -90,7 +91,7 @@ func Plan(m Move, k Known, now time.Time) (do []Action, again time.Time) {
 	case Aborted:
 		stays := p.inState(k.Old, "open") || k.Old.Move > topology.Move(m.Number) || k.Old.State == "deleted"
 		return p.advanceAfter(Stayed, p.order(m.From, "reopen", m.Epoch, m.From), stays,
-			p.order(m.To, "drop", m.Epoch, m.From), p.inState(k.New, "moved") || k.New.Move > topology.Move(m.Number)), time.Time{}
+			p.order(m.To, "drop", m.Epoch, m.From), p.targetReleased()), time.Time{}
 	case Moved:
 		return p.retain()
 	default:
@@ -284,6 +285,11 @@ func (p planner) advanceAfter(next Phase, first Action, firstDone bool, second A
 		do = []Action{{Phase: next}}
 	}
 	return do
+}
+
+// targetReleased reports whether the target cell has learned of the abort or of a later move.
+func (p planner) targetReleased() bool {
+	return p.inState(p.k.New, "moved") || p.k.New.Move > topology.Move(p.m.Number) || p.k.SwapEnded
 }
 
 // moved returns the command that tells the source cell that it no longer owns the workspace.
