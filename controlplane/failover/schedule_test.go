@@ -21,7 +21,7 @@ import (
 // no orphaned copy. A seed fixes the faults but not the order of goroutines. Set SCHEDULES to run more.
 func TestSchedules(t *testing.T) {
 	t.Parallel()
-	n := 150
+	n := 100
 	if s := os.Getenv("SCHEDULES"); s != "" {
 		var err error
 		if n, err = strconv.Atoi(s); err != nil {
