@@ -19,12 +19,12 @@ import (
 type shardCursors [topology.Shards]channel.Cursor
 
 // streamChanged serves cellapi.CopyChanged.
-func (s *Source) streamChanged(out *chunkWriter, row directory.Workspace, r *http.Request) error {
+func (s *Source) streamChanged(out *chunkWriter, row grant, r *http.Request) error {
 	var cursors shardCursors
 	if binary.Read(io.LimitReader(r.Body, maxRequestBytes), binary.BigEndian, &cursors) != nil {
 		cursors = shardCursors{} // without a valid token, all shards are listed
 	}
-	q := channel.ChangedQuery{Place: row.Place(), Final: isFenced(row), Shards: make([]channel.ShardQuery, len(cursors))}
+	q := channel.ChangedQuery{Place: row.Place(), Final: row.final(), Shards: make([]channel.ShardQuery, len(cursors))}
 	for id := range topology.Shard(topology.Shards) {
 		q.Shards[id] = channel.ShardQuery{Shard: id, Cursor: cursors[id]}
 	}
@@ -86,7 +86,7 @@ func withoutDeleted[T any](ctx context.Context, d *directory.Cache, p topology.P
 
 // streamListing sends the heads of all channels in the given shards, whose tracking has just
 // started. A channel that the directory does not list yet has all its changes after the cursor.
-func (s *Source) streamListing(out *chunkWriter, row directory.Workspace, r *http.Request, shards map[topology.Shard]channel.Cursor) error {
+func (s *Source) streamListing(out *chunkWriter, row grant, r *http.Request, shards map[topology.Shard]channel.Cursor) error {
 	after, more := topology.ChannelID(""), len(shards) > 0
 	for more {
 		err := s.sendChunk(out, row, r, func() ([]byte, error) {

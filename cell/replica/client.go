@@ -3,6 +3,7 @@ package replica
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -12,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -23,11 +25,15 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// sourceClient sends requests to the cell that a workspace is copied from.
-type sourceClient struct {
+// Client reads a workspace from the Source of the cell that serves it.
+type Client struct {
 	transport http.RoundTripper
 	workspace topology.WorkspaceID
-	move      topology.Move
+	move      topology.Move      // set for the target cell of a move
+	standby   topology.StandbyID // set for a standby; a client with neither is a backup
+	epoch     atomic.Uint64      // the epoch that a standby or backup reads; 0 means any
+	// impatient makes the client try the next gateway after failoverTimeout without a response.
+	impatient bool
 	limiter   rateLimiter
 	urgent    atomic.Bool
 
@@ -37,6 +43,7 @@ type sourceClient struct {
 
 const (
 	requestTimeout   = 20 * time.Second // per response, or per chunk of a streamed response
+	failoverTimeout  = 700 * time.Millisecond
 	maxResponseBytes = 64 << 20
 	// maxCorruptResponses is the number of corrupt responses after which a request fails.
 	maxCorruptResponses = 3
@@ -44,7 +51,7 @@ const (
 
 var errCorrupt = errors.New("response digest mismatch")
 
-func (r *sourceClient) setAddrs(addrs []string) {
+func (r *Client) setAddrs(addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(addrs) > 0 {
@@ -63,7 +70,7 @@ type request struct {
 }
 
 // fetch sends a request and returns the complete response body.
-func (r *sourceClient) fetch(ctx context.Context, method, part string, query url.Values, body []byte) (b []byte, err error) {
+func (r *Client) fetch(ctx context.Context, method, part string, query url.Values, body []byte) (b []byte, err error) {
 	err = r.send(ctx, request{method, part, query, body, func(res *http.Response, _ func()) error {
 		b, err = r.readBody(res)
 		return err
@@ -72,21 +79,24 @@ func (r *sourceClient) fetch(ctx context.Context, method, part string, query url
 }
 
 // send tries each gateway in turn until one responds.
-func (r *sourceClient) send(ctx context.Context, q request) error {
+func (r *Client) send(ctx context.Context, q request) error {
 	r.mu.Lock()
 	addrs := r.addrs
 	r.mu.Unlock()
 	if err := r.limiter.wait(ctx); err != nil {
 		return err
 	}
-	q.query.Set("move", strconv.FormatUint(uint64(r.move), 10))
-	q.query.Set("format", strconv.Itoa(cellapi.CopyFormat))
+	r.identify(q.query)
 	if r.urgent.Load() {
 		q.query.Set(cellapi.CopyUrgent, "")
 	}
 	err := error(problem.New(problem.Unavailable, "no gateway address is known for the source cell"))
 	for i, corrupt := 0, 0; i < len(addrs); {
-		err = r.sendTo(ctx, "https://"+addrs[i]+cellapi.PathCopy(r.workspace, q.part)+"?"+q.query.Encode(), q)
+		headerTimeout := requestTimeout
+		if r.impatient && i < len(addrs)-1 {
+			headerTimeout = failoverTimeout
+		}
+		err = r.sendTo(ctx, "https://"+addrs[i]+cellapi.PathCopy(r.workspace, q.part)+"?"+q.query.Encode(), q, headerTimeout)
 		switch {
 		case err == nil:
 			if i > 0 {
@@ -106,11 +116,26 @@ func (r *sourceClient) send(ctx context.Context, q request) error {
 	return err
 }
 
-func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err error) {
+// identify adds the parameters by which Source.authorize recognizes the reader.
+func (r *Client) identify(query url.Values) {
+	query.Set("format", strconv.Itoa(cellapi.CopyFormat))
+	switch {
+	case r.move != 0:
+		query.Set("move", strconv.FormatUint(uint64(r.move), 10))
+		return
+	case r.standby != 0:
+		query.Set(cellapi.CopyStandby, strconv.FormatUint(uint64(r.standby), 10))
+	default:
+		query.Set(cellapi.CopyBackup, "")
+	}
+	query.Set(cellapi.CopyEpoch, strconv.FormatUint(r.epoch.Load(), 10))
+}
+
+func (r *Client) sendTo(ctx context.Context, uri string, q request, headerTimeout time.Duration) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timeout := time.AfterFunc(requestTimeout, func() {
-		cancel(problem.New(problem.Unavailable, "request to the source cell timed out after %s", requestTimeout))
+	timeout := time.AfterFunc(headerTimeout, func() {
+		cancel(problem.New(problem.Unavailable, "request to the source cell timed out"))
 	})
 	defer timeout.Stop()
 	req, err := http.NewRequestWithContext(ctx, q.method, uri, bytes.NewReader(q.body))
@@ -119,6 +144,7 @@ func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err e
 	}
 	res, err := r.transport.RoundTrip(req)
 	if err == nil {
+		timeout.Reset(requestTimeout)
 		err = errors.Join(q.read(res, func() { timeout.Reset(requestTimeout) }), res.Body.Close())
 	}
 	if err != nil && ctx.Err() != nil {
@@ -128,7 +154,7 @@ func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err e
 }
 
 // readBody reads and verifies a response that is not streamed.
-func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
+func (r *Client) readBody(res *http.Response) ([]byte, error) {
 	var all bytes.Buffer
 	if res.ContentLength > 0 && res.ContentLength <= maxResponseBytes {
 		all.Grow(int(res.ContentLength) + bytes.MinRead)
@@ -152,7 +178,7 @@ func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
 }
 
 // get fetches and decodes a JSON resource from the source cell.
-func get[T any](ctx context.Context, r *sourceClient, part string, query url.Values) (v T, size int64, err error) {
+func get[T any](ctx context.Context, r *Client, part string, query url.Values) (v T, size int64, err error) {
 	b, err := r.fetch(ctx, http.MethodGet, part, query, nil)
 	if err != nil {
 		return v, 0, err
@@ -170,9 +196,59 @@ func decode(b []byte, to any) error {
 	return d.Decode(to)
 }
 
+// Changes calls handle with all changes in the given ranges, in rev order within each channel.
+func (r *Client) Changes(ctx context.Context, ranges []cellapi.CopyRange, handle func(topology.ChannelID, []change.Change) error) error {
+	for batch := range slices.Chunk(ranges, batchChannels) {
+		err := r.eachChunk(ctx, slices.Clone(batch), func(chunk changeChunk, _ int) error {
+			for i, cs := range chunk.byRange {
+				if len(cs) == 0 {
+					continue
+				}
+				if err := handle(chunk.ranges[i].Channel, cs); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachChunk requests ranges until all are complete, and calls handle for each chunk. It modifies
+// ranges.
+func (r *Client) eachChunk(ctx context.Context, ranges []cellapi.CopyRange, handle func(chunk changeChunk, size int) error) error {
+	for {
+		if ranges = slices.DeleteFunc(ranges, func(r cellapi.CopyRange) bool { return r.After >= r.UpTo }); len(ranges) == 0 {
+			return nil
+		}
+		requested := slices.Clone(ranges)
+		var handleErr error
+		err := r.changes(ctx, requested, func(byRange [][]change.Change, size int) error {
+			for i, cs := range byRange {
+				for len(cs) > 0 && cs[0].Rev <= ranges[i].After { // a retry on another gateway repeats changes
+					cs = cs[1:]
+				}
+				if byRange[i] = cs; len(cs) > 0 {
+					ranges[i].After = cs[len(cs)-1].Rev
+				}
+			}
+			if handleErr == nil {
+				handleErr = handle(changeChunk{requested, byRange}, size)
+			}
+			return handleErr
+		})
+		if err = cmp.Or(handleErr, err); err != nil {
+			return err
+		}
+	}
+}
+
 // changes requests ranges of changes and calls handle for each chunk, with the changes grouped by
 // range index. It may return before all ranges are complete.
-func (r *sourceClient) changes(ctx context.Context, ranges []cellapi.CopyRange, handle func(byRange [][]change.Change, size int) error) error {
+func (r *Client) changes(ctx context.Context, ranges []cellapi.CopyRange, handle func(byRange [][]change.Change, size int) error) error {
 	body, err := json.Marshal(ranges)
 	if err != nil {
 		return err
@@ -188,7 +264,7 @@ func (r *sourceClient) changes(ctx context.Context, ranges []cellapi.CopyRange, 
 
 // stream requests a streamed response and calls handle for each chunk. An older cell that cannot
 // stream returns only the first chunk.
-func (r *sourceClient) stream(ctx context.Context, q request, handle func([]byte) error) error {
+func (r *Client) stream(ctx context.Context, q request, handle func([]byte) error) error {
 	if !r.limiter.limited() { // streaming would bypass the rate limit
 		q.query.Set(cellapi.CopyPieces, "")
 	}
@@ -207,7 +283,7 @@ func (r *sourceClient) stream(ctx context.Context, q request, handle func([]byte
 
 // readChunks reads a response of type cellapi.TypePieces. A read error after the first chunk only
 // ends the stream, and the caller requests the remainder.
-func (r *sourceClient) readChunks(body io.Reader, resetTimeout func(), handle func([]byte) error) error {
+func (r *Client) readChunks(body io.Reader, resetTimeout func(), handle func([]byte) error) error {
 	in := bufio.NewReader(body)
 	for n := 0; ; n++ {
 		b, err := readChunk(in)

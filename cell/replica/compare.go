@@ -40,7 +40,7 @@ func (e mismatchError) Error() string { return string(e) }
 type comparison struct {
 	local  *Source
 	place  topology.Place
-	remote *sourceClient
+	remote *Client
 	done   chan struct{}
 
 	mu     sync.Mutex
@@ -208,7 +208,7 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 	}
 	c := o.comparisons[ws]
 	if c == nil || c.place != row.Place() {
-		c = &comparison{local: o.target.Own, place: row.Place(), remote: &sourceClient{transport: o.target.Web, workspace: ws, move: in.Move}, done: make(chan struct{})}
+		c = &comparison{local: o.target.Own, place: row.Place(), remote: &Client{transport: o.target.Web, workspace: ws, move: in.Move}, done: make(chan struct{})}
 		c.remote.setAddrs(in.From)
 		o.comparisons[ws] = c
 		run := o.ctx

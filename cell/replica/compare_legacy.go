@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"parley/cell/change"
-	"parley/cell/directory"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -67,7 +66,7 @@ func (c *comparison) compareRanges(ctx context.Context, ranges []cellapi.CopyRan
 }
 
 // checksums serves cellapi.CopySums, for a move that committed before this cell was upgraded.
-func (s *Source) checksums(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) checksums(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	ranges, err := parseList[cellapi.CopyRange](r)
 	if err != nil {
 		return nil, err

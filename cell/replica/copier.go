@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,11 +42,10 @@ type Target struct {
 
 // copier copies one workspace in repeated passes until it is stopped.
 type copier struct {
-	Target
+	*Writer
 	bus     router.Bus
-	place   topology.Place
-	remote  *sourceClient
-	claim   uint64
+	remote  *Client
+	swap    bool          // the copy is a standby's, whose directory follows the journal
 	wake    chan struct{} // capacity 1; starts the next pass immediately
 	cutover atomic.Bool   // the source cell was told to fence the workspace
 
@@ -73,9 +71,9 @@ type copier struct {
 	changed        chan struct{} // closed and replaced when the Level, Passes or Hopeless field of progress changes
 }
 
-func newCopier(t Target, bus router.Bus, row directory.Workspace) *copier {
+func newCopier(t Target, bus router.Bus, p topology.Place, remote *Client) *copier {
 	return &copier{
-		Target: t, bus: bus, place: row.Place(), remote: &sourceClient{transport: t.Web, workspace: row.ID, move: row.Move},
+		Writer: NewWriter(t, p), bus: bus, remote: remote,
 		wake: make(chan struct{}, 1), lastAwaited: time.Now(), heads: map[topology.ChannelID]topology.Rev{}, positionHashes: map[topology.UserID]uint64{}, changed: make(chan struct{}),
 	}
 }
@@ -99,7 +97,7 @@ const (
 // run executes passes until ctx is done or another process claims the copy.
 func (c *copier) run(ctx context.Context) {
 	var err error
-	for c.claim == 0 {
+	for c.claim == 0 && !c.swap {
 		c.claim, err = c.Directory.ClaimCopy(ctx, c.place)
 		if problem.Is(err, problem.Moved) || err != nil && !c.sleep(ctx, maxPassDelay) {
 			return
@@ -241,7 +239,12 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	p, _ := c.snapshot()
 	c.finalPass = source.Move == c.remote.move && source.State == string(directory.StateFenced)
 	c.remote.urgent.Store(c.finalPass || c.remote.urgent.Load())
-	if err := c.copyDirectory(ctx, source); err != nil {
+	if c.swap {
+		err = c.followDirectory(ctx, row, source)
+	} else {
+		err = c.copyDirectory(ctx, source)
+	}
+	if err != nil {
 		return 0, err
 	}
 	closed := c.directoryClosed(source)
@@ -289,7 +292,7 @@ func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, sourc
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
 		row, err = c.Directory.Directory.Workspace(gctx, c.place.Workspace)
-		if err == nil && (row.State != directory.StateCopy || row.Place() != c.place) { // another process handled a later command
+		if err == nil && (row.State != directory.StateCopy || row.Place() != c.place || c.swap && !row.Swapping) { // another process handled a later command
 			return problem.New(problem.Moved, "the workspace is no longer being copied to this cell")
 		}
 		return err
@@ -324,7 +327,7 @@ func (c *copier) directoryClosed(source cellapi.CopySource) bool {
 // copyTokenRevocation copies the source cell's revocation time for service tokens if it is newer
 // than ours.
 func (c *copier) copyTokenRevocation(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
-	if source.ToolsSince <= row.ToolsSince {
+	if source.ToolsSince <= row.ToolsSince || c.swap { // the journal carries it
 		return nil
 	}
 	return c.Directory.SignOutTools(ctx, c.place, time.UnixMicro(source.ToolsSince))
@@ -452,62 +455,23 @@ func (c *copier) copyBatch(ctx context.Context, ranges []cellapi.CopyRange) erro
 }
 
 func (c *copier) fetch(ctx context.Context, ranges []cellapi.CopyRange, chunks chan<- changeChunk) error {
-	for len(ranges) > 0 {
-		requested := slices.Clone(ranges)
-		err := c.remote.changes(ctx, requested, func(byRange [][]change.Change, size int) error {
-			c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
-			r := changeChunk{requested, byRange}
-			for i, cs := range byRange {
-				if len(cs) > 0 {
-					ranges[i].After = cs[len(cs)-1].Rev
-				}
-			}
-			select {
-			case chunks <- r:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		})
-		if err != nil {
-			return err
+	return c.remote.eachChunk(ctx, ranges, func(chunk changeChunk, size int) error {
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
+		select {
+		case chunks <- chunk:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-		ranges = slices.DeleteFunc(ranges, func(r cellapi.CopyRange) bool { return r.After >= r.UpTo })
-	}
-	return nil
+	})
 }
 
 func (c *copier) commit(ctx context.Context, r changeChunk) error {
-	g, ctx := errgroup.WithContext(ctx)
+	concurrency := adoptConcurrency
 	if c.finalPass { // the commits are small, and users wait for all of them
-		g.SetLimit(batchChannels)
-	} else {
-		g.SetLimit(adoptConcurrency)
+		concurrency = batchChannels
 	}
-	limit := adoptChanges
-	if !c.Own.Pacer.Idle() {
-		limit = adoptChangesBusy
-	}
-	for i, cs := range r.byRange {
-		if len(cs) == 0 {
-			continue
-		}
-		g.Go(func() error {
-			for len(cs) > 0 {
-				n, bytes := 0, 0
-				for n < min(len(cs), limit) && (n == 0 || bytes < adoptBytes) {
-					bytes += cs[n].ContentBytes()
-					n++
-				}
-				if err := c.adopt(ctx, r.ranges[i].Channel, cs[:n]); err != nil {
-					return err
-				}
-				cs = cs[n:]
-			}
-			return nil
-		})
-	}
-	return g.Wait()
+	return c.putChunk(ctx, r, concurrency, c.adopt)
 }
 
 // adopt commits changes to a channel and records its new head.

@@ -18,7 +18,7 @@ func TestCopier_YieldsWhenMuchIsMissing(t *testing.T) {
 		"much":              {maxUrgentChanges + 1, false, false},
 		"much, people wait": {maxUrgentChanges + 1, true, true},
 	} {
-		at := &copier{remote: &sourceClient{}, finalPass: c.last, changed: make(chan struct{}), heads: map[topology.ChannelID]topology.Rev{"C1": 5}}
+		at := &copier{remote: &Client{}, finalPass: c.last, changed: make(chan struct{}), heads: map[topology.ChannelID]topology.Rev{"C1": 5}}
 		at.remote.urgent.Store(true)
 		behind := at.missingRanges([]cellapi.CopyHead{{Channel: "C1", Rev: 5 + c.missing}})
 		if len(behind) != 1 || at.remote.urgent.Load() != c.urgent {

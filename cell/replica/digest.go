@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"parley/cell/change"
-	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -22,7 +21,7 @@ import (
 // comparable, because each cell redacts and trims its own on its own schedule.
 
 // digests serves cellapi.CopyDigests.
-func (s *Source) digests(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) digests(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	spans, err := parseList[cellapi.CopySpan](r)
 	if err != nil {
 		return nil, err

@@ -42,10 +42,14 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 // ordinary private channels.
 func (c *copier) hasOutdatedProcess(format int) bool {
 	if cluster, ok := c.Channels.(*channel.Cluster); ok && format > 1 {
-		if format > 2 {
-			return cluster.CheckLevel(channel.LevelRich) != nil
+		level := channel.LevelStandby
+		switch format {
+		case 2:
+			level = channel.LevelFiles
+		case 3:
+			level = channel.LevelRich
 		}
-		return cluster.CheckLevel(channel.LevelFiles) != nil
+		return cluster.CheckLevel(level) != nil
 	}
 	cluster, ok := c.Channels.(interface{ CheckUpgraded() error })
 	return ok && cluster.CheckUpgraded() != nil
@@ -71,28 +75,12 @@ func (c *copier) copyTables(ctx context.Context, source cellapi.CopySource) erro
 }
 
 func (c *copier) copyTable(ctx context.Context, name string, format int) error {
-	query := url.Values{"table": {name}}
-	for {
-		rows, size, err := get[directory.TablePage](ctx, c.remote, cellapi.CopyRows, query)
-		if err != nil {
-			return err
-		}
-		if migratedBeyond(format, rows) {
+	return c.remote.eachTablePage(ctx, name, func(page directory.TablePage, size int64) error {
+		if migratedBeyond(format, page) {
 			return errPartlyUpgraded()
 		}
-		if err := c.putPages(ctx, size, rows); err != nil {
-			return err
-		}
-		last, err := rows.Last()
-		if err != nil || !rows.More || last == nil {
-			return err
-		}
-		after, err := json.Marshal(last)
-		if err != nil {
-			return err
-		}
-		query.Set("after", string(after))
-	}
+		return c.putPages(ctx, size, page)
+	})
 }
 
 // migratedBeyond reports whether a page has a column that was added after format, which means that a
@@ -133,4 +121,20 @@ func (c *copier) putPages(ctx context.Context, size int64, pages ...directory.Ta
 		c.updateProgress(func(p *cellapi.CopyProgress) { p.Rows += int64(changed) })
 	}
 	return nil
+}
+
+// followDirectory is copyDirectory for a swap. It applies the journal, as the standby's other
+// writers do, so that none of them can overwrite newer rows.
+func (c *copier) followDirectory(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
+	switch {
+	case row.Copied == directory.Position{}:
+		return problem.New(problem.Unavailable, "the standby in the target cell is still being seeded")
+	case row.Copied.Covers(directory.Position{Epoch: source.Epoch, Writes: source.Writes}):
+		return nil
+	}
+	j, err := c.remote.Journal(ctx, row.Copied)
+	if err == nil {
+		_, err = c.ApplyJournal(ctx, j)
+	}
+	return err
 }

@@ -1,5 +1,6 @@
-// Package replica copies a workspace from one cell to another. Source serves the target cell's
-// requests, a copier writes the copy, and Orders executes the control plane's move commands.
+// Package replica copies a workspace for a move, a standby or a backup. Source serves the data,
+// Client reads it and Writer stores it. Orders executes the control plane's move commands with a
+// copier, and Follower and Puller bring a standby up to date.
 //
 // The target cell pulls data in passes: the directory, then the channel logs beyond its own heads,
 // then read positions and the content of files.

@@ -63,18 +63,36 @@ func (c *copier) copyFiles(ctx context.Context, closed bool) error {
 	if err := c.measureFiles(ctx); err != nil {
 		return err
 	}
+	err := c.putBlobs(ctx, blobSource{fetch: c.fetchBlob, skipDeleted: !closed, sequential: c.remote.limiter.limited})
+	c.filesFinal = closed && err == nil
+	return err
+}
+
+// blobSource supplies the blobs that a copy lacks.
+type blobSource struct {
+	fetch func(context.Context, directory.Chunk) ([]byte, error)
+	// skipDeleted ignores NotFound: the file was deleted, and a later change deletes its rows.
+	skipDeleted bool
+	sequential  func() bool // reports whether concurrent requests would overshoot a rate limit; may be nil
+}
+
+// PutBlobs stores the blob of every chunk that has a row in the copy but no content yet.
+func (w *Writer) PutBlobs(ctx context.Context, fetch func(context.Context, directory.Chunk) ([]byte, error)) error {
+	return w.putBlobs(ctx, blobSource{fetch: fetch})
+}
+
+func (w *Writer) putBlobs(ctx context.Context, from blobSource) error {
 	for after := (directory.Chunk{}); ; {
-		missing, err := c.Directory.MissingChunks(ctx, c.place, after, chunksPage)
+		missing, err := w.Directory.MissingChunks(ctx, w.place, after, chunksPage)
 		if err != nil || len(missing) == 0 {
-			c.filesFinal = closed && err == nil
 			return err
 		}
-		if !c.Own.Files.HasStorage() {
+		if !w.Own.Files.HasStorage() {
 			return problem.New(problem.Unsupported, "the workspace has files, but the target cell has no file storage; set files.s3 or files.dir there, then start the move again")
 		}
-		stored, err := c.copyBlobs(ctx, missing, closed)
+		stored, err := w.copyBlobs(ctx, missing, from)
 		if len(stored) > 0 { // keep the progress of a failed pass
-			if err := c.Directory.MarkStored(ctx, c.place, c.claim, stored); err != nil {
+			if err := w.markStored(ctx, stored); err != nil {
 				return err
 			}
 		}
@@ -83,6 +101,14 @@ func (c *copier) copyFiles(ctx context.Context, closed bool) error {
 		}
 		after = missing[len(missing)-1]
 	}
+}
+
+// markStored records stored blobs even if ctx is done, so that a transfer that takes longer than one
+// request or time slice still makes progress.
+func (w *Writer) markStored(ctx context.Context, stored []directory.Chunk) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+	defer cancel()
+	return w.Directory.MarkStored(ctx, w.place, w.claim, stored)
 }
 
 // measureFiles updates the progress, from which the control plane decides when to close the directory.
@@ -101,13 +127,13 @@ func (c *copier) measureFiles(ctx context.Context) error {
 }
 
 // copyBlobs copies blobs concurrently and returns the chunks that it has stored.
-func (c *copier) copyBlobs(ctx context.Context, chunks []directory.Chunk, closed bool) (stored []directory.Chunk, _ error) {
+func (w *Writer) copyBlobs(ctx context.Context, chunks []directory.Chunk, from blobSource) (stored []directory.Chunk, _ error) {
 	var mu sync.Mutex
 	g, work := errgroup.WithContext(ctx)
 	memory := semaphore.NewWeighted(blobBytesInFlight)
 	for _, chunk := range chunks {
 		cost := min(max(chunk.Size, blobCost), blobBytesInFlight)
-		if c.remote.limiter.limited() { // concurrent requests would overshoot the rate
+		if from.sequential != nil && from.sequential() {
 			cost = blobBytesInFlight
 		}
 		if memory.Acquire(work, cost) != nil {
@@ -115,9 +141,12 @@ func (c *copier) copyBlobs(ctx context.Context, chunks []directory.Chunk, closed
 		}
 		g.Go(func() error {
 			defer memory.Release(cost)
-			err := c.copyBlob(work, chunk)
-			if problem.Is(err, problem.NotFound) && !closed { // the next pass deletes its row
+			data, err := from.fetch(work, chunk)
+			if problem.Is(err, problem.NotFound) && from.skipDeleted {
 				return nil
+			}
+			if err == nil {
+				err = w.Own.Files.WriteChunk(work, w.place, chunk, data)
 			}
 			if err == nil {
 				mu.Lock()
@@ -133,16 +162,20 @@ func (c *copier) copyBlobs(ctx context.Context, chunks []directory.Chunk, closed
 	return stored, ctx.Err()
 }
 
-func (c *copier) copyBlob(ctx context.Context, chunk directory.Chunk) error {
-	query := url.Values{"file": {string(chunk.File)}, "start": {strconv.FormatInt(chunk.Start, 10)}, "name": {chunk.Blob}}
-	data, err := c.remote.fetch(ctx, http.MethodGet, cellapi.CopyBlob, query, nil)
-	if err != nil {
-		return err
+func (c *copier) fetchBlob(ctx context.Context, chunk directory.Chunk) ([]byte, error) {
+	data, err := c.remote.Blob(ctx, chunk)
+	if err == nil {
+		c.updateProgress(func(p *cellapi.CopyProgress) {
+			p.Bytes, p.FileBytesBehind = p.Bytes+chunk.Size, p.FileBytesBehind-chunk.Size
+		})
 	}
-	c.updateProgress(func(p *cellapi.CopyProgress) {
-		p.Bytes, p.FileBytesBehind = p.Bytes+chunk.Size, p.FileBytesBehind-chunk.Size
-	})
-	return c.Own.Files.WriteChunk(ctx, c.place, chunk, data)
+	return data, err
+}
+
+// Blob returns the content of a chunk, or NotFound if its file has been deleted.
+func (r *Client) Blob(ctx context.Context, chunk directory.Chunk) ([]byte, error) {
+	query := url.Values{"file": {string(chunk.File)}, "start": {strconv.FormatInt(chunk.Start, 10)}, "name": {chunk.Blob}}
+	return r.fetch(ctx, http.MethodGet, cellapi.CopyBlob, query, nil)
 }
 
 // verifyFiles returns a mismatchError unless this cell has the content of every file.

@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"parley/cell/change"
 	"parley/internal/problem"
@@ -46,7 +48,7 @@ func (c *copier) fetchHeads(ctx context.Context) (sourceHeads, error) {
 }
 
 // eachHeadsPage lists the heads of all channels in the source cell.
-func (r *sourceClient) eachHeadsPage(ctx context.Context, handle func(cellapi.CopyHeadsPage) error) error {
+func (r *Client) eachHeadsPage(ctx context.Context, handle func(cellapi.CopyHeadsPage) error) error {
 	query := url.Values{}
 	for {
 		page, _, err := get[cellapi.CopyHeadsPage](ctx, r, cellapi.CopyHeads, query)
@@ -63,25 +65,50 @@ func (r *sourceClient) eachHeadsPage(ctx context.Context, handle func(cellapi.Co
 // fetchChanged requests cellapi.CopyChanged. If the backlog should be small, it fetches the missing
 // changes in the same request.
 func (c *copier) fetchChanged(ctx context.Context) (sourceHeads, error) {
+	d, err := c.remote.changed(ctx, c.headsToken, c.remote.urgent.Load() && !c.remote.limiter.limited())
+	c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += d.bytes })
+	return d.sourceHeads, err
+}
+
+// Heads returns the visible heads of the channels that may have changed since token was issued, or
+// of all channels if the token is nil or unknown. The caller may use next once it has stored the
+// changes up to these heads.
+func (r *Client) Heads(ctx context.Context, token []byte) (heads []cellapi.CopyHead, next []byte, err error) {
+	d, err := r.changed(ctx, token, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	return highestHeads(d.heads), d.token, nil
+}
+
+// highestHeads returns one head per channel, sorted by channel. A channel that changes during a
+// listing is reported twice.
+func highestHeads(heads []cellapi.CopyHead) []cellapi.CopyHead {
+	slices.SortFunc(heads, func(a, b cellapi.CopyHead) int {
+		return cmp.Or(cmp.Compare(a.Channel, b.Channel), cmp.Compare(b.Rev, a.Rev))
+	})
+	return slices.CompactFunc(heads, func(a, b cellapi.CopyHead) bool { return a.Channel == b.Channel })
+}
+
+func (r *Client) changed(ctx context.Context, token []byte, inline bool) (changedDecoder, error) {
 	query := url.Values{}
-	if c.remote.urgent.Load() && !c.remote.limiter.limited() {
+	if inline {
 		query.Set(cellapi.CopyInline, "")
 	}
 	var d changedDecoder
-	err := c.remote.send(ctx, request{http.MethodPost, cellapi.CopyChanged, query, c.headsToken, func(res *http.Response, resetTimeout func()) (err error) {
+	err := r.send(ctx, request{http.MethodPost, cellapi.CopyChanged, query, token, func(res *http.Response, resetTimeout func()) (err error) {
 		d = changedDecoder{}
 		if res.Header.Get("Content-Type") == cellapi.TypePieces {
-			err = c.remote.readChunks(res.Body, resetTimeout, d.add)
+			err = r.readChunks(res.Body, resetTimeout, d.add)
 		} else {
-			_, err = c.remote.readBody(res)
+			_, err = r.readBody(res)
 		}
 		if err == nil && d.token == nil {
 			return problem.New(problem.Unavailable, "the source cell's list of changed channels ended early; try again")
 		}
 		return err
 	}})
-	c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += d.bytes })
-	return d.sourceHeads, err
+	return d, err
 }
 
 // changedDecoder assembles a response to cellapi.CopyChanged from its chunks.

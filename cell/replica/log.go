@@ -31,7 +31,7 @@ const (
 )
 
 // changes serves a single chunk, for a target cell that is rate limited or too old for streaming.
-func (s *Source) changes(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) changes(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	l, err := s.newLogReader(row, r)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (s *Source) changes(ctx context.Context, row directory.Workspace, r *http.R
 
 // streamChanges streams all requested changes, so that a distant cell needs only one round trip. It
 // yields to user requests between chunks.
-func (s *Source) streamChanges(out *chunkWriter, row directory.Workspace, r *http.Request) error {
+func (s *Source) streamChanges(out *chunkWriter, row grant, r *http.Request) error {
 	l, err := s.newLogReader(row, r)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (s *Source) streamChanges(out *chunkWriter, row directory.Workspace, r *htt
 }
 
 // send streams chunks until l is exhausted or at least limit bytes have been sent.
-func (s *Source) send(out *chunkWriter, l *logReader, row directory.Workspace, r *http.Request, limit int) error {
+func (s *Source) send(out *chunkWriter, l *logReader, row grant, r *http.Request, limit int) error {
 	for sent := 0; !l.done() && sent < limit; {
 		err := s.sendChunk(out, row, r, func() ([]byte, error) {
 			b, err := l.nextChunk(r.Context())
@@ -76,12 +76,12 @@ type logReader struct {
 	pages   [][]msglog.Row      // rows read but not yet sent, starting with the current range
 }
 
-func (s *Source) newLogReader(row directory.Workspace, r *http.Request) (*logReader, error) {
+func (s *Source) newLogReader(row grant, r *http.Request) (*logReader, error) {
 	ranges, err := parseList[cellapi.CopyRange](r)
 	return s.logReaderFor(row, r, ranges), err
 }
 
-func (s *Source) logReaderFor(row directory.Workspace, r *http.Request, ranges []cellapi.CopyRange) *logReader {
+func (s *Source) logReaderFor(row grant, r *http.Request, ranges []cellapi.CopyRange) *logReader {
 	return &logReader{Source: s, place: row.Place(), fenced: row.State == directory.StateFenced, urgent: isUrgent(r), ranges: ranges}
 }
 

@@ -39,6 +39,9 @@ func NewOrders(to Target, bus router.Bus) *Orders {
 	return &Orders{target: to, bus: bus, copiers: map[topology.WorkspaceID]runningCopier{}, comparisons: map[topology.WorkspaceID]*comparison{}}
 }
 
+// Target returns the stores and services that copies are written to.
+func (o *Orders) Target() Target { return o.target }
+
 // Run allows copies to run until ctx is done, then waits for them to stop.
 func (o *Orders) Run(ctx context.Context, ready func()) error {
 	o.mu.Lock()
@@ -67,6 +70,7 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 	}
 	row, err := o.target.Directory.Move(ctx, directory.Order{
 		Workspace: ws, Move: in.Move, Step: step, Epoch: in.Epoch, Owner: in.Owner, Slug: in.Slug, Name: in.Name,
+		Swap: in.Swap, Assignment: in.Assignment,
 	})
 	if problem.Is(err, problem.NotFound) { // the workspace does not exist in this cell
 		return cellapi.MoveState{}, nil
@@ -76,6 +80,7 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 	}
 	out := stateOf(row)
 	switch {
+	case row.IsStandby() && !row.Swapping: // a swap was aborted, or has made this cell the standby
 	case row.State == directory.StateCopy: // a command from an earlier move must not stop the copy
 		if step == directory.StepCopy && row.Move == in.Move {
 			p, err := o.copy(ctx, row, in)
@@ -103,7 +108,7 @@ func stateOf(row directory.Workspace) cellapi.MoveState {
 func (o *Orders) copy(ctx context.Context, row directory.Workspace, in cellapi.MoveOrder) (cellapi.CopyProgress, error) {
 	o.mu.Lock()
 	c := o.copiers[row.ID]
-	if c.copier == nil || c.place != row.Place() {
+	if c.copier == nil || c.place != row.Place() || c.remote.move != row.Move {
 		if o.ctx == nil {
 			o.mu.Unlock()
 			return cellapi.CopyProgress{}, problem.New(problem.Unavailable, "this process is shutting down; retry on another gateway")
@@ -112,7 +117,8 @@ func (o *Orders) copy(ctx context.Context, row directory.Workspace, in cellapi.M
 			c.stop()
 		}
 		run, stop := context.WithCancel(o.ctx)
-		c = runningCopier{newCopier(o.target, o.bus, row), stop}
+		c = runningCopier{newCopier(o.target, o.bus, row.Place(), &Client{transport: o.target.Web, workspace: row.ID, move: row.Move}), stop}
+		c.swap = row.Swapping
 		c.remote.setAddrs(in.From)
 		c.remote.limiter.setRate(in.Rate)
 		o.copiers[row.ID] = c

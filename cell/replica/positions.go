@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"net/http"
@@ -67,38 +68,57 @@ func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
 // final reports whether they can no longer change in the source cell.
 func (c *copier) copyMarks(ctx context.Context) (final bool, err error) {
 	final = true
-	since, next, begun := c.positionsToken, "", false
-	after, more := topology.UserID(""), true
-	handle := func(b []byte) error {
-		var page cellapi.CopyMarksPage
-		if err := decode(b, &page); err != nil {
-			return err
-		}
-		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(len(b)) })
+	next, err := c.remote.eachMarksPage(ctx, c.positionsToken, func(page cellapi.CopyMarksPage, size int) error {
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
 		final = final && page.Final
 		c.records.supported = c.records.supported || page.Records
+		return forEachUser(ctx, page.Users, c.mergePositions)
+	})
+	if err == nil {
+		c.positionsToken = next
+	}
+	return final, err
+}
+
+// Marks calls handle with the read positions that changed since a token was issued, or with all of
+// them if the token is empty or unknown. It returns the next token.
+func (r *Client) Marks(ctx context.Context, since string, handle func([]cellapi.CopyUser) error) (next string, err error) {
+	return r.eachMarksPage(ctx, since, func(page cellapi.CopyMarksPage, _ int) error { return handle(page.Users) })
+}
+
+func (r *Client) eachMarksPage(ctx context.Context, since string, handle func(page cellapi.CopyMarksPage, size int) error) (next string, err error) {
+	after, more, begun := topology.UserID(""), true, false
+	var handleErr error // send would retry on another gateway, but the cursor has advanced
+	handleChunk := func(b []byte) error {
+		var page cellapi.CopyMarksPage
+		if err := cmp.Or(handleErr, decode(b, &page)); err != nil {
+			return err
+		}
 		if !begun {
 			next, begun = page.Token, true
 		}
 		if more = page.More && len(page.Users) > 0; more {
 			after = page.Users[len(page.Users)-1].User
 		}
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(positionConcurrency)
-		for _, u := range page.Users {
-			if len(u.Marks) > 0 {
-				g.Go(func() error { return c.mergePositions(ctx, u) })
-			}
-		}
-		return g.Wait()
+		handleErr = handle(page, len(b))
+		return handleErr
 	}
 	for more && err == nil { // one request suffices unless the response is not streamed or is interrupted
-		err = c.remote.stream(ctx, request{method: http.MethodGet, part: cellapi.CopyMarks, query: url.Values{"after": {string(after)}, "since": {since}}}, handle)
+		err = r.stream(ctx, request{method: http.MethodGet, part: cellapi.CopyMarks, query: url.Values{"after": {string(after)}, "since": {since}}}, handleChunk)
 	}
-	if err == nil {
-		c.positionsToken = next
+	return next, cmp.Or(handleErr, err)
+}
+
+// forEachUser calls do concurrently for the users that have read positions.
+func forEachUser(ctx context.Context, users []cellapi.CopyUser, do func(context.Context, cellapi.CopyUser) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(positionConcurrency)
+	for _, u := range users {
+		if len(u.Marks) > 0 {
+			g.Go(func() error { return do(ctx, u) })
+		}
 	}
-	return final, err
+	return g.Wait()
 }
 
 // hashPositions returns an order-independent hash of read positions.
@@ -119,8 +139,26 @@ func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
 	if same { // the common case after the first pass
 		return nil
 	}
-	user := readstate.User{Place: c.place, ID: u.User}
-	have, err := c.Marks.Marks(ctx, user)
+	if err := c.putUserMarks(ctx, u); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.positionHashes[u.User] = hash
+	return nil
+}
+
+// PutMarks merges read positions into the copy.
+func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
+	return forEachUser(ctx, users, w.putUserMarks)
+}
+
+func (w *Writer) putUserMarks(ctx context.Context, u cellapi.CopyUser) error {
+	user, channels := readstate.User{Place: w.place, ID: u.User}, make([]topology.ChannelID, len(u.Marks))
+	for i, m := range u.Marks {
+		channels[i] = m.Channel
+	}
+	have, err := w.Marks.MarksIn(ctx, user, channels)
 	if err != nil {
 		return err
 	}
@@ -129,12 +167,9 @@ func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
 		if have[m.Channel].With(mark) == have[m.Channel] {
 			continue
 		}
-		if _, err := c.Marks.Put(ctx, user, m.Channel, mark); err != nil {
+		if _, err := w.Marks.Put(ctx, user, m.Channel, mark); err != nil {
 			return err
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.positionHashes[u.User] = hash
 	return nil
 }

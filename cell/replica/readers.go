@@ -16,8 +16,9 @@ import (
 type Readers struct {
 	readstate.Store
 
-	positions *tracker[positionKey]
-	records   *tracker[readstate.Record]
+	// Each kind of reader has its own trackers, because using a token invalidates the earlier ones.
+	positions [trackedReaders]*tracker[positionKey]
+	records   [trackedReaders]*tracker[readstate.Record]
 }
 
 type positionKey struct {
@@ -27,7 +28,11 @@ type positionKey struct {
 
 // NewReaders returns a Readers that wraps s.
 func NewReaders(s readstate.Store) *Readers {
-	return &Readers{Store: s, positions: newTracker[positionKey](), records: newTracker[readstate.Record]()}
+	r := &Readers{Store: s}
+	for i := range trackedReaders {
+		r.positions[i], r.records[i] = newTracker[positionKey](), newTracker[readstate.Record]()
+	}
+	return r
 }
 
 // Put implements readstate.Store. An update recorded after the final pass is not lost: the gateway
@@ -35,7 +40,9 @@ func NewReaders(s readstate.Store) *Readers {
 // request to the target cell.
 func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	now, err := r.Store.Put(ctx, u, ch, m)
-	r.positions.markDirty(u.Place, positionKey{u.ID, ch})
+	for _, t := range r.positions {
+		t.markDirty(u.Place, positionKey{u.ID, ch})
+	}
 	return now, err
 }
 
@@ -44,7 +51,9 @@ func (r *Readers) PutRecords(ctx context.Context, rs []readstate.Record) error {
 	err := r.Store.PutRecords(ctx, rs)
 	for _, record := range rs {
 		if err == nil && record.Kind.Authored() {
-			r.records.markDirty(record.User.Place, record)
+			for _, t := range r.records {
+				t.markDirty(record.User.Place, record)
+			}
 		}
 	}
 	return err
@@ -52,23 +61,31 @@ func (r *Readers) PutRecords(ctx context.Context, rs []readstate.Record) error {
 
 // RecordsSince implements readstate.Feed.
 func (r *Readers) RecordsSince(_ context.Context, p topology.Place, token string) (rs []readstate.Record, known bool, next string, err error) {
-	changed, known, next := r.records.since(p, token)
-	return slices.Collect(maps.Keys(changed)), known, next, nil
+	rs, known, next = r.recordsSince(moveReader, p, token)
+	return rs, known, next, nil
+}
+
+func (r *Readers) recordsSince(by readerKind, p topology.Place, token string) (rs []readstate.Record, known bool, next string) {
+	if !by.tracked() {
+		return nil, false, ""
+	}
+	changed, known, next := r.records[by].since(p, token)
+	return slices.Collect(maps.Keys(changed)), known, next
 }
 
 // Since returns the users whose read positions changed since token was issued, sorted by ID, and
 // the next token. known is false if the token is not recognized.
 func (r *Readers) Since(p topology.Place, token string) (users []topology.UserID, known bool, next string) {
-	users, _, known, next = r.positionsSince(p, token)
+	users, _, known, next = r.positionsSince(moveReader, p, token)
 	return users, known, next
 }
 
 // positionsSince is like Since, and also returns which of the users' positions changed.
-func (r *Readers) positionsSince(p topology.Place, token string) (users []topology.UserID, changed map[positionKey]struct{}, known bool, next string) {
-	if r == nil {
+func (r *Readers) positionsSince(by readerKind, p topology.Place, token string) (users []topology.UserID, changed map[positionKey]struct{}, known bool, next string) {
+	if r == nil || !by.tracked() {
 		return nil, nil, false, ""
 	}
-	changed, known, next = r.positions.since(p, token)
+	changed, known, next = r.positions[by].since(p, token)
 	for key := range changed {
 		users = append(users, key.user)
 	}

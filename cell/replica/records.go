@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 
-	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -27,13 +26,13 @@ const (
 
 // records serves the records that users wrote: those since a token if the store's feed knows it, and
 // otherwise a page of all.
-func (s *Source) records(ctx context.Context, row directory.Workspace, r *http.Request) (_ []byte, err error) {
-	page := cellapi.CopyRecordsPage{Final: isFenced(row)}
+func (s *Source) records(ctx context.Context, row grant, r *http.Request) (_ []byte, err error) {
+	page := cellapi.CopyRecordsPage{Final: row.final()}
 	after := topology.UserID(r.URL.Query().Get("after"))
 	var rs []readstate.Record
 	var known bool
-	if feed, ok := s.Marks.(readstate.Feed); ok && after == "" {
-		if rs, known, page.Token, err = feed.RecordsSince(ctx, row.Place(), r.URL.Query().Get("since")); err != nil {
+	if after == "" {
+		if rs, known, page.Token, err = s.recordsSince(ctx, row, r.URL.Query().Get("since")); err != nil {
 			return nil, err
 		}
 	}
@@ -43,11 +42,29 @@ func (s *Source) records(ctx context.Context, row directory.Workspace, r *http.R
 		}
 	}
 	for _, r := range rs {
-		page.Records = append(page.Records, cellapi.CopyRecord{
-			User: r.User.ID, Channel: r.Channel, Kind: byte(r.Kind), Item: r.Item, Version: r.Version, Value: []byte(r.Value),
-		})
+		page.Records = append(page.Records, WireRecord(r))
 	}
 	return json.Marshal(page)
+}
+
+// WireRecord converts a record for sending to another cell.
+func WireRecord(r readstate.Record) cellapi.CopyRecord {
+	return cellapi.CopyRecord{User: r.User.ID, Channel: r.Channel, Kind: byte(r.Kind), Item: r.Item, Version: r.Version, Value: []byte(r.Value)}
+}
+
+// recordsSince is readstate.Feed.RecordsSince for one kind of reader. known is false if the store
+// has no feed for it.
+func (s *Source) recordsSince(ctx context.Context, row grant, token string) (rs []readstate.Record, known bool, next string, err error) {
+	feed, ok := s.Marks.(readstate.Feed)
+	switch {
+	case s.Readers != nil:
+		rs, known, next = s.Readers.recordsSince(row.reader, row.Place(), token)
+		return rs, known, next, nil
+	case ok && row.reader.tracked():
+		return feed.RecordsSince(ctx, row.Place(), token)
+	default:
+		return nil, false, "", nil
+	}
 }
 
 // scanRecords returns the authored records of the next users. next is empty after the last user.
@@ -97,38 +114,55 @@ type recordsCursor struct {
 // copyRecords merges the source cell's records into the local ones. final reports whether they can
 // no longer change there.
 func (c *copier) copyRecords(ctx context.Context, cursor *recordsCursor) (final bool, err error) {
-	var token string
 	final = true
-	for after := topology.UserID(""); ; {
-		page, size, err := get[cellapi.CopyRecordsPage](ctx, c.remote, cellapi.CopyRecords, url.Values{"after": {string(after)}, "since": {cursor.token}})
-		if err != nil {
-			return false, err
-		}
+	token, err := c.remote.eachRecordsPage(ctx, cursor.token, func(page cellapi.CopyRecordsPage, size int64) error {
 		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += size })
-		if err := c.mergeRecords(ctx, page.Records); err != nil {
-			return false, err
+		final = final && page.Final
+		return c.PutRecords(ctx, page.Records)
+	})
+	if err != nil {
+		return false, err
+	}
+	cursor.token = token
+	return final, nil
+}
+
+// Records calls handle with the records that users wrote since a token was issued, or with all of
+// them if the token is empty or unknown. It returns the next token.
+func (r *Client) Records(ctx context.Context, since string, handle func([]cellapi.CopyRecord) error) (next string, err error) {
+	return r.eachRecordsPage(ctx, since, func(page cellapi.CopyRecordsPage, _ int64) error { return handle(page.Records) })
+}
+
+func (r *Client) eachRecordsPage(ctx context.Context, since string, handle func(page cellapi.CopyRecordsPage, size int64) error) (next string, err error) {
+	for after := topology.UserID(""); ; {
+		page, size, err := get[cellapi.CopyRecordsPage](ctx, r, cellapi.CopyRecords, url.Values{"after": {string(after)}, "since": {since}})
+		if err != nil {
+			return "", err
 		}
-		if final = final && page.Final; after == "" {
-			token = page.Token
+		if err := handle(page, size); err != nil {
+			return "", err
+		}
+		if after == "" {
+			next = page.Token
 		}
 		if after = page.Next; after == "" {
-			cursor.token = token
-			return final, nil
+			return next, nil
 		}
 	}
 }
 
-func (c *copier) mergeRecords(ctx context.Context, copied []cellapi.CopyRecord) error {
+// PutRecords merges records into the copy.
+func (w *Writer) PutRecords(ctx context.Context, copied []cellapi.CopyRecord) error {
 	for part := range slices.Chunk(copied, recordsBatch) {
 		rs := make([]readstate.Record, 0, len(part))
 		for _, r := range part {
-			user, kind := readstate.User{Place: c.place, ID: r.User}, readstate.Kind(r.Kind)
+			user, kind := readstate.User{Place: w.place, ID: r.User}, readstate.Kind(r.Kind)
 			rs = append(rs, readstate.Record{User: user, Channel: r.Channel, Kind: kind, Item: r.Item, Version: r.Version, Value: string(r.Value)})
 			if kind == readstate.KindFollow {
 				rs = append(rs, readstate.Participant(user, r.Channel, topology.MessageID(r.Item)))
 			}
 		}
-		if err := c.Marks.PutRecords(ctx, rs); err != nil {
+		if err := w.Marks.PutRecords(ctx, rs); err != nil {
 			return err
 		}
 	}

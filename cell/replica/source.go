@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -21,7 +22,6 @@ import (
 	"parley/cell/pace"
 	"parley/cell/presence"
 	"parley/cell/readstate"
-	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -47,7 +47,7 @@ type Channels interface {
 	Recent(ch topology.ChannelRef, after topology.Rev, limit int) []channel.Event
 }
 
-// Source serves a workspace's data to the target cell of a move.
+// Source serves a workspace's data to the target cell of a move, to its standby and to backups.
 type Source struct {
 	Directory *directory.Cache
 	Channels  Channels
@@ -61,6 +61,8 @@ type Source struct {
 	Apart     bool // the log store is remote
 
 	historyReaders readerCache
+	localOnce      sync.Once
+	local          *http.ServeMux // serves BackupClient
 }
 
 // Register adds the source's handlers to mux.
@@ -68,8 +70,9 @@ func (s *Source) Register(mux *http.ServeMux) {
 	log, marks := "POST "+cellapi.PathCopy("{id}", cellapi.CopyLog), "GET "+cellapi.PathCopy("{id}", cellapi.CopyMarks)
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyChanged), s.streamHandler(s.streamChanged))
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyBlob), s.blob)
+	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyTables), s.streamHandler(s.streamTables))
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
-	for part, handler := range map[string]func(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error){
+	for part, handler := range map[string]func(ctx context.Context, row grant, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRows):  s.rows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyHeads): s.heads,
@@ -79,6 +82,8 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"POST " + cellapi.PathCopy("{id}", cellapi.CopyDigests):    s.digests,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyChangedRows): s.changedRows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords):     s.records,
+		"POST " + cellapi.PathCopy("{id}", cellapi.CopyJournal):    s.startJournal,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyJournal):     s.readJournal,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
@@ -104,7 +109,7 @@ func writeBody(w http.ResponseWriter, body []byte, err error) {
 	_, _ = w.Write(body) // fails only if the client has disconnected
 }
 
-func (s *Source) serve(r *http.Request, handler func(context.Context, directory.Workspace, *http.Request) ([]byte, error)) ([]byte, error) {
+func (s *Source) serve(r *http.Request, handler func(context.Context, grant, *http.Request) ([]byte, error)) ([]byte, error) {
 	row, err := s.authorize(r)
 	if err != nil {
 		return nil, err
@@ -118,7 +123,7 @@ func (s *Source) serve(r *http.Request, handler func(context.Context, directory.
 }
 
 // throttle waits for a background time slice, so that copying does not delay user requests.
-func (s *Source) throttle(row directory.Workspace, r *http.Request) (done func(), err error) {
+func (s *Source) throttle(row grant, r *http.Request) (done func(), err error) {
 	if row.State == directory.StateFenced || isUrgent(r) { // users are waiting for cutover, or the request is small
 		return func() {}, nil
 	}
@@ -129,49 +134,9 @@ func (s *Source) throttle(row directory.Workspace, r *http.Request) (done func()
 	return done, nil
 }
 
-// isFenced reports whether the workspace is fenced by the move that is reading it.
-func isFenced(row directory.Workspace) bool {
-	return row.State == directory.StateFenced && row.Move == row.Reading
-}
-
 func isUrgent(r *http.Request) bool { return r.URL.Query().Has(cellapi.CopyUrgent) }
 
-// authorize checks that the request comes from the one cell that may read the workspace, for the
-// move named in the request.
-func (s *Source) authorize(r *http.Request) (directory.Workspace, error) {
-	if r.TLS == nil {
-		return directory.Workspace{}, problem.New(problem.Unauthentic, "a client certificate is required")
-	}
-	peer, err := pki.PeerIdentity(*r.TLS)
-	if err != nil {
-		return directory.Workspace{}, problem.Wrap(err, problem.Unauthentic, "the client certificate does not identify a Parley role")
-	}
-	move, err := strconv.ParseUint(r.URL.Query().Get("move"), 10, 64)
-	if err != nil {
-		return directory.Workspace{}, problem.Field("move", "must be a move number")
-	}
-	row, err := s.Directory.Directory.Workspace(r.Context(), topology.WorkspaceID(r.PathValue("id")))
-	if err != nil {
-		return row, err
-	}
-	here := row.Open() || row.State == directory.StateFenced || row.State == directory.StateMoved && row.Generation != 0
-	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != row.Reader || row.Reading != topology.Move(move) || !here {
-		return row, problem.New(problem.Denied, "cell %q is not authorized to read the workspace for move %d", peer.Cell, move)
-	}
-	return row, checkFormat(row, r)
-}
-
-// checkFormat refuses a target cell that would drop data that it does not know. Such a cell may
-// still verify a move that has already committed.
-func checkFormat(row directory.Workspace, r *http.Request) error {
-	format, _ := strconv.Atoi(r.URL.Query().Get("format")) // 0 if absent
-	if format >= cellapi.CopyFormat || row.State == directory.StateMoved {
-		return nil
-	}
-	return problem.New(problem.Unsupported, "cell %s runs an older release than the source cell and cannot store all of the workspace's data; upgrade it first", row.Reader)
-}
-
-func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Request) ([]byte, error) {
+func (s *Source) state(ctx context.Context, row grant, _ *http.Request) ([]byte, error) {
 	pending, err := s.Directory.OutboxOfPlace(ctx, row.Place())
 	if err != nil {
 		return nil, err
@@ -182,9 +147,10 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 	}
 	out := cellapi.CopySource{
 		State: string(row.State), Move: row.Move, Pending: pending, Tables: directory.CopiedTables(), Writes: writes, ToolsSince: row.ToolsSince,
-		Format: cellapi.CopyFormat,
+		Format: row.format(), Epoch: row.Epoch, Generation: row.Generation, Timeline: row.Timeline, Slug: row.Slug, Name: row.Name,
+		JournalTables: directory.JournalTables(),
 	}
-	if row.State == directory.StateClosing {
+	if row.State == directory.StateClosing && row.reader == moveReader {
 		online, err := s.Presence.Present(ctx, row.Place(), maxOnlineUsers)
 		if err != nil { // the target cell then loads users on demand
 			online = nil
@@ -194,7 +160,7 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 	return json.Marshal(out)
 }
 
-func (s *Source) rows(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) rows(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	var after []any
 	if err := decode([]byte(r.URL.Query().Get("after")), &after); err != nil {
 		return nil, problem.Field("after", "is not a valid row key: %v", err)
@@ -206,7 +172,7 @@ func (s *Source) rows(ctx context.Context, row directory.Workspace, r *http.Requ
 	return json.Marshal(rows)
 }
 
-func (s *Source) changedRows(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) changedRows(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	var after directory.RowCursor
 	if err := decode([]byte(r.URL.Query().Get("after")), &after); err != nil {
 		return nil, problem.Field("after", "is not a valid cursor: %v", err)
@@ -222,7 +188,7 @@ func (s *Source) changedRows(ctx context.Context, row directory.Workspace, r *ht
 	return json.Marshal(changes)
 }
 
-func (s *Source) heads(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) heads(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	out, err := s.headsPage(ctx, row, r)
 	if err != nil {
 		return nil, err
@@ -230,12 +196,12 @@ func (s *Source) heads(ctx context.Context, row directory.Workspace, r *http.Req
 	return json.Marshal(out)
 }
 
-func (s *Source) headsPage(ctx context.Context, row directory.Workspace, r *http.Request) (out cellapi.CopyHeadsPage, err error) {
+func (s *Source) headsPage(ctx context.Context, row grant, r *http.Request) (out cellapi.CopyHeadsPage, err error) {
 	ids, err := s.Directory.ChannelIDs(ctx, row.Place(), topology.ChannelID(r.URL.Query().Get("after")), headsPage)
 	if err != nil {
 		return out, err
 	}
-	out = cellapi.CopyHeadsPage{More: len(ids) == headsPage, Final: isFenced(row)}
+	out = cellapi.CopyHeadsPage{More: len(ids) == headsPage, Final: row.final()}
 	refs := make([]topology.ChannelRef, len(ids))
 	for i, id := range ids {
 		refs[i] = topology.ChannelRef{Place: row.Place(), Channel: id}
@@ -304,7 +270,7 @@ func forEachParallel(ctx context.Context, n int, do func(ctx context.Context, i 
 	return g.Wait()
 }
 
-func (s *Source) positions(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+func (s *Source) positions(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	page, err := s.positionsPage(ctx, row, s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")))
 	if err != nil {
 		return nil, err
@@ -313,8 +279,8 @@ func (s *Source) positions(ctx context.Context, row directory.Workspace, r *http
 }
 
 // selectUsers returns the users whose read positions the request needs.
-func (s *Source) selectUsers(row directory.Workspace, r *http.Request) (w userSelection) {
-	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.Place(), r.URL.Query().Get("since"))
+func (s *Source) selectUsers(row grant, r *http.Request) (w userSelection) {
+	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.reader, row.Place(), r.URL.Query().Get("since"))
 	return w
 }
 
@@ -343,7 +309,7 @@ func (w userSelection) page(ctx context.Context, d *directory.Cache, p topology.
 }
 
 // streamPositions streams all pages of read positions.
-func (s *Source) streamPositions(out *chunkWriter, row directory.Workspace, r *http.Request) error {
+func (s *Source) streamPositions(out *chunkWriter, row grant, r *http.Request) error {
 	selection, after, more := s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")), true
 	for more {
 		err := s.sendChunk(out, row, r, func() ([]byte, error) {
@@ -363,7 +329,7 @@ func (s *Source) streamPositions(out *chunkWriter, row directory.Workspace, r *h
 	return nil
 }
 
-func (s *Source) positionsPage(ctx context.Context, row directory.Workspace, selection userSelection, after topology.UserID) (out cellapi.CopyMarksPage, err error) {
+func (s *Source) positionsPage(ctx context.Context, row grant, selection userSelection, after topology.UserID) (out cellapi.CopyMarksPage, err error) {
 	us, err := selection.page(ctx, s.Directory, row.Place(), after)
 	if err != nil {
 		return out, err
@@ -376,7 +342,7 @@ func (s *Source) positionsPage(ctx context.Context, row directory.Workspace, sel
 	if err != nil {
 		return out, err
 	}
-	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: isFenced(row), Token: selection.token, Records: true}
+	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: row.final(), Token: selection.token, Records: true}
 	for i, u := range us {
 		if len(all[i]) == 0 && i < len(us)-1 { // always include the last user, who is the cursor for the next page
 			continue

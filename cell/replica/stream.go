@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
 )
@@ -21,7 +20,7 @@ type chunkWriter struct {
 // streamHandler returns a handler that authorizes the request and streams the response. An error
 // after the first chunk only ends the stream, and the client sees it when it requests the
 // remainder.
-func (s *Source) streamHandler(serve func(out *chunkWriter, row directory.Workspace, r *http.Request) error) http.HandlerFunc {
+func (s *Source) streamHandler(serve func(out *chunkWriter, row grant, r *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		out := &chunkWriter{w: w}
 		row, err := s.authorize(r)
@@ -40,7 +39,7 @@ const maxPacedSendTime = 2 * time.Millisecond
 
 // sendChunk waits for a background time slice, then sends the chunk that next returns unless it is
 // empty.
-func (s *Source) sendChunk(out *chunkWriter, row directory.Workspace, r *http.Request, next func() ([]byte, error)) error {
+func (s *Source) sendChunk(out *chunkWriter, row grant, r *http.Request, next func() ([]byte, error)) error {
 	done, err := s.throttle(row, r)
 	if err != nil {
 		return err

@@ -35,14 +35,25 @@ const (
 	CopyChangedRows = "changed-rows" // returns changed directory rows; takes ?after= (JSON) and CopySource.Writes in ?up_to=
 	CopyDigests     = "digests"      // POST CopySpans to get a CopySum for each
 	CopyBlob        = "blob"         // returns a chunk of a file; takes ?file=, ?start= and ?name=
+
+	CopyTables  = "tables"  // streams arrays of pages of CopySource.JournalTables; takes ?table= and ?after= (JSON) to resume
+	CopyJournal = "journal" // POST starts the directory journal for ?keep= and returns its position; GET returns the changes ?after= one (JSON)
+)
+
+// Query parameters by which a standby or a backup identifies itself at PathCopy, instead of ?move=.
+const (
+	CopyStandby = "standby" // the standby's ID
+	CopyBackup  = "backup"
+	CopyEpoch   = "epoch" // the request fails at any other epoch; a backup may pass 0 for the current one
 )
 
 // CopyFormat is the version of the workspace data that this release stores. The target cell sends
 // it in ?format=, and the source cell refuses a lower one. Increment it when an older cell would
 // drop or misread data. Format 0 has no message amendments or direct messages, and does not serve
 // CopyChanged, CopyChangedRows or CopyDigests. Format 1 has no files or retention. Format 2 has no
-// roles, accounts, bots, audit log or rich content.
-const CopyFormat = 3
+// roles, accounts, bots, audit log or rich content. Format 3 has no assignments or timelines, and
+// suffices for a workspace without them.
+const CopyFormat = 4
 
 // CopyInline is a query parameter for CopyChanged. It requests the changes in the last page's
 // ranges, up to a size limit, as further chunks of the response.
@@ -169,6 +180,14 @@ type CopySource struct {
 	// ToolsSince is a time in µs. Service tokens issued at or before it are revoked.
 	ToolsSince int64 `json:"tools_since,omitempty"`
 	Format     int   `json:"format,omitempty"` // see CopyFormat
+
+	// The remaining fields are not set by earlier releases.
+	Epoch         topology.Epoch      `json:"epoch,omitempty"`
+	Generation    topology.Generation `json:"generation,omitempty"`
+	Timeline      topology.Timeline   `json:"timeline,omitempty"`
+	Slug          string              `json:"slug,omitempty"`
+	Name          string              `json:"name,omitempty"`
+	JournalTables []string            `json:"journal_tables,omitempty"` // Tables and the outbox, in order
 }
 
 // CopyChangedPage lists channels that may have changed after the request's token. Each range ends
