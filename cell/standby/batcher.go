@@ -1,0 +1,171 @@
+package standby
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// A batcher sends an item immediately while fewer than eagerRequests are in flight. Otherwise it
+// collects items until a request ends or a fraction of the usual response time has passed, so that
+// a distant or slow standby does not add a second round trip.
+const (
+	eagerRequests = 2
+	maxRequests   = 256
+	minLinger     = time.Millisecond
+	maxLinger     = 5 * time.Millisecond
+	batchBytes    = 256 << 10 // a larger item gets a request of its own
+)
+
+// A gateway that sends nothing for the silence timeout is assumed to have failed. The timeout
+// doubles with each consecutive failure, in case the gateway is only distant or overloaded.
+const (
+	silenceTimeout  = 600 * time.Millisecond
+	maxDoublings    = 2
+	minBytesPerS    = 1 << 20 // extends the timeout for a large request
+	positionTimeout = 5 * time.Second
+)
+
+// attempt is one try to have an item confirmed.
+type attempt struct {
+	item
+	place topology.Place
+	done  chan result // capacity 1; receives exactly one result
+}
+
+// batcher combines the items of all workspaces into requests to one partner cell.
+type batcher struct {
+	*partner
+	s *Sender
+
+	mu        sync.Mutex
+	queue     []*attempt // bounded by the callers that wait
+	inFlight  int
+	lingering bool // a timer will send the queue
+	failures  int  // consecutive requests that failed
+}
+
+func (b *batcher) enqueue(a *attempt) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.queue = append(b.queue, a)
+	b.dispatch(eagerRequests)
+}
+
+// dispatch starts requests while fewer than limit are in flight. The caller must hold mu.
+func (b *batcher) dispatch(limit int) {
+	for len(b.queue) > 0 && b.inFlight < limit {
+		n, size := 1, len(b.queue[0].payload)
+		for ; n < min(len(b.queue), maxItems); n++ {
+			if size += len(b.queue[n].payload); size > batchBytes {
+				break
+			}
+		}
+		batch := slices.Clone(b.queue[:n])
+		b.queue = slices.Delete(b.queue, 0, n)
+		b.inFlight++
+		go b.send(batch, silenceTimeout<<min(b.failures, maxDoublings)) // ends with the Sender's context
+	}
+	if len(b.queue) > 0 && !b.lingering && b.inFlight < maxRequests {
+		b.lingering = true
+		time.AfterFunc(min(max(time.Duration(b.lag.Load())/8, minLinger), maxLinger), func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.lingering = false
+			b.dispatch(maxRequests)
+		})
+	}
+}
+
+// send delivers a result to every attempt of the batch.
+func (b *batcher) send(batch []*attempt, timeout time.Duration) {
+	batch, err := b.stamp(batch)
+	if err == nil && len(batch) > 0 {
+		err = b.exchange(batch, timeout)
+	}
+	for _, a := range batch {
+		if a != nil {
+			a.done <- result{outcome: failed, message: err.Error()}
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failures++; err == nil {
+		b.failures = 0
+	}
+	b.inFlight--
+	b.dispatch(eagerRequests)
+}
+
+// stamp adds the current directory position to each item, which covers whatever its changes depend
+// on (S3). It fails and removes the attempts whose standby has changed.
+func (b *batcher) stamp(batch []*attempt) ([]*attempt, error) {
+	ids := make([]topology.WorkspaceID, len(batch))
+	for i, a := range batch {
+		ids[i] = a.workspace
+	}
+	slices.Sort(ids)
+	ctx, cancel := context.WithTimeout(b.s.ctx, positionTimeout)
+	defer cancel()
+	rows, err := b.s.deps.Directory.Replications(ctx, slices.Compact(ids))
+	if err != nil {
+		return batch, err
+	}
+	return slices.DeleteFunc(batch, func(a *attempt) bool {
+		row := rows[a.workspace]
+		a.writes = row.Writes
+		stale := !a.isFor(row.Workspace)
+		if stale {
+			a.done <- result{outcome: failed, message: "the assignment has changed"}
+		}
+		return stale
+	}), nil
+}
+
+// exchange sends one request. It delivers each result as it arrives and sets that attempt to nil.
+// Unless it fails, none remains.
+func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
+	items := make([]item, len(batch))
+	for i, a := range batch {
+		items[i] = a.item
+	}
+	body := encodeItems(items)
+	ctx, cancel := context.WithCancel(b.s.ctx)
+	defer cancel()
+	silence := time.AfterFunc(timeout+time.Duration(len(body))*time.Second/minBytesPerS, cancel)
+	defer silence.Stop()
+	b.s.metrics.requests.Inc()
+	b.s.metrics.bytes.Add(float64(len(body)))
+	began := time.Now()
+	return b.call(ctx, http.MethodPost, cellapi.PathConfirmations, body, func(response io.Reader) error {
+		in := bufio.NewReaderSize(response, 512)
+		for remaining := len(batch); remaining > 0; {
+			r, err := readResult(in, len(batch))
+			if err != nil {
+				return problem.Wrap(err, problem.Unavailable, "the response of cell %s ended early", b.cell)
+			}
+			if in.Buffered() == 0 {
+				silence.Reset(timeout)
+			}
+			if r.index < 0 || batch[r.index] == nil {
+				continue
+			}
+			if remaining == len(batch) && batch[r.index].kind != kindReadState {
+				b.observe(time.Since(began))
+			}
+			batch[r.index].done <- r
+			batch[r.index] = nil
+			remaining--
+		}
+		_, _ = in.Discard(1) // reach the end of the stream, which is cheaper than resetting it
+		return nil
+	})
+}

@@ -1,0 +1,216 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+const (
+	heartbeatInterval = 500 * time.Millisecond
+	heartbeatTimeout  = 1500 * time.Millisecond // allows for a handshake between continents
+	// partnersDelay batches the row changes after which the set of partners is updated.
+	partnersDelay = 100 * time.Millisecond
+)
+
+// Report returns the health of this cell and of its partners. It does not block.
+func (m *Manager) Report() cellapi.ReplicationReport {
+	m.mu.Lock()
+	cells := slices.Sorted(maps.Keys(m.partners))
+	m.mu.Unlock()
+	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue()}
+	if len(cells) > 0 {
+		out.Unwritable = m.checkWritable()
+	}
+	for _, cell := range cells {
+		p := m.deps.Sender.batcher(cell).partner
+		out.Partners = append(out.Partners, cellapi.PartnerLag{Cell: cell, FailingUS: p.failingFor().Microseconds(), LagUS: time.Duration(p.lag.Load()).Microseconds()})
+	}
+	return out
+}
+
+// changedRows collects the workspace rows that may have changed.
+type changedRows struct {
+	added chan struct{} // capacity 1
+
+	mu  sync.Mutex
+	all bool
+	ids []topology.WorkspaceID
+}
+
+func (c *changedRows) add(inv directory.Invalidation) {
+	const maxIDs = 10_000
+	if !inv.All && len(inv.Workspaces) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all = c.all || inv.All || len(c.ids) > maxIDs; !c.all {
+		c.ids = append(c.ids, inv.Workspaces...)
+	}
+	signal(c.added)
+}
+
+func (c *changedRows) take() (all bool, ids []topology.WorkspaceID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all, ids = c.all, c.ids
+	c.all, c.ids = false, nil
+	return all, ids
+}
+
+// watchPartners sends heartbeats to exactly the cells that the directory's rows name, until ctx is
+// done.
+func (m *Manager) watchPartners(ctx context.Context) {
+	changed := &changedRows{added: make(chan struct{}, 1)}
+	defer m.dir.OnChange(changed.add)()
+	changed.add(directory.Invalidation{All: true})
+	partnerOf := map[topology.WorkspaceID]topology.CellID{}
+	for delay := partnersDelay; ; {
+		select {
+		case <-changed.added:
+		case <-ctx.Done():
+			return
+		}
+		if sleep.For(ctx, delay) != nil {
+			return
+		}
+		if err := m.loadPartners(ctx, changed, partnerOf); err != nil { // keep the partners through a directory outage
+			changed.add(directory.Invalidation{All: true})
+			delay = time.Second
+			continue
+		}
+		delay = partnersDelay
+		m.setPartners(slices.Compact(slices.Sorted(maps.Values(partnerOf))))
+	}
+}
+
+func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partnerOf map[topology.WorkspaceID]topology.CellID) error {
+	update := func(row directory.Workspace) {
+		switch {
+		case row.IsStandby():
+			partnerOf[row.ID] = row.Owner
+		case row.Standby.ID != 0 && isPrimary(row, row.Place()):
+			partnerOf[row.ID] = row.Standby.Cell
+		default:
+			delete(partnerOf, row.ID)
+		}
+	}
+	all, ids := changed.take()
+	if all {
+		clear(partnerOf)
+		return eachReplicated(ctx, m.dir, update)
+	}
+	slices.Sort(ids)
+	rows, err := m.dir.Replications(ctx, slices.Compact(ids))
+	for _, row := range rows {
+		update(row.Workspace)
+	}
+	return err
+}
+
+func (m *Manager) setPartners(cells []topology.CellID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for cell, stop := range m.partners {
+		if !slices.Contains(cells, cell) {
+			stop()
+			delete(m.partners, cell)
+		}
+	}
+	for _, cell := range cells {
+		if m.partners[cell] == nil {
+			ctx, stop := context.WithCancel(m.ctx)
+			m.partners[cell] = stop
+			m.work.Go(func() { m.sendHeartbeats(ctx, m.deps.Sender.batcher(cell).partner) })
+		}
+	}
+}
+
+// errUnwritable marks the failure of a heartbeat that got a response.
+var errUnwritable = errors.New("the write probe failed")
+
+func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
+	label := string(p.cell)
+	defer func() {
+		p.setHealth(time.Time{}, false)
+		m.metrics.lag.DeleteLabelValues(label)
+		m.metrics.failing.DeleteLabelValues(label)
+	}()
+	var failingSince time.Time
+	for silent := 0; ; {
+		began := time.Now()
+		err := p.heartbeat(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if silent++; err == nil || errors.Is(err, errUnwritable) {
+			silent = 0
+		}
+		switch {
+		case err == nil && !failingSince.IsZero():
+			m.deps.Log.Info("heartbeats to the partner cell succeed again", "partner", p.cell)
+			failingSince = time.Time{}
+		case err != nil && failingSince.IsZero():
+			m.deps.Log.Warn("heartbeat to the partner cell failed", "partner", p.cell, "err", err)
+			failingSince = began
+		}
+		gateways := len(p.addrs())
+		p.setHealth(failingSince, silent > gateways)
+		m.metrics.lag.WithLabelValues(label).Set(time.Duration(p.lag.Load()).Seconds())
+		m.metrics.failing.WithLabelValues(label).Set(p.failingFor().Seconds())
+		if untried := silent > 0 && silent < gateways; !untried && sleep.For(ctx, heartbeatInterval-time.Since(began)) != nil {
+			return
+		}
+	}
+}
+
+func (p *partner) heartbeat(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	defer cancel()
+	began := time.Now()
+	return p.call(ctx, http.MethodGet, cellapi.PathHeartbeat, nil, func(body io.Reader) error {
+		var beat cellapi.Heartbeat
+		if err := json.NewDecoder(io.LimitReader(body, 4*maxMessageBytes)).Decode(&beat); err != nil {
+			return err
+		}
+		p.observe(time.Since(began))
+		if beat.Unwritable != "" {
+			return problem.Wrap(errUnwritable, problem.Unavailable, "cell %s cannot write: %s", p.cell, beat.Unwritable)
+		}
+		return nil
+	})
+}
+
+func (p *partner) setHealth(failingSince time.Time, unreachable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failingSince, p.unreachable = failingSince, unreachable
+}
+
+func (p *partner) failingFor() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failingSince.IsZero() {
+		return 0
+	}
+	return max(time.Since(p.failingSince), time.Microsecond)
+}
+
+func (p *partner) isUnreachable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unreachable
+}

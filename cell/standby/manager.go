@@ -1,0 +1,147 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/cell/directory"
+	"parley/cell/replica"
+	"parley/cell/router"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// Channels is the part of channel.Cluster that a Manager needs besides adopting changes.
+type Channels interface {
+	Barrier(ctx context.Context, places []topology.Place) error
+	CheckOwners(ctx context.Context) error
+}
+
+// Deps holds the dependencies of a Manager.
+type Deps struct {
+	Cell     topology.CellID
+	Target   replica.Target // the cell's stores, and the transport for bulk transfers
+	Sender   *Sender
+	Channels Channels
+	Bus      router.Bus
+	// ProbeLog makes a durable write to the message store.
+	ProbeLog func(ctx context.Context) error
+	// AfterLoss prepares a workspace that may have lost changes, after the promotion's barrier and
+	// before the workspace opens. It must be idempotent.
+	AfterLoss func(ctx context.Context, a cellapi.Assignment) error
+	// DrainOutbox applies the pending membership changes of workspaces that have been promoted.
+	DrainOutbox func(ctx context.Context, places []topology.Place) error
+	Log         *slog.Logger
+	Metrics     prometheus.Registerer // may be nil
+}
+
+// Manager serves the control plane's assignments and the requests of partner cells.
+type Manager struct {
+	deps    Deps
+	dir     *directory.Cache
+	metrics *managerMetrics
+	probe   probe
+	lanes   lanes
+	slots   chan struct{} // limits concurrent recoveries
+
+	mu         sync.Mutex
+	ctx        context.Context //nolint:containedctx // Run's context, because passes outlive their request; nil outside Run
+	work       sync.WaitGroup
+	applied    map[topology.WorkspaceID]uint64 // the version whose barrier this process has run
+	copies     map[topology.WorkspaceID]*standbyCopy
+	recoveries map[topology.WorkspaceID]*recovery
+	partners   map[topology.CellID]context.CancelFunc // stops the heartbeats to a cell
+}
+
+// NewManager returns a Manager.
+func NewManager(d Deps) *Manager {
+	return &Manager{
+		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
+		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
+		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{},
+	}
+}
+
+// Run allows background work until ctx is done, then waits for it to stop.
+func (m *Manager) Run(ctx context.Context, ready func()) error {
+	m.mu.Lock()
+	m.ctx = ctx
+	m.spawn(m.evictCopies)
+	m.mu.Unlock()
+	ready()
+	m.watchPartners(ctx)
+	m.mu.Lock()
+	m.ctx = nil
+	m.mu.Unlock()
+	m.work.Wait()
+	return nil
+}
+
+// spawn runs do in the background, unless the Manager is not running. The caller must hold mu.
+func (m *Manager) spawn(do func(ctx context.Context)) (started bool) {
+	ctx := m.ctx
+	if ctx != nil {
+		m.work.Go(func() { do(ctx) })
+	}
+	return ctx != nil
+}
+
+func errStopping() error {
+	return problem.New(problem.Unavailable, "this process is shutting down; retry on another gateway")
+}
+
+// Register adds the Manager's handlers to mux.
+func (m *Manager) Register(mux *http.ServeMux) {
+	mux.HandleFunc("PUT "+cellapi.PathAssignments, serveJSON(m.serveAssignments, pki.RoleControl))
+	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(func(*http.Request) (cellapi.ReplicationReport, error) { return m.Report(), nil }, pki.RoleControl))
+	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(*http.Request) (cellapi.Heartbeat, error) {
+		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, nil
+	}, pki.RoleGateway))
+	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)
+}
+
+// maxOrdersBytes limits a request with cellapi.MaxAssignments orders.
+const maxOrdersBytes = cellapi.MaxAssignments * 8 << 10
+
+func (m *Manager) serveAssignments(r *http.Request) ([]cellapi.AssignmentState, error) {
+	var orders []cellapi.AssignmentOrder
+	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxOrdersBytes))
+	d.DisallowUnknownFields() // a newer control plane may rely on the field
+	if err := d.Decode(&orders); err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "invalid assignments: %v", err)
+	}
+	return m.Assign(r.Context(), orders)
+}
+
+func serveJSON[T any](handle func(*http.Request) (T, error), role pki.Role) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var out T
+		_, err := requirePeer(r, role)
+		if err == nil {
+			out, err = handle(r)
+		}
+		if err != nil {
+			problem.Write(w, err)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(out) // fails only if the peer has disconnected
+	}
+}
+
+// requirePeer returns the caller's identity if it has one of the given roles.
+func requirePeer(r *http.Request, roles ...pki.Role) (pki.Identity, error) {
+	peer, err := replica.PeerOf(r)
+	if err == nil && !slices.Contains(roles, peer.Role) {
+		err = problem.New(problem.Denied, "role %s is not allowed to call this endpoint", peer.Role)
+	}
+	return peer, err
+}

@@ -1,0 +1,199 @@
+package standby
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/cell/change"
+	"parley/cell/channel"
+	"parley/cell/directory"
+	"parley/cell/router"
+	"parley/internal/failpoint"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+)
+
+// SenderDeps holds the dependencies of a Sender.
+type SenderDeps struct {
+	Directory *directory.Cache
+	Web       http.RoundTripper // transport to other cells' gateways; it should carry no bulk transfers
+	// Gateways returns the API addresses of a cell's gateways in a stable order, without I/O.
+	Gateways func(topology.CellID) []string
+	Bus      router.Bus
+	Log      *slog.Logger
+	Metrics  prometheus.Registerer // may be nil
+}
+
+// Sender replicates one process's changes to the standbys. Pass it as channel.Deps.Standby, and its
+// ConfirmDirectory method to directory.Directory.SetConfirmer.
+type Sender struct {
+	deps    SenderDeps
+	fresh   *directory.Fresh
+	metrics *senderMetrics
+	ctx     context.Context //nolint:containedctx // ends with Run, because a request serves many callers
+	stop    context.CancelFunc
+	slow    slowWaits
+
+	mu       sync.Mutex
+	batchers map[topology.CellID]*batcher
+}
+
+var _ channel.Standby = (*Sender)(nil)
+
+// NewSender returns a Sender.
+func NewSender(d SenderDeps) *Sender {
+	s := &Sender{deps: d, fresh: d.Directory.Fresh(), batchers: map[topology.CellID]*batcher{}}
+	s.slow = slowWaits{waits: map[*wait]struct{}{}, remote: map[topology.WorkspaceID]remoteOverdue{}, added: make(chan struct{}, 1)}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.metrics = newSenderMetrics(d.Metrics, s)
+	return s
+}
+
+// Run watches the confirmations that take long, until ctx is done. Later waits fail.
+func (s *Sender) Run(ctx context.Context, ready func()) error {
+	defer s.stop()
+	bus := s.deps.Bus.Attach(&s.slow)
+	defer bus.Close()
+	bus.Follow(overdueTopic)
+	ready()
+	s.watchSlowWaits(ctx)
+	return nil
+}
+
+func (s *Sender) batcher(cell topology.CellID) *batcher {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.batchers[cell]
+	if b == nil {
+		b = &batcher{partner: &partner{cell: cell, web: s.deps.Web, gateways: s.deps.Gateways}, s: s}
+		s.batchers[cell] = b
+	}
+	return b
+}
+
+func errNotPrimary() error {
+	return problem.New(problem.Moved, "this cell is no longer the workspace's primary")
+}
+
+// isPrimary reports whether the row serves p, or has paused it for a cutover.
+func isPrimary(row directory.Workspace, p topology.Place) bool {
+	return row.Place() == p && (row.Open() || row.State == directory.StateFenced && !row.Promoting)
+}
+
+// Waits implements channel.Standby. During a directory outage, only the cached row of a workspace
+// without a standby counts as fresh.
+func (s *Sender) Waits(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
+	if !fresh {
+		if row, err := s.deps.Directory.Workspace(ctx, p.Workspace); err == nil && row.Open() && row.Place() == p {
+			return row.Waits(), nil
+		}
+	}
+	row, err := s.fresh.Workspace(ctx, p.Workspace)
+	if err == nil && isPrimary(row, p) && row.Standby.ID != 0 && !row.Waits() {
+		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)
+	}
+	switch {
+	case problem.Is(err, problem.NotFound):
+		return false, nil
+	case err != nil:
+		return false, err
+	case row.Place() != p && row.Assigned != 0: // a commit that began before a failover must not succeed
+		return false, errNotPrimary()
+	default:
+		return isPrimary(row, p) && row.Waits(), nil
+	}
+}
+
+// Confirm implements channel.Standby.
+func (s *Sender) Confirm(ctx context.Context, ch topology.ChannelRef, cs []change.Change) error {
+	return s.confirm(ctx, ch.Place, kindChanges, encodeChanges(ch.Channel, cs))
+}
+
+// ConfirmDirectory returns once the standby has the directory as of the call, under the same rules
+// as Confirm.
+func (s *Sender) ConfirmDirectory(ctx context.Context, c directory.Confirmation) error {
+	return s.confirm(ctx, c.Place, kindDirectory, nil)
+}
+
+// Bounds of the delay before an item is sent again.
+const (
+	minRetryDelay           = 2 * time.Millisecond
+	maxRetryDelay           = 100 * time.Millisecond
+	maxBackgroundRetryDelay = 2 * time.Second
+)
+
+// confirm sends an item until the wait may end (S1) or ctx is done.
+func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payload []byte) (err error) {
+	w := &wait{place: p, began: time.Now(), background: k == kindReadState, recheck: make(chan struct{}, 1)}
+	label := "failed"
+	defer func() {
+		s.slow.remove(w)
+		s.metrics.observe(w, label)
+	}()
+	row, err := s.deps.Directory.Workspace(ctx, p.Workspace)
+	if err != nil || !isPrimary(row, p) || !row.Waits() {
+		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)
+	}
+	maxDelay := maxRetryDelay
+	if w.background {
+		maxDelay = maxBackgroundRetryDelay
+	}
+	for delay := minRetryDelay; ; delay = min(2*delay, maxDelay) {
+		switch {
+		case problem.Is(err, problem.NotFound), err == nil && !isPrimary(row, p):
+			return errNotPrimary()
+		case err == nil && !row.Waits(), time.Since(w.began) > overdueAfter && failpoint.Mutant(failpoint.DegradeOnTimeout):
+			label = "released"
+			return nil
+		case err == nil:
+			a := &attempt{item: item{kind: k, workspace: row.ID, epoch: row.Epoch, standby: row.Standby.ID, payload: payload}, place: p, done: make(chan result, 1)}
+			if s.try(ctx, w, row.Standby.Cell, a) {
+				label = "confirmed"
+				return nil
+			}
+		}
+		if err := sleep.For(ctx, delay); err != nil || s.ctx.Err() != nil {
+			return problem.Wrap(err, problem.Unknown, "the workspace's standby has not confirmed the change; try again")
+		}
+		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)
+	}
+}
+
+// isFor reports whether the row waits for the standby that the attempt addresses.
+func (a *attempt) isFor(row directory.Workspace) bool {
+	return isPrimary(row, a.place) && row.Waits() && row.Epoch == a.epoch && row.Standby.ID == a.standby
+}
+
+// try makes one attempt, and reports whether the current standby confirmed it. It gives up early if
+// the assignment changes.
+func (s *Sender) try(ctx context.Context, w *wait, cell topology.CellID, a *attempt) bool {
+	s.batcher(cell).enqueue(a)
+	slow := time.NewTimer(recheckInterval)
+	defer slow.Stop()
+	for {
+		select {
+		case <-slow.C:
+			s.slow.update(w, a, result{outcome: failed})
+		case <-w.recheck:
+			return false
+		case <-ctx.Done():
+			return false
+		case r := <-a.done:
+			if r.outcome != confirmed {
+				s.slow.update(w, a, r)
+				return false
+			}
+			if failpoint.Mutant(failpoint.OldConfirmation) {
+				return true
+			}
+			row, err := s.fresh.Workspace(ctx, a.workspace)
+			return err == nil && a.isFor(row)
+		}
+	}
+}
