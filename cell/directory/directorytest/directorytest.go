@@ -114,6 +114,8 @@ func Run(t *testing.T, h Harness) {
 		{"C23_GuestVisibility", guestVisibility},
 		{"C23_FilterUsers", filterUsers},
 		{"C24_AuditLog", auditLog},
+		{"Restore_Aborts", restoreAborts},
+		{"Restore_Finishes", restoreFinishes},
 		{"C19_C23_C24_RolesMove", rolesMove},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })

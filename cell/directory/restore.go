@@ -1,0 +1,172 @@
+package directory
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// A workspace row names one generation. A restore in the cell that serves the workspace therefore
+// sets the live generation aside: its data stays untouched until the restored one is promoted.
+
+// restoreUndo holds the fields of a row that BeginRestore changes and AbortRestore puts back. It is
+// stored as JSON.
+type restoreUndo struct {
+	State      State               `json:"state"`
+	Generation topology.Generation `json:"generation"`
+	Owner      topology.CellID     `json:"owner,omitempty"`
+	Role       cellapi.Role        `json:"role,omitempty"`
+	Standby    cellapi.Standby     `json:"standby,omitzero"`
+	Journal    bool                `json:"journal,omitempty"`
+}
+
+func checkRestoreOrder(ws topology.WorkspaceID, o cellapi.RestoreOrder) error {
+	switch {
+	case ws == "":
+		return problem.Field("id", "must name a workspace")
+	case o.Number == 0 || o.Epoch == 0 || max(uint64(o.Number), uint64(o.Epoch)) > math.MaxInt64:
+		return problem.Field("number", "and the epoch must be above 0 and below 2^63")
+	}
+	return errors.Join(validateKey("id", string(ws)), validateKey("owner", string(o.Owner)), validateText("slug", o.Slug), validateText("name", o.Name))
+}
+
+// BeginRestore turns a workspace's row into an empty copy whose generation is the restore's number.
+// It is idempotent, and returns Conflict after that restore was aborted.
+func (c *Cache) BeginRestore(ctx context.Context, ws topology.WorkspaceID, o cellapi.RestoreOrder) (Workspace, error) {
+	return c.restoreStep(ctx, ws, o, func(tx *txn, was Workspace) (Workspace, error) {
+		if was.Restoring() && was.Restore == o.Number {
+			return was, nil
+		}
+		if err := checkRestoreBegin(was, o); err != nil {
+			return was, err
+		}
+		if err := c.setAside(ctx, tx, was, o.Keep); err != nil {
+			return was, err
+		}
+		w := was.withoutRole()
+		w.State, w.Generation, w.Restore, w.Epoch, w.Owner = StateCopy, topology.Generation(o.Number), o.Number, max(was.Epoch, o.Epoch), o.Owner
+		w.Move = max(was.Move, was.Reading, o.Number) // voids the delayed commands of earlier moves
+		_, err := tx.ExecContext(ctx, `UPDATE workspaces SET copier = 0 WHERE id = $1`, ws)
+		return w, err
+	})
+}
+
+func checkRestoreBegin(w Workspace, o cellapi.RestoreOrder) error {
+	switch {
+	case o.Number <= w.Restore, topology.Generation(o.Number) <= w.Generation, o.Number <= w.Move:
+		return problem.New(problem.Conflict, "restore %d was aborted, or a later move or restore has reached this cell", o.Number)
+	case w.Retained(), w.IsStandby():
+		return problem.New(problem.Conflict, "this cell has a %s copy of the workspace, which a restore may not overwrite; choose another cell", w.Role)
+	case w.Open() || w.State == StateFenced:
+		if w.State != StateOpen || w.Generation != o.Keep || w.Epoch != o.Epoch {
+			return problem.New(problem.Conflict, "the workspace is %s at epoch %d in this cell, which the control plane does not expect; run: parley raft reconcile", w.State, w.Epoch)
+		}
+	}
+	return nil
+}
+
+// setAside records how to undo the start of a restore, and queues the purge of what it overwrites.
+func (d *Directory) setAside(ctx context.Context, tx *txn, was Workspace, keep topology.Generation) error {
+	if was.Restoring() { // the control plane has lost the record of that restore; its undo still applies
+		return enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()})
+	}
+	if err := d.purgeSetAside(ctx, tx, was); err != nil {
+		return err
+	}
+	undo, kept := restoreUndo{was.State, was.Generation, was.Owner, was.Role, was.Standby, was.Journal}, topology.Generation(0)
+	switch {
+	case was.Open():
+		kept = keep
+	case was.State != StateDeleted && was.Generation != 0: // left by an aborted move
+		undo = restoreUndo{State: StateMoved, Owner: was.Owner, Role: was.withoutRole().Role}
+		if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
+			return err
+		}
+	}
+	encoded, err := json.Marshal(undo)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE workspaces SET restore_kept = $2, restore_undo = $3 WHERE id = $1`, was.ID, kept, string(encoded))
+	return err
+}
+
+// purgeSetAside queues the purge of the generation that a restore has set aside, unless it is the
+// row's generation again, and clears the undo record.
+func (d *Directory) purgeSetAside(ctx context.Context, tx *txn, w Workspace) error {
+	kept := topology.Place{Workspace: w.ID}
+	if err := tx.QueryRowContext(ctx, `SELECT restore_kept FROM workspaces WHERE id = $1`, w.ID).Scan(&kept.Generation); err != nil {
+		return err
+	}
+	if kept.Generation != 0 && kept != w.Place() {
+		if err := enqueuePurge(ctx, tx, Purge{Place: kept, Since: d.now()}); err != nil {
+			return err
+		}
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE workspaces SET restore_kept = 0, restore_undo = '' WHERE id = $1`, w.ID)
+	return err
+}
+
+// AbortRestore queues the purge of a restore's generation and puts back the row that it replaced. If
+// the restore has not begun here, it prevents that. If it was promoted, AbortRestore acts like
+// FinishRestore.
+func (c *Cache) AbortRestore(ctx context.Context, ws topology.WorkspaceID, o cellapi.RestoreOrder) (Workspace, error) {
+	return c.restoreStep(ctx, ws, o, func(tx *txn, w Workspace) (Workspace, error) {
+		switch {
+		case w.Restore > o.Number:
+			return w, nil
+		case !w.Restoring():
+			w.Restore = o.Number
+			return w, c.purgeSetAside(ctx, tx, w)
+		}
+		var encoded string
+		if err := tx.QueryRowContext(ctx, `SELECT restore_undo FROM workspaces WHERE id = $1`, ws).Scan(&encoded); err != nil {
+			return w, err
+		}
+		var u restoreUndo
+		if err := json.Unmarshal([]byte(encoded), &u); err != nil {
+			return w, err
+		}
+		if err := enqueuePurge(ctx, tx, Purge{Place: w.Place(), Since: c.Directory.now()}); err != nil {
+			return w, err
+		}
+		w.State, w.Generation, w.Owner, w.Role, w.Standby, w.Journal, w.Restore = u.State, u.Generation, u.Owner, u.Role, u.Standby, u.Journal, o.Number
+		return w, c.purgeSetAside(ctx, tx, w)
+	})
+}
+
+// FinishRestore queues the purge of the generation that a restore has replaced. It has no effect
+// while the returned row is still Restoring.
+func (c *Cache) FinishRestore(ctx context.Context, ws topology.WorkspaceID, o cellapi.RestoreOrder) (Workspace, error) {
+	return c.restoreStep(ctx, ws, o, func(tx *txn, w Workspace) (Workspace, error) {
+		if w.Restoring() || w.Restore != o.Number {
+			return w, nil
+		}
+		return w, c.purgeSetAside(ctx, tx, w)
+	})
+}
+
+// restoreStep locks a workspace's row, which it creates if needed, and stores the row that step returns.
+func (c *Cache) restoreStep(ctx context.Context, ws topology.WorkspaceID, o cellapi.RestoreOrder, step func(tx *txn, was Workspace) (Workspace, error)) (w Workspace, err error) {
+	if err := checkRestoreOrder(ws, o); err != nil {
+		return Workspace{}, err
+	}
+	defer c.beginWorkspaceWrite(ws)()
+	err = c.tx(ctx, func(tx *txn) error {
+		was, err := lockOrInsert(ctx, tx, Workspace{ID: ws, Epoch: o.Epoch, Slug: o.Slug, Name: o.Name})
+		if err != nil {
+			return err
+		}
+		if w, err = step(tx, was); err != nil || w == was {
+			return err
+		}
+		return updateWorkspace(ctx, tx, w)
+	})
+	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{ws}})
+	return w, err
+}

@@ -1,0 +1,111 @@
+package directory
+
+import (
+	"context"
+	"math"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// writeRestored runs a transaction on a generation that is being restored.
+func (d *Directory) writeRestored(ctx context.Context, p topology.Place, do func(tx *txn) error) error {
+	return d.tx(ctx, func(tx *txn) error {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
+			return err
+		}
+		if !tx.locked.Restoring() {
+			return problem.New(problem.Conflict, "the workspace is not being restored in this cell")
+		}
+		return do(tx)
+	})
+}
+
+// ClaimRestore is like ClaimCopy with a fencing token that the caller chooses, because the requests
+// of one restore can reach any process. It returns Conflict after a higher claim.
+func (d *Directory) ClaimRestore(ctx context.Context, p topology.Place, claim uint64) error {
+	if claim == 0 || claim > math.MaxInt64 {
+		return problem.Field("claim", "must be above 0 and below 2^63")
+	}
+	return d.writeRestored(ctx, p, func(tx *txn) error {
+		claimed, err := exists(ctx, tx, `UPDATE workspaces SET copier = $2 WHERE id = $1 AND copier <= $2 RETURNING 1`, p.Workspace, claim)
+		if err == nil && !claimed {
+			return problem.New(problem.Conflict, "a later request of the restore has already been stored")
+		}
+		return err
+	})
+}
+
+// DeactivateRestored deactivates users of a generation that is being restored, and audits that. Unlike
+// PutStanding, it accepts the last owner, who must not regain access either.
+func (c *Cache) DeactivateRestored(ctx context.Context, p topology.Place, users []topology.UserID) error {
+	for _, u := range users {
+		err := c.writeRestored(ctx, p, func(tx *txn) error {
+			if old, err := loadUser(ctx, tx, p, u); err != nil || old.Inactive {
+				return err
+			}
+			entry, err := nextChangeID(ctx, tx)
+			if err != nil {
+				return err
+			}
+			_, err = tx.ExecContext(ctx, `UPDATE users SET entry = $4, signed_out = $5, inactive = 1 WHERE workspace = $1 AND generation = $2 AND id = $3`,
+				p.Workspace, p.Generation, u, clampInt64(entry), tx.now().UnixMicro())
+			if err != nil {
+				return err
+			}
+			if err := deleteSignIns(ctx, tx, p, u); err != nil {
+				return err
+			}
+			return insertAudit(ctx, tx, p, AuditEntry{Action: "user.deactivate", Target: string(u), Detail: "repeated by a restore"})
+		})
+		if c.invalidateAfter(err, userChanged(p, u)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckRestoredFiles makes the sweeper check posted files once the restored generation is open. It
+// deletes those whose message is deleted.
+func (d *Directory) CheckRestoredFiles(ctx context.Context, p topology.Place, files []topology.FileID) error {
+	if len(files) == 0 {
+		return nil
+	}
+	return d.writeRestored(ctx, p, func(tx *txn) error {
+		args := []any{p.Workspace, p.Generation, tx.now().UnixMicro(), FilePosted}
+		query := `UPDATE files SET due = $3 WHERE workspace = $1 AND generation = $2 AND state = $4 AND id IN (` + placeholders(&args, files) + `)`
+		_, err := tx.ExecContext(ctx, query, args...)
+		return err
+	})
+}
+
+// ReplaceRestoredSetting removes a setting from a generation that is being restored and from all of
+// its channels. It then stores value for the workspace, unless that is empty.
+func (d *Directory) ReplaceRestoredSetting(ctx context.Context, p topology.Place, name, value string) error {
+	return d.writeRestored(ctx, p, func(tx *txn) error {
+		_, err := tx.ExecContext(ctx, `DELETE FROM settings WHERE workspace = $1 AND generation = $2 AND name = $3`, p.Workspace, p.Generation, name)
+		if err == nil && value != "" {
+			_, err = tx.ExecContext(ctx, insertSetting+`DO NOTHING`, p.Workspace, p.Generation, name, "", value)
+		}
+		return err
+	})
+}
+
+// RestoredCounts holds the row counts by which a restore is verified.
+type RestoredCounts struct {
+	Users         int64 `json:"users"`
+	Channels      int64 `json:"channels"`
+	Files         int64 `json:"files"`
+	MissingChunks int64 `json:"missing_chunks"` // chunks whose blobs are not stored
+}
+
+// CountRestored counts the rows of a generation.
+func (d *Directory) CountRestored(ctx context.Context, p topology.Place) (RestoredCounts, error) {
+	const of = ` WHERE workspace = $1 AND generation = $2`
+	scan := func(s scanner) (n RestoredCounts, err error) {
+		err = s.Scan(&n.Users, &n.Channels, &n.Files, &n.MissingChunks)
+		return n, err
+	}
+	return queryOne(ctx, d, scan, "no such workspace", `SELECT (SELECT COUNT(*) FROM users`+of+`), (SELECT COUNT(*) FROM channels`+of+`),
+		(SELECT COUNT(*) FROM files`+of+`), (SELECT COUNT(*) FROM file_chunks`+of+` AND stored = 0)`, p.Workspace, p.Generation)
+}
