@@ -149,10 +149,6 @@ func idsOf(rows []Workspace) []topology.WorkspaceID {
 }
 
 func openPromoted(ctx context.Context, tx *txn, w Workspace) (Workspace, error) {
-	// A new standby may be following the journal already, so the changes need a new position.
-	if _, err := tx.ExecContext(ctx, `UPDATE workspaces SET writes = writes + 1 WHERE id = $1`, w.ID); err != nil {
-		return w, err
-	}
 	if err := adoptCopiedOutbox(ctx, tx, w.Place()); err != nil {
 		return w, err
 	}

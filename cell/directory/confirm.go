@@ -30,6 +30,25 @@ type Confirmer func(ctx context.Context, c Confirmation) error
 // that waits for its standby fail.
 func (d *Directory) SetConfirmer(confirm Confirmer) { d.confirmer.Store(&confirm) }
 
+type withoutWaitingKey struct{}
+
+// WithoutWaiting returns a context whose transactions send their changes to the standby without
+// waiting for the confirmation. It is for background work that acknowledges nothing to a user and
+// that a new primary would repeat, so that one stalled standby does not delay other workspaces.
+func WithoutWaiting(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutWaitingKey{}, true)
+}
+
+// push asks the standby to confirm a workspace's current position. If that fails, the next
+// confirmation or copy pass includes the changes.
+func (d *Directory) push(ctx context.Context, ws topology.WorkspaceID) (struct{}, error) {
+	row, err := d.replication(ctx, ws)
+	if err == nil && row.Waits() {
+		err = d.confirm(ctx, row)
+	}
+	return struct{}{}, err
+}
+
 // confirmedPositions holds the latest confirmed position of each workspace that has waited in this
 // process.
 type confirmedPositions struct {
@@ -85,6 +104,12 @@ func (d *Directory) afterTx(ctx context.Context, tx *txn, err error) error {
 	if !row.Waits() || failpoint.Mutant(failpoint.DirectoryAlone) {
 		return err
 	}
+	if ctx.Value(withoutWaitingKey{}) != nil {
+		if err == nil {
+			d.pushes.start(ctx, row.ID, d.push)
+		}
+		return err
+	}
 	if err == nil {
 		d.invalidateSince(ctx, tx.firstChange) // a revocation takes effect even if the standby is stalled
 		if err := d.confirm(ctx, row); err != nil {
@@ -126,21 +151,14 @@ func (c *Cache) AwaitConfirmed(ctx context.Context, p topology.Place) error {
 	if err != nil || w.Assigned == 0 || w.Standby.ID == 0 && w.owned() && w.Place() == p {
 		return err
 	}
-	return c.awaitConfirmed(ctx, p, func(ctx context.Context, ws topology.WorkspaceID) (Replication, error) {
-		return c.positionReads.do(ctx, ws, c.replication)
-	})
-}
-
-// awaitConfirmed is like Cache.AwaitConfirmed, but always reads the row.
-func (d *Directory) awaitConfirmed(ctx context.Context, p topology.Place, read func(context.Context, topology.WorkspaceID) (Replication, error)) error {
-	row, err := read(ctx, p.Workspace)
+	row, err := c.positionReads.do(ctx, p.Workspace, c.replication)
 	switch {
-	case err != nil || row.Assigned == 0:
+	case err != nil:
 		return err
 	case !row.owned() || row.Place() != p:
 		return errNotServed()
 	case row.Waits():
-		return d.confirmRead(ctx, row)
+		return c.confirmRead(ctx, row)
 	default:
 		return nil
 	}

@@ -33,8 +33,8 @@ func (c *Cache) Serving(ctx context.Context, ws topology.WorkspaceID) (Workspace
 	return c.workspaceReads.do(ctx, ws, c.Directory.Workspace)
 }
 
-// Settled waits until the workspace is no longer closing, fenced or being copied, and returns its
-// row.
+// Settled waits until the workspace is no longer closing, fenced or being copied by a move, and
+// returns its row.
 func (c *Cache) Settled(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	return c.moveWaiters.wait(ctx, ws, c.Directory.Workspace)
 }
@@ -59,7 +59,19 @@ func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read fun
 	if err := ctx.Err(); err != nil { // otherwise the select below could still pick a result
 		return zero, problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
+	n := l.start(ctx, ws, read)
+	select {
+	case <-n.done:
+		return n.row, n.err
+	case <-ctx.Done():
+		return zero, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out or was canceled; try again")
+	}
+}
+
+// start schedules a read without waiting for it.
+func (l *coalescer[V]) start(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) *sharedRead[V] {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	n := l.next[ws]
 	if n == nil {
 		if l.next == nil {
@@ -72,13 +84,7 @@ func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read fun
 			go l.readLoop(context.WithoutCancel(ctx), ws, read) // exits after the last queued read, each of which has a timeout
 		}
 	}
-	l.mu.Unlock()
-	select {
-	case <-n.done:
-		return n.row, n.err
-	case <-ctx.Done():
-		return zero, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out or was canceled; try again")
-	}
+	return n
 }
 
 func (l *coalescer[V]) readLoop(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) {
@@ -137,7 +143,7 @@ func (s *moveWaiters) poll(ctx context.Context, ws topology.WorkspaceID, w *move
 	pause := minMovePollInterval
 	for {
 		w.row, w.err = read(ctx, ws)
-		if ctx.Err() != nil || problem.Is(w.err, problem.NotFound) || w.err == nil && !w.row.Undecided() {
+		if ctx.Err() != nil || problem.Is(w.err, problem.NotFound) || w.err == nil && w.row.settled() {
 			break
 		}
 		t := time.NewTimer(pause)

@@ -87,10 +87,14 @@ func (w Workspace) Serves(e topology.Epoch) bool { return w.Open() && w.Epoch ==
 
 // MayServe reports whether the cell may soon serve the workspace at epoch e. Either the workspace
 // is moving in and the caller learned of the commit first, or it is moving out and the move can
-// still be aborted.
+// still be aborted, or its promotion has begun.
 func (w Workspace) MayServe(e topology.Epoch) bool {
-	return w.State == StateFenced && w.Epoch == e || w.State == StateCopy && w.Epoch < e
+	return w.State == StateFenced && w.Epoch == e || w.State == StateCopy && w.Epoch < e && !w.settled()
 }
+
+// settled reports whether no decision about the row is pending. A standby stays a copy
+// indefinitely, so requests wait at it only during a swap.
+func (w Workspace) settled() bool { return !w.Undecided() || w.IsStandby() && !w.Swapping }
 
 // Undecided reports whether the workspace is moving, so that a request rejected now may soon
 // succeed in this or another cell.
@@ -268,6 +272,17 @@ type UserChange struct {
 //     concurrent requests. A guest sees only users who share a channel or a direct conversation.
 //  24. An audit entry is stored in the transaction of its change. IDs are consecutive within a
 //     workspace and continue after a move.
+//  25. Assign applies each order as AfterAssignment does, atomically. A promotion refuses requests
+//     and the former primary's changes until OpenPromoted, also across a crash. Only an order
+//     without Retain, or the deletion of the workspace, removes a retained copy.
+//  26. While the journal is on, ReadJournal returns every row changed after a position, from one
+//     snapshot, or else an error for which IsJournalGap is true. A copy that is seeded and then
+//     applies the journal equals the primary at its position, whatever the order and number of calls.
+//  27. A promoted copy has the primary's pending outbox entries in their order and with their
+//     idempotency keys. Its later entries follow them and have other keys.
+//  28. While Workspace.Waits is true, a transaction returns only after the Confirmer has accepted
+//     its position, also if it changed nothing or was rejected (D4). If the Confirmer fails, the
+//     error is of kind Unknown. The wait holds no lock and no connection.
 type Directory struct {
 	engine      engine
 	write       *sql.DB
@@ -281,6 +296,7 @@ type Directory struct {
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions
+	pushes    coalescer[struct{}] // confirmations that nobody waits for
 	caches    subscribers // the caches of this process, for writes that invalidate them before returning
 }
 

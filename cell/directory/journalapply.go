@@ -98,19 +98,25 @@ func (d *Directory) applyJournal(ctx context.Context, tx *txn, p topology.Place,
 // afterStandbyPage runs after a page has replaced the rows in have. Unlike a move's copy, a standby
 // lives long and may have been the primary, so caches can hold its rows and must be invalidated.
 func (d *Directory) afterStandbyPage(ctx context.Context, tx *txn, have, page TablePage, changed int) error {
-	p := tx.locked.Place()
 	if len(page.Keys) > 0 {
-		return touchRows(ctx, tx, p, page)
+		return touchRows(ctx, tx, tx.locked.Place(), page)
 	}
-	if changed == 0 || len(have.Rows) == 0 || page.Table != "users" && page.Table != "channels" {
-		return nil // the first seeding, or a table that is cached only with these
+	if changed == 0 || len(have.Rows) == 0 { // as in the first seeding
+		return nil
 	}
-	if page.Table == "channels" {
-		if err := d.purgeMissingChannels(ctx, tx, p, have, page); err != nil {
+	switch page.Table {
+	case "purges":
+		return d.purgeMissing(ctx, tx, have.texts("channel"), page.texts("channel"))
+	case "channels":
+		if err := d.purgeMissing(ctx, tx, have.texts("id"), page.texts("id")); err != nil {
 			return err
 		}
+		return touchAll(ctx, tx)
+	case "users": // a change of membership also changes the user's urev
+		return touchAll(ctx, tx)
+	default:
+		return nil
 	}
-	return touchAll(ctx, tx)
 }
 
 // touchRows adds the rows of a journal page to the change feed.
@@ -136,15 +142,14 @@ func touchRows(ctx context.Context, tx *txn, p topology.Place, page TablePage) e
 	return nil
 }
 
-// purgeMissingChannels queues a purge of the channels in have that page lacks. The primary may have
-// finished its own purge while the standby was not following the journal.
-func (d *Directory) purgeMissingChannels(ctx context.Context, tx *txn, p topology.Place, have, page TablePage) error {
-	kept := page.texts("id")
-	for id := range have.texts("id") {
+// purgeMissing queues a purge of a standby's channels that are in had but not in kept. The primary
+// may have finished its own purge while the standby was not following the journal.
+func (d *Directory) purgeMissing(ctx context.Context, tx *txn, had, kept map[string]bool) error {
+	for id := range had {
 		if kept[id] || id == "" {
 			continue
 		}
-		if err := enqueuePurge(ctx, tx, Purge{Place: p, Channel: topology.ChannelID(id), Since: d.now()}); err != nil {
+		if err := enqueuePurge(ctx, tx, Purge{Place: tx.locked.Place(), Channel: topology.ChannelID(id), Since: d.now()}); err != nil {
 			return err
 		}
 	}

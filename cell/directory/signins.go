@@ -242,7 +242,7 @@ func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secre
 // a database outage, the next use retries it.
 func (d *Directory) touch(ctx context.Context, p topology.Place, signIn SignIn, until int64, now time.Time) (SignIn, int64) {
 	later := now.Add(SignInLife).UnixMicro()
-	err := d.tx(ctx, func(tx *txn) error {
+	err := d.tx(WithoutWaiting(ctx), func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
@@ -369,7 +369,7 @@ func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) er
 			return err
 		}
 		for _, p := range places {
-			err := d.tx(ctx, func(tx *txn) error {
+			err := d.tx(WithoutWaiting(ctx), func(tx *txn) error {
 				if err := lockForWrite(ctx, tx, p); err != nil {
 					return err
 				}

@@ -98,6 +98,7 @@ func (s *Service) Expire(ctx context.Context, ch topology.ChannelRef, beforeMicr
 }
 
 func (s *Service) deleteChannelFiles(ctx context.Context, ch topology.ChannelRef, state directory.FileState, before int64) (files, bytes int64, err error) {
+	ctx = directory.WithoutWaiting(ctx) // retention and the purger serve all workspaces from one goroutine each
 	for {
 		page, err := s.dir.ChannelFiles(ctx, ch, state, directory.FileCursor{Time: before}, pageSize)
 		if err != nil || len(page) == 0 {

@@ -59,6 +59,7 @@ func (s *Service) repeat(ctx context.Context, task string, delay, interval time.
 
 // Sweep processes the files that are due (F3) in all open workspaces. It returns the first error.
 func (s *Service) Sweep(ctx context.Context) (first error) {
+	ctx = directory.WithoutWaiting(ctx)
 	failures := 0
 	for cursor := (directory.FileCursor{}); ; {
 		due, err := s.dir.DueFiles(ctx, cursor, s.after(0), pageSize)
@@ -143,7 +144,7 @@ func (s *Service) DeleteOrphans(ctx context.Context) error {
 			return err
 		}
 		for _, w := range page {
-			if after = w.ID; w.State != directory.StateOpen {
+			if after = w.ID; w.State != directory.StateOpen && !w.IsStandby() { // on a standby, the blobs of deleted files are orphans
 				continue
 			}
 			if err := s.deleteOrphansOf(ctx, w.Place()); err != nil {

@@ -355,12 +355,14 @@ func (g *Purger) dropMembers(ctx context.Context, p directory.Purge) error {
 	if _, done := g.dropped[p.Entry]; done {
 		return nil
 	}
-	err := g.roster.DropMembers(ctx, p.Ref())
-	if err != nil && !problem.Is(err, problem.Moved) { // no users need notifying if the workspace is gone too
-		return err
+	err := g.roster.DropMembers(directory.WithoutWaiting(ctx), p.Ref())
+	if problem.Is(err, problem.Moved) { // the workspace is gone too, or is a standby that may be promoted later
+		return nil
 	}
-	g.dropped[p.Entry] = struct{}{}
-	return nil
+	if err == nil {
+		g.dropped[p.Entry] = struct{}{}
+	}
+	return err
 }
 
 // purgeChannels purges a workspace generation's deleted channels that are due and quiescent.

@@ -92,7 +92,7 @@ func (a *autoCloser) run(ctx context.Context) {
 
 // closeExcess closes one batch of a user's least recently active conversations.
 func (a *autoCloser) closeExcess(ctx context.Context, u directory.UserRef) error {
-	ctx, cancel := context.WithTimeout(ctx, autoCloseTimeout)
+	ctx, cancel := context.WithTimeout(directory.WithoutWaiting(ctx), autoCloseTimeout)
 	defer cancel()
 	open, err := a.dir.Conversations(ctx, u.Place, u.User, true, "", chat.OpenDMsMax+autoCloseBatch)
 	if err != nil || len(open) <= chat.OpenDMsMax {
