@@ -27,7 +27,7 @@ func restoreAborts(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	at := succeeds(d.StartJournal(bg(), w.place, directory.AuditRetention))(t)
 	w.addUsers(t, w.place, "U2")
-	before := succeeds(d.Workspace(bg(), "W1"))(t)
+	before, journal := succeeds(d.Workspace(bg(), "W1"))(t), succeeds(d.ReadJournal(bg(), w.place, at))(t)
 
 	stale := restoreOver(9)
 	stale.Keep = 0
@@ -48,7 +48,7 @@ func restoreAborts(t *testing.T, w *fixture) {
 		want(t, "the row after the abort", before, succeeds(d.AbortRestore(bg(), "W1", restoreOver(9)))(t))
 	}
 	want(t, "purges", []topology.Generation{9}, w.purgedGenerations(t))
-	want(t, "journal pages", 1, len(succeeds(d.ReadJournal(bg(), w.place, at))(t).Pages))
+	want(t, "the journal", journal.Pages, succeeds(d.ReadJournal(bg(), w.place, at))(t).Pages)
 	succeeds(d.AbortRestore(bg(), "W1", restoreOver(12)))(t)
 	for _, number := range []topology.Move{9, 12} {
 		_, err = d.BeginRestore(bg(), "W1", restoreOver(number))
