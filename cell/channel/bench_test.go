@@ -11,9 +11,16 @@ import (
 )
 
 // BenchmarkPost measures 256 writers on 1,000 channels with no subscribers.
-func BenchmarkPost(b *testing.B) {
+func BenchmarkPost(b *testing.B) { benchmarkPost(b) }
+
+// BenchmarkPostWithStandby is BenchmarkPost with a second cell in the same process, which adopts
+// every change before it is acknowledged.
+func BenchmarkPostWithStandby(b *testing.B) { benchmarkPost(b, newMirror(b).attach) }
+
+func benchmarkPost(b *testing.B, alter ...func(*channel.Config, *channel.Deps)) {
+	b.Helper()
 	c := newCell(b)
-	c.start("cs-1")
+	c.start("cs-1", alter...)
 	refs := c.channels(1000)
 	text := strings.Repeat("x", 300)
 	var n atomic.Int64

@@ -31,8 +31,8 @@ type Config struct {
 	// too long, a stuck owner blocks its shards.
 	HandoverGrace time.Duration
 	// QueueMax limits the queued requests per shard: 16 to 65,536. A lower limit rejects bursts; a
-	// higher one increases queueing latency. Each workspace that waits for a standby is counted
-	// separately.
+	// higher one increases queueing latency. For a workspace that waits for a standby, it
+	// instead limits the workspace's in-flight writes on this server.
 	QueueMax int
 	// BatchMax limits the changes in one commit: 1 to 4,096. Smaller batches need more syncs; in
 	// larger ones the first change waits until the last is encoded.

@@ -95,6 +95,13 @@ func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
 	if err := sh.s.checkStandby(ctx, r); err != nil {
 		return result{}, err
 	}
+	if r.waits {
+		place := r.channel.ref.Place
+		if err := sh.s.parking.admit(place, &sh.s.cfg); err != nil {
+			return result{}, err
+		}
+		defer sh.s.parking.endRequest(place)
+	}
 	return sh.enqueueAndWait(ctx, r)
 }
 

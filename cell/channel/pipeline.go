@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"parley/internal/problem"
-	"parley/internal/topology"
 )
 
 // A commitPipeline queues requests for group commit, and queues committed changes for the history
@@ -88,35 +87,16 @@ func notify(ch chan struct{}) {
 // pipelineState is a shard's state in its commit pipeline. It is guarded by commitPipeline.mu.
 type pipelineState struct {
 	stopped    bool          // the shard no longer accepts requests
-	queued     int           // requests waiting for a group commit, except those in queuedByPlace
+	queued     int           // requests waiting for a group commit; see addQueued
 	committing int           // channels with a commit in progress, except parked ones
 	drained    chan struct{} // closed once the shard is stopped and no commit is in progress
-
-	// queuedByPlace counts the queued requests of each workspace that waits for a standby. Each has
-	// its own limit, so that a slow standby cannot fill the queue for other workspaces.
-	queuedByPlace map[topology.Place]int
 }
 
-// queueLength returns the number of queued requests that share a limit with r.
-func (q *pipelineState) queueLength(r *request) int {
-	if r.waits {
-		return q.queuedByPlace[r.channel.ref.Place]
-	}
-	return q.queued
-}
-
-// addQueued adds n to the queue length for r.
+// addQueued adds n to the queue length, unless r waits for a standby. Such requests have a limit per
+// workspace instead (parking.admit), so that a slow standby cannot fill the queue for others.
 func (q *pipelineState) addQueued(r *request, n int) {
 	if !r.waits {
 		q.queued += n
-		return
-	}
-	if q.queuedByPlace == nil {
-		q.queuedByPlace = map[topology.Place]int{}
-	}
-	p := r.channel.ref.Place
-	if q.queuedByPlace[p] += n; q.queuedByPlace[p] == 0 {
-		delete(q.queuedByPlace, p)
 	}
 }
 
@@ -131,8 +111,8 @@ func (cp *commitPipeline) enqueue(r *request) error {
 	if c.lost != nil {
 		return c.lost
 	}
-	if sh.queueLength(r) >= cp.s.cfg.QueueMax {
-		return &problem.Error{Kind: problem.Unavailable, Msg: "too many concurrent posts; try again", RetryAfter: 200 * time.Millisecond}
+	if !r.waits && sh.queued >= cp.s.cfg.QueueMax {
+		return errQueueFull()
 	}
 	first := !c.committing && len(c.waiting) == 0
 	if first && !cp.startWorker(r.sizeClass()) {
@@ -146,19 +126,36 @@ func (cp *commitPipeline) enqueue(r *request) error {
 	return nil
 }
 
-// withdraw removes a canceled request from the queue of a busy channel, which may stay parked for a
-// long time. It reports whether it did; otherwise a commit worker discards the request.
+func errQueueFull() error {
+	return &problem.Error{Kind: problem.Unavailable, Msg: "too many concurrent posts; try again", RetryAfter: 200 * time.Millisecond}
+}
+
+// withdraw removes a canceled request from its channel's queue, because the channel may stay parked
+// for a long time. It returns false if a commit worker has already taken the request.
 func (cp *commitPipeline) withdraw(r *request) bool {
 	c := r.channel
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
 	i := slices.Index(c.waiting, r)
-	if i < 0 || !c.committing {
+	if i < 0 {
 		return false
 	}
 	c.waiting = slices.Delete(c.waiting, i, i+1)
 	c.sh.addQueued(r, -1)
+	if i == 0 && !c.committing { // the request determined the channel's size class
+		queue := &cp.queues[r.sizeClass()]
+		queue.ready = slices.DeleteFunc(queue.ready, func(other *openChannel) bool { return other == c })
+		cp.resume(c)
+	}
 	return true
+}
+
+// resume queues an idle channel if it has requests. The caller must hold mu.
+func (cp *commitPipeline) resume(c *openChannel) {
+	if len(c.waiting) > 0 {
+		cp.markReady(c)
+		cp.startWorker(c.waiting[0].sizeClass()) // fails only during shutdown, when stopShard fails the requests
+	}
 }
 
 // startWorker starts a commit worker unless the size class is at its limit. It returns false if the
@@ -287,7 +284,7 @@ func (cp *commitPipeline) stopShard(sh *shard) {
 		}
 		c.waiting = nil
 	}
-	sh.queued, sh.queuedByPlace = 0, nil
+	sh.queued = 0
 	for class := range cp.queues {
 		queue := &cp.queues[class]
 		queue.ready = slices.DeleteFunc(queue.ready, func(c *openChannel) bool { return c.sh == sh })

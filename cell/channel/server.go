@@ -31,7 +31,7 @@ type Server struct {
 	amends    *quotas[workspaceUser]
 	metrics   *metrics
 	activity  activityCounter
-	parking   parking
+	parking   *parking
 	peers     atomic.Pointer[Cluster]
 
 	held             [topology.Shards]atomic.Pointer[shard]
@@ -100,7 +100,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		wake:   make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
-	s.parking.gauge = s.metrics.parked
+	s.parking = newParking(s.metrics.parked)
 	if deps.Peers != nil {
 		s.peers.Store(deps.Peers)
 	}

@@ -21,9 +21,8 @@ func (s *Server) checkStandby(ctx context.Context, r *request) (err error) {
 	}
 	if !r.waits {
 		c.unreplicatedAt.Store(r.shutCount + 1)
-		return nil
 	}
-	return s.parking.checkRoom(c.ref.Place, s.cfg.CacheBytes)
+	return nil
 }
 
 // waitsForStandby reports whether the changes of a workspace need confirmation. It returns Moved if

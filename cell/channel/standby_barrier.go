@@ -86,6 +86,9 @@ func (c *Cluster) barrierOn(ctx context.Context, p Peer, places []topology.Place
 // Barrier runs Cluster.Barrier on this server and returns the shards that it covers. The order of the
 // steps matters for the same reasons as in Shut.
 func (s *Server) Barrier(ctx context.Context, places []topology.Place) ([]topology.Shard, error) {
+	if err := s.checkLevel(LevelStandby); err != nil { // an outdated process may be connected only to this one
+		return nil, err
+	}
 	set := make(placeSet, len(places))
 	for _, p := range places {
 		set[p] = true

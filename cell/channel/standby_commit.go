@@ -113,11 +113,8 @@ func (cp *commitPipeline) release(ds []*parkedDraft) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
 	for _, d := range ds {
-		c := d.channel
-		if c.committing = false; len(c.waiting) > 0 {
-			cp.markReady(c)
-			cp.startWorker(c.waiting[0].sizeClass()) // fails only during shutdown, when stopShard fails the requests
-		}
+		d.channel.committing = false
+		cp.resume(d.channel)
 	}
 }
 

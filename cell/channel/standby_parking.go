@@ -29,9 +29,14 @@ const (
 type parking struct {
 	gauge prometheus.Gauge
 
-	mu      sync.Mutex
-	byPlace map[topology.Place]*parkedSet
-	bytes   int64
+	mu       sync.Mutex
+	byPlace  map[topology.Place]*parkedSet
+	bytes    int64
+	requests map[topology.Place]int // in-flight requests of the workspaces that wait
+}
+
+func newParking(gauge prometheus.Gauge) *parking {
+	return &parking{gauge: gauge, byPlace: map[topology.Place]*parkedSet{}, requests: map[topology.Place]int{}}
 }
 
 // parkedSet holds the parked changes of one workspace.
@@ -62,9 +67,6 @@ func (pk *parking) add(place topology.Place, cs []change.Change) *parked {
 	defer pk.mu.Unlock()
 	set := pk.byPlace[place]
 	if set == nil {
-		if pk.byPlace == nil {
-			pk.byPlace = map[topology.Place]*parkedSet{}
-		}
 		set = &parkedSet{items: map[*parked]struct{}{}}
 		pk.byPlace[place] = set
 	}
@@ -88,16 +90,29 @@ func (pk *parking) remove(p *parked) {
 	close(p.done)
 }
 
-// checkRoom returns Unavailable if the workspace's parked changes use limit bytes, or if those of all
-// workspaces use lagMemoryFactor times as much.
-func (pk *parking) checkRoom(place topology.Place, limit int64) error {
+// admit counts a request of a workspace that waits, until the caller calls endRequest. It returns
+// Unavailable if the workspace has QueueMax requests in flight or CacheBytes of parked changes, or if
+// all workspaces together have lagMemoryFactor times as many bytes. A workspace with nothing parked is
+// exempt from the last limit, so that slow standbys cannot stop the others.
+func (pk *parking) admit(place topology.Place, cfg *Config) error {
 	pk.mu.Lock()
 	defer pk.mu.Unlock()
-	// A workspace with nothing parked is always admitted, so that slow standbys cannot stop the others.
-	if set := pk.byPlace[place]; set == nil || set.bytes < limit && pk.bytes < lagMemoryFactor*limit {
-		return nil
+	if set := pk.byPlace[place]; set != nil && (set.bytes >= cfg.CacheBytes || pk.bytes >= lagMemoryFactor*cfg.CacheBytes) {
+		return errStandbyBehind(nil)
 	}
-	return errStandbyBehind(nil)
+	if pk.requests[place] >= cfg.QueueMax {
+		return errQueueFull()
+	}
+	pk.requests[place]++
+	return nil
+}
+
+func (pk *parking) endRequest(place topology.Place) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	if pk.requests[place]--; pk.requests[place] == 0 {
+		delete(pk.requests, place)
+	}
 }
 
 func errStandbyBehind(cause error) error {

@@ -44,6 +44,8 @@ type cell struct {
 	ca    *pki.Authority
 	log   *slog.Logger
 
+	standby channel.Standby
+
 	outdated      string // name of a process that runs the previous release
 	outdatedLevel channel.Level
 
@@ -162,7 +164,7 @@ func (p *process) newServer(id topology.ServerID, log *slog.Logger) *channel.Ser
 	cfg.ID, cfg.Cell = id, cellID
 	s, err := channel.New(cfg, channel.Deps{
 		Log: p.store, History: p.c.db.History(), Events: p.c.db.Events(), Bus: p.c.bus, Directory: p.c.dir, Peers: p.cluster,
-		Live: p.c.live, Logger: log,
+		Live: p.c.live, Standby: p.c.standby, Logger: log,
 	})
 	must(p.c.tb, err)
 	p.cluster.Add(s)
