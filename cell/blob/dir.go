@@ -45,8 +45,7 @@ type Dir struct {
 // would leave less than reserveBytes free, so that uploads cannot fill a disk that also holds
 // messages. A Dir needs no closing.
 func OpenDir(root string, reserveBytes int64) (*Dir, error) {
-	d := &Dir{root: filepath.Clean(root), reserve: reserveBytes}
-	d.buffers.New = func() any { return new([copyBytes]byte) }
+	d := ExistingDir(root, reserveBytes)
 	if err := os.MkdirAll(d.path(tempDir), 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for files: %w", err)
 	}
@@ -55,6 +54,13 @@ func OpenDir(root string, reserveBytes int64) (*Dir, error) {
 	}
 	d.sweep()
 	return d, nil
+}
+
+// ExistingDir is like OpenDir, but writes nothing, so root may be read-only.
+func ExistingDir(root string, reserveBytes int64) *Dir {
+	d := &Dir{root: filepath.Clean(root), reserve: reserveBytes}
+	d.buffers.New = func() any { return new([copyBytes]byte) }
+	return d
 }
 
 // Put implements Store.

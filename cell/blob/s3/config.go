@@ -28,6 +28,8 @@ type Config struct {
 	Timeout       time.Duration `yaml:"timeout" doc:"how long a request may make no progress, 100ms to 5m; 0 selects 5s. Users wait this long for an error if the server hangs"`
 	// SecretKey is an alternative to SecretKeyFile for programs. Config files contain no secrets.
 	SecretKey string `yaml:"-"`
+	// SessionToken accompanies a temporary AccessKey and SecretKey.
+	SessionToken string `yaml:"-"`
 	// Log receives messages about reloaded credentials. It may be nil.
 	Log *slog.Logger `yaml:"-"`
 }

@@ -65,7 +65,7 @@ func New(c Config) (*Store, error) {
 		DisableCompression: true, ReadBufferSize: bufferBytes, WriteBufferSize: bufferBytes,
 	}
 	options := &minio.Options{
-		Creds:  credentials.New(keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key}),
+		Creds:  credentials.New(keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key, c.SessionToken}),
 		Secure: endpoint.Scheme == "https", Transport: transport, MaxRetries: attemptsMax,
 		// Without a region the client would ask the server for it, which needs another permission.
 		Region: cmp.Or(c.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion),
@@ -85,13 +85,15 @@ func New(c Config) (*Store, error) {
 type keyProvider struct {
 	fixed credential.Key // the parts that have no file
 	files *credential.Source[credential.Key]
+	token string
 }
 
 // Retrieve returns the current key.
 func (p keyProvider) Retrieve() (credentials.Value, error) {
 	key := p.files.Get()
 	return credentials.Value{
-		AccessKeyID: cmp.Or(p.fixed.ID, key.ID), SecretAccessKey: cmp.Or(p.fixed.Secret, key.Secret), SignerType: credentials.SignatureV4,
+		AccessKeyID: cmp.Or(p.fixed.ID, key.ID), SecretAccessKey: cmp.Or(p.fixed.Secret, key.Secret),
+		SessionToken: p.token, SignerType: credentials.SignatureV4,
 	}, nil
 }
 

@@ -1,0 +1,17 @@
+// Package backup writes, checks and reads encrypted backups of workspaces.
+//
+// A Location holds chains. A chain belongs to one epoch of one workspace and consists of restore
+// points: a base, and increments that each name their parent. A point's data is in segments, and its
+// manifest is written last, so an interrupted backup leaves no restore point. The objects are:
+//
+//	index/WORKSPACE/CHAIN                empty; marks the start of a chain
+//	WORKSPACE/CHAIN/data/SEGMENT         records of one kind, compressed and encrypted
+//	WORKSPACE/CHAIN/points/POINT         a manifest, encrypted
+//	WORKSPACE/CHAIN/state                what a writer needs to continue the chain; not encrypted
+//
+// Names of chains, segments and points are unique, so concurrent writers, such as a deposed primary
+// and its successor, overwrite nothing but a state. Two writers that continue one chain fork it, and
+// both branches are valid.
+//
+// A Writer adds points, a Snapshot reads one, and a Service backs up all workspaces of a cell.
+package backup

@@ -1,0 +1,206 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"parley/cell/blob"
+	"parley/cell/blob/s3"
+	"parley/internal/problem"
+)
+
+// Location is a directory or a folder of a bucket that holds backups.
+type Location struct {
+	store blob.Store
+	name  string
+	close func()
+}
+
+// NewLocation returns a Location in a store. Errors refer to it by name.
+func NewLocation(store blob.Store, name string) *Location {
+	return &Location{store: store, name: name, close: func() {}}
+}
+
+const (
+	s3Scheme = "s3://"
+	// s3Timeout is how long a request may make no progress. No user waits for a backup.
+	s3Timeout = 20 * time.Second
+	// storeConcurrency limits the concurrent small requests of one operation.
+	storeConcurrency = 16
+)
+
+// IsS3 reports whether a destination is an S3 URL.
+func IsS3(destination string) bool { return strings.HasPrefix(destination, s3Scheme) }
+
+// OpenLocation opens a directory, or s3://BUCKET/PREFIX with the settings in the AWS environment
+// variables. Unless create is set, a directory must exist and is only read.
+func OpenLocation(destination string, create bool) (*Location, error) {
+	if IsS3(destination) {
+		return OpenS3(destination, s3.Config{})
+	}
+	if create {
+		return OpenDir(destination, 0)
+	}
+	if err := checkDirName(destination); err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(destination); errors.Is(err, os.ErrNotExist) || err == nil && !info.IsDir() {
+		return nil, problem.New(problem.NotFound, "there is no backup directory %s", destination)
+	}
+	return NewLocation(blob.ExistingDir(destination, 0), destination), nil
+}
+
+// OpenDir opens or creates a directory. Writes fail if they would leave less than reserveBytes free.
+func OpenDir(dir string, reserveBytes int64) (*Location, error) {
+	if err := checkDirName(dir); err != nil {
+		return nil, err
+	}
+	store, err := blob.OpenDir(dir, reserveBytes)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot write to %s: %v", dir, cmp.Or(errors.Unwrap(err), err))
+	}
+	return NewLocation(store, dir), nil
+}
+
+func checkDirName(dir string) error {
+	if dir == "" || strings.Contains(dir, "://") {
+		return problem.New(problem.Invalid, "%q is not a backup location; give a directory or s3://BUCKET/PREFIX", dir)
+	}
+	return nil
+}
+
+// OpenS3 opens s3://BUCKET/PREFIX. Settings that c lacks come from the AWS environment variables.
+func OpenS3(url string, c s3.Config) (*Location, error) {
+	c, err := s3Config(url, c)
+	if err != nil {
+		return nil, err
+	}
+	store, err := s3.New(c)
+	if err != nil {
+		return nil, err
+	}
+	return &Location{store: store, name: url, close: store.Close}, nil
+}
+
+// s3Config completes c from a URL and the environment, and validates it.
+func s3Config(url string, c s3.Config) (s3.Config, error) {
+	c.Bucket, c.Prefix, _ = strings.Cut(strings.TrimPrefix(url, s3Scheme), "/")
+	c.Region = cmp.Or(c.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	if c.Endpoint == "" && c.Region == "" {
+		return c, problem.New(problem.Invalid, "no S3 server is configured for %s; set AWS_REGION for Amazon S3, or AWS_ENDPOINT_URL for another server", url)
+	}
+	c.Endpoint = cmp.Or(c.Endpoint, "https://s3."+c.Region+".amazonaws.com")
+	if c.AccessKey+c.AccessKeyFile+c.SecretKey+c.SecretKeyFile == "" {
+		c.AccessKey, c.SecretKey, c.SessionToken = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
+		if c.AccessKey == "" || c.SecretKey == "" {
+			return c, problem.New(problem.Invalid, "no credentials are configured for %s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", url)
+		}
+	}
+	if strings.HasPrefix(c.Endpoint, "https://") {
+		c.CAFile = cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE"))
+	}
+	c.Timeout = cmp.Or(c.Timeout, s3Timeout)
+	return c, c.Validate()
+}
+
+// Close releases the location's connections.
+func (l *Location) Close() { l.close() }
+
+// String returns the directory or URL.
+func (l *Location) String() string { return l.name }
+
+// storeError marks an error of the location, as opposed to one of the cell that is being read.
+type storeError struct{ error }
+
+// Unwrap returns the error.
+func (e storeError) Unwrap() error { return e.error }
+
+func isStoreError(err error) bool {
+	_, ok := errors.AsType[storeError](err)
+	return ok
+}
+
+// explain rewords an error of the blob store, whose messages are written for users of chat.
+func (l *Location) explain(operation string, err error) error {
+	p, ok := errors.AsType[*problem.Error](err)
+	switch {
+	case err == nil:
+		return nil
+	case !ok:
+		return storeError{err}
+	case p.Kind == problem.Full:
+		return storeError{problem.Wrap(err, p.Kind, "cannot %s %s: it is full; add space or delete old backups", operation, l.name)}
+	}
+	reason, specific := strings.CutPrefix(p.Msg, "file storage is unavailable: ")
+	if !specific && p.Cause != nil {
+		reason = p.Cause.Error()
+	}
+	reason = strings.NewReplacer("the operator must ", "", "the cell", "this machine").Replace(reason)
+	return storeError{problem.Wrap(err, p.Kind, "cannot %s %s: %s", operation, l.name, reason)}
+}
+
+func (l *Location) put(ctx context.Context, key string, data []byte) error {
+	return l.explain("write to", l.store.Put(ctx, key, bytes.NewReader(data), int64(len(data))))
+}
+
+// get returns up to limit bytes of an object.
+func (l *Location) get(ctx context.Context, key string, limit int64) ([]byte, error) {
+	r, err := l.store.Get(ctx, key, 0, blob.ToEnd)
+	if err != nil {
+		return nil, l.explain("read from", err)
+	}
+	defer func() { _ = r.Close() }() // it was only read
+	data, err := io.ReadAll(io.LimitReader(r, limit))
+	return data, l.explain("read from", err)
+}
+
+// each calls visit for every object under prefix, with the rest of its key.
+func (l *Location) each(ctx context.Context, prefix string, visit func(name string, size int64)) error {
+	for info, err := range l.store.List(ctx, prefix) {
+		if err != nil {
+			return l.explain("list", err)
+		}
+		visit(strings.TrimPrefix(info.Key, prefix), info.Size)
+	}
+	return nil
+}
+
+func (l *Location) remove(ctx context.Context, keys ...string) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(storeConcurrency)
+	for _, key := range keys {
+		if ctx.Err() != nil {
+			g.Go(ctx.Err)
+			break
+		}
+		g.Go(func() error { return l.explain("delete from", l.store.Delete(ctx, key)) })
+	}
+	return g.Wait()
+}
+
+// removeAll deletes the objects under prefix.
+func (l *Location) removeAll(ctx context.Context, prefix string) error {
+	var keys []string
+	if err := l.each(ctx, prefix, func(name string, _ int64) { keys = append(keys, prefix+name) }); err != nil {
+		return err
+	}
+	return l.remove(ctx, keys...)
+}
+
+// Check verifies that the location can be written and listed.
+func (l *Location) Check(ctx context.Context) error {
+	key := "check-" + randomID()
+	if err := l.put(ctx, key, nil); err != nil {
+		return err
+	}
+	return cmp.Or(l.each(ctx, key, func(string, int64) {}), l.remove(ctx, key))
+}
