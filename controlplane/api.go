@@ -51,6 +51,7 @@ type api struct {
 	stopping chan struct{}          // closed at shutdown to end open streams
 	plans    planCache
 	batches  batchList
+	backups  backupSessions
 	service  http.Handler // ControlService, wrapped in authentication and authorization
 }
 

@@ -19,7 +19,7 @@ func requiredScopes() map[string]state.Scope {
 			"PlanRebalance", "GetPlacementPolicy",
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
-			"GetHealth", "GetCellContents", "ListEtcdMembers",
+			"GetHealth", "GetCellContents", "ListEtcdMembers", "GetBackupStatus",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
@@ -29,7 +29,7 @@ func requiredScopes() map[string]state.Scope {
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
-			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd",
+			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "BeginBackup", "ReadBackup",
 		},
 	} {
 		for _, c := range calls {
@@ -60,7 +60,7 @@ func alsoAllowed(call string) []state.Scope {
 
 // issuesSecret reports whether an RPC yields a secret that would outlive a console session.
 func issuesSecret(call string) bool {
-	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "IssueToken", "SaveSnapshot", "RestoreSnapshot"}, call)
+	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "IssueToken", "SaveSnapshot", "RestoreSnapshot", "BeginBackup", "ReadBackup"}, call)
 }
 
 // authorize returns an error unless token t permits the request.

@@ -69,6 +69,7 @@ func (l *leader) runStoreChecks(ctx context.Context) {
 	var scans sync.WaitGroup
 	defer scans.Wait()
 	scans.Go(func() { l.runScans(ctx) })
+	scans.Go(func() { l.runBackupPlacements(ctx) })
 	for sleep.For(ctx, l.n.cfg.GatherEvery) == nil {
 		l.abortMovesOfLostCells()
 		var checks sync.WaitGroup

@@ -1,0 +1,185 @@
+package controlplane
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/regions"
+)
+
+const (
+	backupSessionsMax = 1024
+	backupSessionTTL  = time.Hour
+	// backupReadTimeout limits one relayed request. A cell ends a longer response sooner, and the
+	// caller then asks for the rest.
+	backupReadTimeout    = 5 * time.Minute
+	backupPieceBytes     = 256 << 10
+	backupDestinationMax = 300
+)
+
+// backupSessions holds the backups that have an audit record, so that no data is read without one.
+// The zero value is ready to use.
+type backupSessions struct {
+	mu   sync.Mutex
+	byID map[string]backupSession
+}
+
+type backupSession struct {
+	workspace, token string
+	usedAt           time.Time
+}
+
+// add stores a session and returns its ID. It evicts the least recently used one if necessary.
+func (b *backupSessions) add(s backupSession) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.byID == nil {
+		b.byID = map[string]backupSession{}
+	}
+	if len(b.byID) >= backupSessionsMax {
+		oldest := s.usedAt
+		for _, other := range b.byID {
+			if other.usedAt.Before(oldest) {
+				oldest = other.usedAt
+			}
+		}
+		maps.DeleteFunc(b.byID, func(_ string, other backupSession) bool { return !other.usedAt.After(oldest) })
+	}
+	id := rand.Text()
+	b.byID[id] = s
+	return id
+}
+
+// use returns the workspace of a session.
+func (b *backupSessions) use(id, token string, now time.Time) (string, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s, ok := b.byID[id]
+	if !ok || s.token != token || now.Sub(s.usedAt) > backupSessionTTL {
+		return "", problem.New(problem.Precond, "the backup session is unknown or has expired; call BeginBackup again")
+	}
+	s.usedAt = now
+	b.byID[id] = s
+	return s.workspace, nil
+}
+
+// BeginBackup implements ControlService.
+func (a *api) BeginBackup(ctx context.Context, r *connect.Request[controlv1.BeginBackupRequest]) (*connect.Response[controlv1.BeginBackupResponse], error) {
+	to := r.Msg.GetDestination()
+	if len(to) > backupDestinationMax || strings.ContainsFunc(to, unicode.IsControl) {
+		return nil, problem.Field("destination", "must be at most %d bytes, without control characters", backupDestinationMax)
+	}
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	w, err := a.workspace(r.Msg.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	note := state.NoteBody{Action: "workspace.backup", Object: w.Slug + " to " + to}
+	if r.Msg.GetDryRun() {
+		note.Action = "workspace.backup_dry_run"
+	}
+	audit, index, err := a.n.propose(state.Note, callerOf(ctx), note)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&controlv1.BeginBackupResponse{
+		Done: &controlv1.Done{AuditId: audit, Index: index}, WorkspaceId: w.ID, HomeRegion: w.HomeRegion, Residency: w.Residency, AntiAffinity: w.AntiAffinity,
+		Session: a.backups.add(backupSession{w.ID, callerOf(ctx).token, a.n.deps.Now()}),
+	}), nil
+}
+
+// ReadBackup implements ControlService. It tries the gateways of the workspace's cell in turn until
+// one responds.
+func (a *api) ReadBackup(ctx context.Context, r *connect.Request[controlv1.ReadBackupRequest], to *connect.ServerStream[controlv1.ReadBackupResponse]) error {
+	id, err := a.backups.use(r.Msg.GetSession(), callerOf(ctx).token, a.n.deps.Now())
+	if err != nil {
+		return err
+	}
+	path, err := backupPath(topology.WorkspaceID(id), r.Msg)
+	if err != nil {
+		return err
+	}
+	w, err := a.workspace(id)
+	if err != nil {
+		return err
+	}
+	web, err := a.n.lead.cellClient()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupReadTimeout)
+	defer cancel()
+	_, gateways, _, _ := a.n.lead.liveEndpoints()
+	err = errNoGateway
+	for _, g := range gateways[topology.CellID(w.Cell)] {
+		var responded bool
+		if responded, err = relayBackup(ctx, web.Transport, g, path, r.Msg, to); responded {
+			return err
+		}
+	}
+	return problem.Wrap(err, problem.Unavailable, "cannot read workspace %s from cell %s: %s", w.Slug, w.Cell, causeText(err))
+}
+
+// backupPath returns the path and query of a relayed request, which can only read this workspace.
+func backupPath(ws topology.WorkspaceID, q *controlv1.ReadBackupRequest) (string, error) {
+	query, err := url.ParseQuery(q.GetQuery())
+	switch {
+	case q.GetMethod() != http.MethodGet && q.GetMethod() != http.MethodPost:
+		return "", problem.Field("method", "must be GET or POST")
+	case q.GetPart() == "" || strings.Trim(q.GetPart(), "abcdefghijklmnopqrstuvwxyz-") != "":
+		return "", problem.Field("part", "must name a part of a workspace")
+	case err != nil || !query.Has("backup"):
+		return "", problem.Field("query", "must be the query of a backup request")
+	}
+	return cellapi.PathCopy(ws, q.GetPart()) + "?" + query.Encode(), nil
+}
+
+func relayBackup(ctx context.Context, web http.RoundTripper, g regions.Gateway, path string, q *controlv1.ReadBackupRequest, to *connect.ServerStream[controlv1.ReadBackupResponse]) (responded bool, _ error) {
+	req, err := http.NewRequestWithContext(ctx, q.GetMethod(), "https://"+g.APIAddr+path, bytes.NewReader(q.GetBody()))
+	if err != nil {
+		return false, err
+	}
+	res, err := web.RoundTrip(req)
+	if err != nil {
+		return false, problem.Wrap(err, problem.Unavailable, "gateway %s did not respond", g.ID)
+	}
+	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading
+	if err := verifyResponder(res, g.Cell); err != nil {
+		return false, err
+	}
+	piece := &controlv1.ReadBackupResponse{
+		Status:      int32(res.StatusCode), //nolint:gosec // an HTTP status has three digits
+		ContentType: res.Header.Get("Content-Type"), Digest: res.Header.Get(cellapi.HeaderDigest),
+	}
+	for buf := make([]byte, backupPieceBytes); ; piece = (&controlv1.ReadBackupResponse{}) {
+		n, err := io.ReadFull(res.Body, buf)
+		piece.Data = buf[:n]
+		if err := to.Send(piece); err != nil {
+			return true, err
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // the caller verifies digests
+			return true, nil
+		} else if err != nil {
+			return true, problem.Wrap(err, problem.Unavailable, "the connection to gateway %s broke", g.ID)
+		}
+	}
+}
