@@ -7509,7 +7509,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -8072,7 +8072,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xf8,\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\x9d/\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -8132,13 +8132,17 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\aAddPeer\x12!.parley.control.v1.AddPeerRequest\x1a\".parley.control.v1.AddPeerResponse\x12Y\n" +
 	"\n" +
 	"RemovePeer\x12$.parley.control.v1.RemovePeerRequest\x1a%.parley.control.v1.RemovePeerResponse\x12e\n" +
-	"\x0eTransferLeader\x12(.parley.control.v1.TransferLeaderRequest\x1a).parley.control.v1.TransferLeaderResponse\x12a\n" +
+	"\x0eTransferLeader\x12(.parley.control.v1.TransferLeaderRequest\x1a).parley.control.v1.TransferLeaderResponse\x12\\\n" +
+	"\vBeginBackup\x12%.parley.control.v1.BeginBackupRequest\x1a&.parley.control.v1.BeginBackupResponse\x12[\n" +
+	"\n" +
+	"ReadBackup\x12$.parley.control.v1.ReadBackupRequest\x1a%.parley.control.v1.ReadBackupResponse0\x01\x12h\n" +
+	"\x0fGetBackupStatus\x12).parley.control.v1.GetBackupStatusRequest\x1a*.parley.control.v1.GetBackupStatusResponse\x12a\n" +
 	"\fSaveSnapshot\x12&.parley.control.v1.SaveSnapshotRequest\x1a'.parley.control.v1.SaveSnapshotResponse0\x01\x12j\n" +
 	"\x0fRestoreSnapshot\x12).parley.control.v1.RestoreSnapshotRequest\x1a*.parley.control.v1.RestoreSnapshotResponse(\x01\x12j\n" +
 	"\x0fCompareSnapshot\x12).parley.control.v1.CompareSnapshotRequest\x1a*.parley.control.v1.CompareSnapshotResponse(\x01\x12V\n" +
 	"\tReconcile\x12#.parley.control.v1.ReconcileRequest\x1a$.parley.control.v1.ReconcileResponse\x12V\n" +
 	"\tListAudit\x12#.parley.control.v1.ListAuditRequest\x1a$.parley.control.v1.ListAuditResponse\x12L\n" +
-	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1P\x00b\x06proto3"
+	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1P\x01b\x06proto3"
 
 var (
 	file_parley_control_v1_control_proto_rawDescOnce sync.Once
@@ -8290,16 +8294,22 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*ClaimEtcdRequest)(nil),            // 133: parley.control.v1.ClaimEtcdRequest
 	(*RemoveLostCellRequest)(nil),       // 134: parley.control.v1.RemoveLostCellRequest
 	(*GetCellContentsRequest)(nil),      // 135: parley.control.v1.GetCellContentsRequest
-	(*ReconcileRequest)(nil),            // 136: parley.control.v1.ReconcileRequest
-	(*GetHealthResponse)(nil),           // 137: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 138: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 139: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 140: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 141: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 142: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 143: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 144: parley.control.v1.GetCellContentsResponse
-	(*ReconcileResponse)(nil),           // 145: parley.control.v1.ReconcileResponse
+	(*BeginBackupRequest)(nil),          // 136: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 137: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 138: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 139: parley.control.v1.ReconcileRequest
+	(*GetHealthResponse)(nil),           // 140: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 141: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 142: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 143: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 144: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 145: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 146: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 147: parley.control.v1.GetCellContentsResponse
+	(*BeginBackupResponse)(nil),         // 148: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 149: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 150: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 151: parley.control.v1.ReconcileResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8468,72 +8478,78 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	104, // 163: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
 	106, // 164: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
 	108, // 165: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	110, // 166: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	112, // 167: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	114, // 168: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	136, // 169: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	117, // 170: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	119, // 171: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 172: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	137, // 173: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 174: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 175: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 176: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 177: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 178: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	138, // 179: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	139, // 180: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	140, // 181: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	141, // 182: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	142, // 183: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	67,  // 184: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 185: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 186: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 187: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 188: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 189: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	143, // 190: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	144, // 191: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 192: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 193: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 194: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 195: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 196: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 197: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	23,  // 198: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 199: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 200: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 201: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 202: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 203: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 204: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 205: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 206: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 207: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 208: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 209: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 210: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 211: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 212: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 213: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 214: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 215: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 216: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 217: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 218: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 219: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 220: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 221: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	107, // 222: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	109, // 223: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	111, // 224: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	113, // 225: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	115, // 226: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	145, // 227: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	118, // 228: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	120, // 229: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	172, // [172:230] is the sub-list for method output_type
-	114, // [114:172] is the sub-list for method input_type
+	136, // 166: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	137, // 167: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	138, // 168: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	110, // 169: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	112, // 170: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	114, // 171: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	139, // 172: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	117, // 173: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	119, // 174: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 175: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	140, // 176: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 177: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 178: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 179: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 180: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 181: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	141, // 182: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	142, // 183: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	143, // 184: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	144, // 185: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	145, // 186: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	67,  // 187: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 188: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 189: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 190: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 191: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 192: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	146, // 193: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	147, // 194: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 195: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 196: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 197: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 198: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 199: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 200: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	23,  // 201: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 202: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 203: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 204: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 205: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 206: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 207: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 208: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 209: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 210: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 211: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 212: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 213: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 214: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 215: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 216: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 217: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 218: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 219: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 220: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 221: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 222: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 223: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	105, // 224: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	107, // 225: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	109, // 226: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	148, // 227: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	149, // 228: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	150, // 229: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	111, // 230: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	113, // 231: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	115, // 232: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	151, // 233: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	118, // 234: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	120, // 235: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	175, // [175:236] is the sub-list for method output_type
+	114, // [114:175] is the sub-list for method input_type
 	114, // [114:114] is the sub-list for extension type_name
 	114, // [114:114] is the sub-list for extension extendee
 	0,   // [0:114] is the sub-list for field type_name
@@ -8544,6 +8560,7 @@ func file_parley_control_v1_control_proto_init() {
 	if File_parley_control_v1_control_proto != nil {
 		return
 	}
+	file_parley_control_v1_backup_proto_init()
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()

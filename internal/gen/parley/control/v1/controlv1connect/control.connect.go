@@ -193,6 +193,15 @@ const (
 	// ControlServiceTransferLeaderProcedure is the fully-qualified name of the ControlService's
 	// TransferLeader RPC.
 	ControlServiceTransferLeaderProcedure = "/parley.control.v1.ControlService/TransferLeader"
+	// ControlServiceBeginBackupProcedure is the fully-qualified name of the ControlService's
+	// BeginBackup RPC.
+	ControlServiceBeginBackupProcedure = "/parley.control.v1.ControlService/BeginBackup"
+	// ControlServiceReadBackupProcedure is the fully-qualified name of the ControlService's ReadBackup
+	// RPC.
+	ControlServiceReadBackupProcedure = "/parley.control.v1.ControlService/ReadBackup"
+	// ControlServiceGetBackupStatusProcedure is the fully-qualified name of the ControlService's
+	// GetBackupStatus RPC.
+	ControlServiceGetBackupStatusProcedure = "/parley.control.v1.ControlService/GetBackupStatus"
 	// ControlServiceSaveSnapshotProcedure is the fully-qualified name of the ControlService's
 	// SaveSnapshot RPC.
 	ControlServiceSaveSnapshotProcedure = "/parley.control.v1.ControlService/SaveSnapshot"
@@ -313,6 +322,12 @@ type ControlServiceClient interface {
 	// To remove the leader, it transfers leadership and fails with unavailable; call it again.
 	RemovePeer(context.Context, *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error)
 	TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error)
+	// BeginBackup records in the audit log that a workspace is being read for a backup.
+	BeginBackup(context.Context, *connect.Request[v1.BeginBackupRequest]) (*connect.Response[v1.BeginBackupResponse], error)
+	// ReadBackup relays one read of a workspace's data to its cell.
+	ReadBackup(context.Context, *connect.Request[v1.ReadBackupRequest]) (*connect.ServerStreamForClient[v1.ReadBackupResponse], error)
+	// GetBackupStatus asks the cells for the state of their continuous backups.
+	GetBackupStatus(context.Context, *connect.Request[v1.GetBackupStatusRequest]) (*connect.Response[v1.GetBackupStatusResponse], error)
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error)
 	RestoreSnapshot(context.Context) *connect.ClientStreamForClient[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
 	// CompareSnapshot reports what RestoreSnapshot would change, without changing anything.
@@ -648,6 +663,24 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("TransferLeader")),
 			connect.WithClientOptions(opts...),
 		),
+		beginBackup: connect.NewClient[v1.BeginBackupRequest, v1.BeginBackupResponse](
+			httpClient,
+			baseURL+ControlServiceBeginBackupProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("BeginBackup")),
+			connect.WithClientOptions(opts...),
+		),
+		readBackup: connect.NewClient[v1.ReadBackupRequest, v1.ReadBackupResponse](
+			httpClient,
+			baseURL+ControlServiceReadBackupProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ReadBackup")),
+			connect.WithClientOptions(opts...),
+		),
+		getBackupStatus: connect.NewClient[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse](
+			httpClient,
+			baseURL+ControlServiceGetBackupStatusProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetBackupStatus")),
+			connect.WithClientOptions(opts...),
+		),
 		saveSnapshot: connect.NewClient[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse](
 			httpClient,
 			baseURL+ControlServiceSaveSnapshotProcedure,
@@ -741,6 +774,9 @@ type controlServiceClient struct {
 	addPeer             *connect.Client[v1.AddPeerRequest, v1.AddPeerResponse]
 	removePeer          *connect.Client[v1.RemovePeerRequest, v1.RemovePeerResponse]
 	transferLeader      *connect.Client[v1.TransferLeaderRequest, v1.TransferLeaderResponse]
+	beginBackup         *connect.Client[v1.BeginBackupRequest, v1.BeginBackupResponse]
+	readBackup          *connect.Client[v1.ReadBackupRequest, v1.ReadBackupResponse]
+	getBackupStatus     *connect.Client[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse]
 	saveSnapshot        *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	restoreSnapshot     *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
 	compareSnapshot     *connect.Client[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
@@ -1009,6 +1045,21 @@ func (c *controlServiceClient) TransferLeader(ctx context.Context, req *connect.
 	return c.transferLeader.CallUnary(ctx, req)
 }
 
+// BeginBackup calls parley.control.v1.ControlService.BeginBackup.
+func (c *controlServiceClient) BeginBackup(ctx context.Context, req *connect.Request[v1.BeginBackupRequest]) (*connect.Response[v1.BeginBackupResponse], error) {
+	return c.beginBackup.CallUnary(ctx, req)
+}
+
+// ReadBackup calls parley.control.v1.ControlService.ReadBackup.
+func (c *controlServiceClient) ReadBackup(ctx context.Context, req *connect.Request[v1.ReadBackupRequest]) (*connect.ServerStreamForClient[v1.ReadBackupResponse], error) {
+	return c.readBackup.CallServerStream(ctx, req)
+}
+
+// GetBackupStatus calls parley.control.v1.ControlService.GetBackupStatus.
+func (c *controlServiceClient) GetBackupStatus(ctx context.Context, req *connect.Request[v1.GetBackupStatusRequest]) (*connect.Response[v1.GetBackupStatusResponse], error) {
+	return c.getBackupStatus.CallUnary(ctx, req)
+}
+
 // SaveSnapshot calls parley.control.v1.ControlService.SaveSnapshot.
 func (c *controlServiceClient) SaveSnapshot(ctx context.Context, req *connect.Request[v1.SaveSnapshotRequest]) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error) {
 	return c.saveSnapshot.CallServerStream(ctx, req)
@@ -1140,6 +1191,12 @@ type ControlServiceHandler interface {
 	// To remove the leader, it transfers leadership and fails with unavailable; call it again.
 	RemovePeer(context.Context, *connect.Request[v1.RemovePeerRequest]) (*connect.Response[v1.RemovePeerResponse], error)
 	TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error)
+	// BeginBackup records in the audit log that a workspace is being read for a backup.
+	BeginBackup(context.Context, *connect.Request[v1.BeginBackupRequest]) (*connect.Response[v1.BeginBackupResponse], error)
+	// ReadBackup relays one read of a workspace's data to its cell.
+	ReadBackup(context.Context, *connect.Request[v1.ReadBackupRequest], *connect.ServerStream[v1.ReadBackupResponse]) error
+	// GetBackupStatus asks the cells for the state of their continuous backups.
+	GetBackupStatus(context.Context, *connect.Request[v1.GetBackupStatusRequest]) (*connect.Response[v1.GetBackupStatusResponse], error)
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest], *connect.ServerStream[v1.SaveSnapshotResponse]) error
 	RestoreSnapshot(context.Context, *connect.ClientStream[v1.RestoreSnapshotRequest]) (*connect.Response[v1.RestoreSnapshotResponse], error)
 	// CompareSnapshot reports what RestoreSnapshot would change, without changing anything.
@@ -1471,6 +1528,24 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("TransferLeader")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceBeginBackupHandler := connect.NewUnaryHandler(
+		ControlServiceBeginBackupProcedure,
+		svc.BeginBackup,
+		connect.WithSchema(controlServiceMethods.ByName("BeginBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceReadBackupHandler := connect.NewServerStreamHandler(
+		ControlServiceReadBackupProcedure,
+		svc.ReadBackup,
+		connect.WithSchema(controlServiceMethods.ByName("ReadBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetBackupStatusHandler := connect.NewUnaryHandler(
+		ControlServiceGetBackupStatusProcedure,
+		svc.GetBackupStatus,
+		connect.WithSchema(controlServiceMethods.ByName("GetBackupStatus")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceSaveSnapshotHandler := connect.NewServerStreamHandler(
 		ControlServiceSaveSnapshotProcedure,
 		svc.SaveSnapshot,
@@ -1613,6 +1688,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceRemovePeerHandler.ServeHTTP(w, r)
 		case ControlServiceTransferLeaderProcedure:
 			controlServiceTransferLeaderHandler.ServeHTTP(w, r)
+		case ControlServiceBeginBackupProcedure:
+			controlServiceBeginBackupHandler.ServeHTTP(w, r)
+		case ControlServiceReadBackupProcedure:
+			controlServiceReadBackupHandler.ServeHTTP(w, r)
+		case ControlServiceGetBackupStatusProcedure:
+			controlServiceGetBackupStatusHandler.ServeHTTP(w, r)
 		case ControlServiceSaveSnapshotProcedure:
 			controlServiceSaveSnapshotHandler.ServeHTTP(w, r)
 		case ControlServiceRestoreSnapshotProcedure:
@@ -1840,6 +1921,18 @@ func (UnimplementedControlServiceHandler) RemovePeer(context.Context, *connect.R
 
 func (UnimplementedControlServiceHandler) TransferLeader(context.Context, *connect.Request[v1.TransferLeaderRequest]) (*connect.Response[v1.TransferLeaderResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.TransferLeader is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) BeginBackup(context.Context, *connect.Request[v1.BeginBackupRequest]) (*connect.Response[v1.BeginBackupResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.BeginBackup is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ReadBackup(context.Context, *connect.Request[v1.ReadBackupRequest], *connect.ServerStream[v1.ReadBackupResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ReadBackup is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetBackupStatus(context.Context, *connect.Request[v1.GetBackupStatusRequest]) (*connect.Response[v1.GetBackupStatusResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetBackupStatus is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest], *connect.ServerStream[v1.SaveSnapshotResponse]) error {
