@@ -78,6 +78,7 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
+	a.addProtection(out, regionRows)
 	return connect.NewResponse(out), nil
 }
 

@@ -135,7 +135,7 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	}
 	d := a.decide(moved)
 	loads := a.n.lead.loads()
-	best := -1
+	best, rank := -1, a.rankTargets(row, moved.HomeRegion)
 	for i := range d.Verdicts {
 		v := &d.Verdicts[i]
 		if _, ok := loads[v.Cell]; !ok && v.OK { // the target must be able to start copying immediately
@@ -147,7 +147,7 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 		if cell != "" && string(v.Cell) != cell || !v.OK {
 			continue
 		}
-		if best < 0 || v.Score > d.Verdicts[best].Score {
+		if best < 0 || rank(*v) > rank(d.Verdicts[best]) {
 			best = i
 		}
 	}
@@ -157,6 +157,23 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	}
 	d.Cell = d.Verdicts[best].Cell
 	return string(d.Cell), d, nil
+}
+
+// rankTargets returns a function that ranks the eligible targets of a move into a region. Between
+// regions, the standby's cell comes first: the swap copies nothing and keeps a copy in each region.
+// Within a region it comes last, because a swap leaves the workspace's writes and data in the source.
+func (a *api) rankTargets(w state.Workspace, region string) func(placement.Verdict) float64 {
+	const swapWeight = 10 // outweighs any difference in score
+	standby, bonus := a.replication(w.ID).Standby.Cell, float64(swapWeight)
+	if region == w.HomeRegion {
+		bonus = -swapWeight
+	}
+	return func(v placement.Verdict) float64 {
+		if string(v.Cell) == standby {
+			return v.Score + bonus
+		}
+		return v.Score
+	}
 }
 
 // explainRejection explains the decision for one cell, or for all cells if cell is empty.

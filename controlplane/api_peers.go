@@ -200,7 +200,7 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 	}
 	for i, m := range members {
 		peer := peerProto(m, statuses[i], committed)
-		peer.Leader = m.ID == string(leader)
+		peer.Leader, peer.Site = m.ID == string(leader), cluster.Sites[m.ID]
 		if statuses[i].Peers != nil {
 			peer.ConfigDifference = members.difference(statuses[i].Peers)
 		}

@@ -147,14 +147,13 @@ func (a *api) ListCells(_ context.Context, r *connect.Request[controlv1.ListCell
 	var rows []state.Cell
 	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(s.Cells, after, size+1) })
 	rows, next := trimPage(rows, size, func(c state.Cell) string { return c.ID })
-	out := &controlv1.ListCellsResponse{NextPageToken: next}
-	for _, row := range rows {
-		out.Cells = append(out.Cells, a.cellProto(row))
-	}
-	return connect.NewResponse(out), nil
+	return connect.NewResponse(&controlv1.ListCellsResponse{Cells: a.describeCells(rows...), NextPageToken: next}), nil
 }
 
-func (a *api) cellProto(c state.Cell) *controlv1.Cell {
+func (a *api) cellProto(c state.Cell) *controlv1.Cell { return a.describeCells(c)[0] }
+
+// cellLoadProto returns c with its load. The workspace count includes standbys.
+func (a *api) cellLoadProto(c state.Cell) *controlv1.Cell {
 	out := &controlv1.Cell{
 		Id: c.ID, Region: c.Region, State: c.State, Version: c.Version, CreatedUs: c.Created,
 		Capacity: &controlv1.Capacity{Workspaces: c.Capacity.Workspaces, Connections: c.Capacity.Connections, PostsPerS: c.Capacity.PostsPerS},
@@ -211,6 +210,9 @@ func (a *api) CreateCell(ctx context.Context, r *connect.Request[controlv1.Creat
 	row := state.Cell{
 		ID: in.GetId(), Region: in.GetRegion(), State: state.CellActive, Capacity: capacityOf(in.GetCapacity()),
 		Labels: in.GetLabels(), Protected: in.GetProtected(),
+	}
+	if row.ID == policyNone || row.ID == string(state.StandbyAuto) {
+		return nil, problem.Field("cell.id", "%q is reserved as a standby policy; choose another name", row.ID)
 	}
 	entryType := state.CreateCell
 	if row.Protected || len(row.Labels) > 0 {

@@ -80,6 +80,10 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if l := r.Msg.GetResidency(); l != nil {
 		body.Residency = append([]string{}, l.GetIds()...)
 	}
+	if r.Msg.StandbyPolicy != nil || r.Msg.AllowQuorumLoss != nil {
+		out, err := a.updateWithStandby(ctx, r.Msg, row, body)
+		return connect.NewResponse(out), err
+	}
 	done, err := a.update(ctx, m, state.UpdateWorkspace, body)
 	if err != nil {
 		return nil, err
@@ -87,7 +91,7 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if stored, err := a.workspace(row.ID); err == nil {
 		row = stored
 	}
-	return connect.NewResponse(&controlv1.UpdateWorkspaceResponse{Workspace: workspaceProto(row), Done: done}), nil
+	return connect.NewResponse(&controlv1.UpdateWorkspaceResponse{Workspace: a.describeWorkspace(row), Done: done}), nil
 }
 
 // GetPlacementPolicy implements ControlService.

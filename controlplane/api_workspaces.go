@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/placement"
 	"parley/regions"
 )
@@ -38,8 +40,10 @@ func (a *api) ListWorkspaces(_ context.Context, r *connect.Request[controlv1.Lis
 			busy[t.Workspace] = busy[t.Workspace].Plus(loadOfWorkspace(t))
 		}
 	}
+	health := a.n.lead.cellHealth()
 	for _, row := range rows {
 		w := workspaceProto(row)
+		a.addReplication(w, a.replication(row.ID), health)
 		b := busy[topology.WorkspaceID(row.ID)]
 		w.Connections, w.DeliveriesPerS, w.BytesStored = int64(b.Connections), b.DeliveriesPerS, b.BytesStored
 		out.Workspaces = append(out.Workspaces, w)
@@ -85,7 +89,7 @@ func (a *api) GetWorkspace(_ context.Context, r *connect.Request[controlv1.GetWo
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&controlv1.GetWorkspaceResponse{Workspace: workspaceProto(row)}), nil
+	return connect.NewResponse(&controlv1.GetWorkspaceResponse{Workspace: a.describeWorkspace(row)}), nil
 }
 
 // placementAttempts limits how often placement runs for one workspace when it conflicts with
@@ -97,9 +101,9 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
 	}
-	in := r.Msg.GetWorkspace()
+	in, m := r.Msg.GetWorkspace(), r.Msg.GetMutation()
 	row := state.Workspace{
-		ID: ids.New(ids.Workspace), Slug: in.GetSlug(), Name: in.GetName(), HomeRegion: in.GetHomeRegion(),
+		ID: ids.New(ids.Workspace), Slug: in.GetSlug(), Name: cmp.Or(in.GetName(), in.GetSlug()), HomeRegion: in.GetHomeRegion(),
 		Residency: in.GetResidency(), Pin: in.GetPin(), AntiAffinity: in.GetAntiAffinity(),
 		Protected: in.GetProtected(),
 	}
@@ -110,34 +114,56 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 			return nil, err
 		}
 	}
-	if row.Name == "" {
-		row.Name = row.Slug
-	}
 	if _, err := a.region(row.HomeRegion); err != nil {
 		return nil, problem.Field("workspace.home_region", "region %q not found", row.HomeRegion)
 	}
-	var decision placement.Decision
-	var done *controlv1.Done
-	for try := 1; ; try++ {
-		if decision = a.decide(row); decision.Cell == "" {
-			return nil, problem.New(problem.Conflict, "no cell can accept the workspace:\n%s", decision.Why())
+	policy := withPolicyName(state.StandbyPolicy{AllowQuorumLoss: in.GetAllowQuorumLoss()}, in.GetStandbyPolicy())
+	out := &controlv1.CreateWorkspaceResponse{}
+	var standby standbyPlan
+	for try := 1; out.GetDone() == nil; try++ {
+		decision, plan, err := a.placeNew(ctx, row, policy)
+		if err != nil {
+			return nil, err
 		}
-		row.Cell = string(decision.Cell)
-		var err error
-		done, err = a.create(ctx, r.Msg.GetMutation(), entryType, row)
-		if err == nil {
-			break
+		placed := row
+		placed.Cell, standby, out.Verdicts, out.Warnings = string(decision.Cell), plan, verdicts(decision), plan.warnings
+		switch done, err := a.create(ctx, m, entryType, placed); {
+		case err == nil:
+			row, out.Done = placed, done
+		case try == placementAttempts || !problem.Is(err, problem.Unavailable): // Unavailable means that another workspace took the slot
+			return nil, err
 		}
-		if try == placementAttempts || !problem.Is(err, problem.Unavailable) { // Unavailable means that another workspace took the slot
+	}
+	if policy.Mode != state.StandbyNone && !m.GetDryRun() {
+		if err := a.setFirstStandby(ctx, row, standby); err != nil {
 			return nil, err
 		}
 	}
 	if stored, err := a.workspace(row.ID); err == nil {
 		row = stored
 	}
-	return connect.NewResponse(&controlv1.CreateWorkspaceResponse{
-		Workspace: workspaceProto(row), Done: done, Verdicts: verdicts(decision),
-	}), nil
+	if out.Workspace = a.describeWorkspace(row); m.GetDryRun() {
+		a.addReplication(out.GetWorkspace(), state.Replication{Policy: policy, Standby: state.Standby{Cell: standby.cell, Status: cellapi.StandbyDegraded}}, nil)
+	}
+	return connect.NewResponse(out), nil
+}
+
+// placeNew chooses the cell of a new workspace, and checks that it can have the standby that policy
+// asks for.
+func (a *api) placeNew(ctx context.Context, w state.Workspace, policy state.StandbyPolicy) (d placement.Decision, p standbyPlan, err error) {
+	in := a.n.lead.placementState(loadOf)
+	for i := range in.Cells {
+		if c := &in.Cells[i]; string(c.ID) == policy.Cell {
+			c.State = "to hold the standby" // placement accepts only active cells
+		}
+	}
+	if d = placement.Decide(in, placementRequest(w, state.Replication{})); d.Cell == "" {
+		return d, p, problem.New(problem.Conflict, "no cell can accept the workspace:\n%s", d.Why())
+	}
+	if w.Cell = string(d.Cell); policy.Mode != state.StandbyNone {
+		p, err = a.planStandby(ctx, w, policy, nil)
+	}
+	return d, p, err
 }
 
 // decide runs placement for w, using the state and the latest load reports.
@@ -215,11 +241,6 @@ func placementRequest(w state.Workspace, copies state.Replication) placement.Req
 	return req
 }
 
-func (a *api) replication(workspace string) (r state.Replication) {
-	a.n.fsm.read(func(s *state.State) { r = s.Replication[workspace] })
-	return r
-}
-
 func without(groups []string, group string) []string {
 	for i, g := range groups {
 		if g == group && g != "" {
@@ -248,9 +269,12 @@ func (a *api) ExplainPlacement(_ context.Context, r *connect.Request[controlv1.E
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&controlv1.ExplainPlacementResponse{
-		Workspace: workspaceProto(row), Verdicts: verdicts(a.decide(row)),
-	}), nil
+	out := &controlv1.ExplainPlacementResponse{Workspace: a.describeWorkspace(row), Verdicts: verdicts(a.decide(row))}
+	if copies := a.replication(row.ID); copies.Policy.Mode != state.StandbyNone {
+		copies.Policy.Cell = "" // show all cells
+		out.StandbyVerdicts = verdicts(a.n.lead.decideStandby(row, copies, nil))
+	}
+	return connect.NewResponse(out), nil
 }
 
 // DeleteWorkspace implements ControlService.
@@ -275,7 +299,7 @@ func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if stored, err := a.workspace(row.ID); err == nil {
 		row = stored
 	}
-	return connect.NewResponse(&controlv1.DeleteWorkspaceResponse{Workspace: workspaceProto(row), Done: done}), nil
+	return connect.NewResponse(&controlv1.DeleteWorkspaceResponse{Workspace: a.describeWorkspace(row), Done: done}), nil
 }
 
 // Lifetimes of user tokens.

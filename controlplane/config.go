@@ -83,6 +83,11 @@ type Config struct {
 	// GatherEvery is the interval at which the leader polls for live edges and gateways; default 1
 	// s.
 	GatherEvery time.Duration
+	// FailoverAfter is how long a primary cell must fail before its workspaces fail over; at least 1 s,
+	// default 10 s.
+	FailoverAfter time.Duration
+	// ManualFailover turns automatic failover off while this node is the leader.
+	ManualFailover bool
 	// Snapshots schedules the snapshots for disaster recovery.
 	Snapshots SnapshotSchedule
 }
@@ -129,6 +134,7 @@ func (c Config) validate(d Deps) error {
 	check(c.RaftAddr != "" && c.APIAddr != "", "raft_addr, api_addr", "must be host:port")
 	check(c.Dir != "", "dir", "must name a directory")
 	check(c.Election >= 100*time.Millisecond && c.Election <= 10*time.Second, "election", "must be 100 ms to 10 s")
+	check(c.FailoverAfter == 0 || c.FailoverAfter >= time.Second, "failover_after", "must be at least 1 s")
 	check(len(c.Peers) >= 1 && len(c.Peers) <= maxMembers, "peers", fmt.Sprintf("must list 1 to %d nodes, including this one", maxMembers))
 	_, ok := c.peer(c.ID)
 	check(ok, "peers", "must include this node")

@@ -39,7 +39,7 @@ func newLeaderCollector(n *Node) *leaderCollector {
 		n: n,
 		silent: prometheus.NewDesc("parley_control_cell_silent", "1 if the cell has not reported its load for 30 seconds. Exported by the leader only.",
 			[]string{"cell"}, nil),
-		placed: prometheus.NewDesc("parley_control_cell_workspaces", "Number of workspaces placed in the cell. Exported by the leader only.", []string{"cell"}, nil),
+		placed: prometheus.NewDesc("parley_control_cell_workspaces", "Number of workspaces placed in the cell, without standbys. Exported by the leader only.", []string{"cell"}, nil),
 		lost:   prometheus.NewDesc("parley_control_cell_lost", "1 if the cell is running without its data. Exported by the leader only.", []string{"cell"}, nil),
 		unserved: prometheus.NewDesc("parley_control_cell_unserved_workspaces", "Number of the cell's active workspaces that it does not serve, checked every 30 seconds. Exported by the leader only.",
 			[]string{"cell"}, nil),
@@ -76,11 +76,15 @@ func (v *leaderCollector) Collect(to chan<- prometheus.Metric) {
 	oldest := map[migration.Phase]time.Duration{migration.Copying: 0, migration.Switching: 0, migration.Committed: 0, migration.Aborted: 0}
 	var cells []state.Cell
 	v.n.fsm.read(func(s *state.State) {
+		standbys := standbyGroups(s)
 		for id, c := range s.Cells {
 			cells = append(cells, c)
 			_, ok := loads[topology.CellID(id)]
 			silent[id] = !ok
 			placed[id], _ = s.PlacedIn(id)
+			for _, ids := range standbys[id] {
+				placed[id] -= len(ids)
+			}
 		}
 		for _, m := range s.Moves {
 			if at, counts := m.Since(now); counts {

@@ -85,7 +85,7 @@ func (n *Node) register(r *prometheus.Registry) error {
 		gauge("applied_index", "Index of the last Raft entry applied to the state machine.", func() float64 { return float64(n.raft.AppliedIndex()) }),
 		gauge("snapshot_index", "Index of the last Raft entry included in a snapshot.", stat("last_snapshot_index")),
 		gauge("fsm_pending", "Number of Raft entries waiting to be applied.", stat("fsm_pending")),
-		newLeaderCollector(n), pauses.NewCollector(n.deps.Now, n.movePauses),
+		newLeaderCollector(n), newStandbyCollector(n), pauses.NewCollector(n.deps.Now, n.movePauses),
 	} {
 		errs = append(errs, r.Register(c))
 	}

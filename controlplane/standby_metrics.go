@@ -1,6 +1,16 @@
 package controlplane
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/controlplane/state"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/placement"
+)
 
 // Values of the label "kind" of parley_control_failovers_total.
 const (
@@ -21,4 +31,78 @@ func newFailoverCounter() *prometheus.CounterVec {
 
 func (n *Node) countFailovers(kind string, workspaces int) {
 	n.metrics.failovers.WithLabelValues(kind).Add(float64(workspaces))
+}
+
+// standbyCollector exports the leader-only metrics of standbys.
+type standbyCollector struct {
+	n                              *Node
+	workspaces, notReady, retained *prometheus.Desc
+	lag, failing, quorum           *prometheus.Desc
+}
+
+func newStandbyCollector(n *Node) *standbyCollector {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc(name, help+" Exported by the leader only.", labels, nil)
+	}
+	return &standbyCollector{
+		n:          n,
+		workspaces: desc("parley_control_standby_workspaces", "Number of workspaces by the status of their standby: none, unplaced, degraded, joining or ready.", "status"),
+		notReady:   desc("parley_control_standby_not_ready_seconds", "Longest time that any workspace that should have a standby has been without a ready one."),
+		retained:   desc("parley_control_retained_copies", "Number of copies that the cell retains after forced failovers and restores.", "cell"),
+		lag:        desc("parley_control_replication_lag_seconds", "Recent time from sending a change or heartbeat to a partner cell until its confirmation.", "cell", "partner"),
+		failing:    desc("parley_control_replication_failing_seconds", "How long the cell's heartbeats to a partner cell have been failing; 0 if they succeed.", "cell", "partner"),
+		quorum:     desc("parley_control_quorum_at_risk", "1 if the cluster has several regions and losing this one would lose the control plane's quorum.", "region"),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (v *standbyCollector) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{v.workspaces, v.notReady, v.retained, v.lag, v.failing, v.quorum} {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (v *standbyCollector) Collect(to chan<- prometheus.Metric) {
+	if v.n.raft.State() != raft.Leader {
+		return
+	}
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	statuses := map[string]int{
+		policyNone: 0, statusUnplaced: 0, string(cellapi.StandbyDegraded): 0, string(cellapi.StandbyJoining): 0, string(cellapi.StandbyReady): 0,
+	}
+	var oldest time.Duration
+	var retained map[string]int
+	var cells []state.Cell
+	var regions []state.Region
+	now := v.n.deps.Now()
+	v.n.fsm.read(func(s *state.State) {
+		retained, cells, regions = retainedByCell(s), state.Sorted(s.Cells, "", len(s.Cells)), state.Sorted(s.Regions, "", len(s.Regions))
+		for id, w := range s.Workspaces {
+			r := s.Replication[id]
+			if w.State != state.WorkspaceDeleting {
+				statuses[standbyStatus(r)]++
+			}
+			if r.Unready != 0 {
+				oldest = max(oldest, now.Sub(time.UnixMicro(r.Unready)))
+			}
+		}
+	})
+	for status, n := range statuses {
+		gauge(v.workspaces, float64(n), status)
+	}
+	gauge(v.notReady, oldest.Seconds())
+	health, voters := v.n.lead.cellHealth(), v.n.voterSites()
+	for _, c := range cells {
+		gauge(v.retained, float64(retained[c.ID]), c.ID)
+		for _, p := range health[c.ID].Report.Partners {
+			gauge(v.lag, (time.Duration(p.LagUS) * time.Microsecond).Seconds(), c.ID, string(p.Cell))
+			gauge(v.failing, (time.Duration(p.FailingUS) * time.Microsecond).Seconds(), c.ID, string(p.Cell))
+		}
+	}
+	for _, r := range regions {
+		gauge(v.quorum, boolToFloat(len(regions) > 1 && voters.Losing(topology.RegionID(r.ID)) == placement.QuorumLost), r.ID)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/controlplane"
+	"parley/controlplane/failover"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
 	"parley/internal/pki"
@@ -27,6 +28,8 @@ type Control struct {
 	ManualJoin         bool          `yaml:"manual_join" doc:"a node without data never forms or joins a cluster by itself, and waits for parley raft add-peer"`
 	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file containing the initial operator token, used only on the cluster's first start"`
 	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s; 0 selects the default"`
+	FailoverAfter      time.Duration `yaml:"failover_after" doc:"how long a cell must fail the write probes of both the leader and its standby cell before its workspaces fail over, at least 1s; set it on all nodes"`
+	ManualFailover     bool          `yaml:"manual_failover" doc:"never promote a standby automatically; set it on all nodes"`
 	Snapshots          Snapshots     `yaml:"snapshots" doc:"scheduled snapshots of the control plane's state"`
 	OneProcess         bool          `yaml:"-"` // all nodes run in this process
 	PlainHTTP          bool          `yaml:"-"` // accept plain HTTP from local browsers
@@ -49,7 +52,9 @@ type Peer struct {
 
 // DefaultControl returns the default configuration. The caller must set names and addresses.
 func DefaultControl() Control {
-	return Control{Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second, Snapshots: Snapshots{Every: time.Hour, Keep: 48}}
+	return Control{
+		Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second, FailoverAfter: failover.DefaultAfter, Snapshots: Snapshots{Every: time.Hour, Keep: 48},
+	}
 }
 
 // Validate returns all configuration errors, joined.
@@ -64,6 +69,7 @@ func (c Control) Validate() error {
 		f.addr("peers.raft_addr", p.RaftAddr)
 		f.check(strings.HasPrefix(p.APIURL, "https://"), "peers.api_url", "%q must be https://host:port", p.APIURL)
 	}
+	f.check(c.FailoverAfter == 0 || c.FailoverAfter >= time.Second, "failover_after", "must be at least 1s")
 	f.check(c.Snapshots.Every == 0 || c.Snapshots.Every >= time.Second, "snapshots.interval", "must be at least 1s")
 	f.check(c.Snapshots.Keep >= 0, "snapshots.keep", "must be at least 1")
 	return f.err()
@@ -86,6 +92,7 @@ func (c Control) nodeConfig() controlplane.Config {
 	cfg := controlplane.Config{
 		ID: c.ID, Site: c.Site, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
 		PlainHTTP: c.PlainHTTP, ManualJoin: c.ManualJoin, Snapshots: controlplane.SnapshotSchedule(c.Snapshots),
+		FailoverAfter: c.FailoverAfter, ManualFailover: c.ManualFailover,
 	}
 	for _, p := range c.Peers {
 		cfg.Peers = append(cfg.Peers, controlplane.Peer(p))

@@ -320,9 +320,16 @@ type Cell struct {
 	// ID of the cell's data store; empty until the cell has reported it.
 	StoreId string `protobuf:"bytes,13,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	// Why the cell cannot serve from its store; empty unless it has lost its data.
-	StoreFault    string `protobuf:"bytes,14,opt,name=store_fault,json=storeFault,proto3" json:"store_fault,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StoreFault string `protobuf:"bytes,14,opt,name=store_fault,json=storeFault,proto3" json:"store_fault,omitempty"`
+	// Number of standbys in the cell. They count toward its capacity, but not toward workspaces.
+	Standbys int64 `protobuf:"varint,15,opt,name=standbys,proto3" json:"standbys,omitempty"`
+	// Connections that the cell would take over in the worst loss of one cell or region.
+	ReservedConnections int64 `protobuf:"varint,16,opt,name=reserved_connections,json=reservedConnections,proto3" json:"reserved_connections,omitempty"`
+	// Number of copies that the cell retains after forced failovers and restores.
+	RetainedCopies int64      `protobuf:"varint,17,opt,name=retained_copies,json=retainedCopies,proto3" json:"retained_copies,omitempty"`
+	Partners       []*Partner `protobuf:"bytes,18,rep,name=partners,proto3" json:"partners,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Cell) Reset() {
@@ -453,6 +460,34 @@ func (x *Cell) GetStoreFault() string {
 	return ""
 }
 
+func (x *Cell) GetStandbys() int64 {
+	if x != nil {
+		return x.Standbys
+	}
+	return 0
+}
+
+func (x *Cell) GetReservedConnections() int64 {
+	if x != nil {
+		return x.ReservedConnections
+	}
+	return 0
+}
+
+func (x *Cell) GetRetainedCopies() int64 {
+	if x != nil {
+		return x.RetainedCopies
+	}
+	return 0
+}
+
+func (x *Cell) GetPartners() []*Partner {
+	if x != nil {
+		return x.Partners
+	}
+	return nil
+}
+
 type Labels struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	All           map[string]string      `protobuf:"bytes,1,rep,name=all,proto3" json:"all,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -547,7 +582,7 @@ type Workspace struct {
 	Slug       string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
 	Name       string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	HomeRegion string                 `protobuf:"bytes,4,opt,name=home_region,json=homeRegion,proto3" json:"home_region,omitempty"`
-	// Regions that may store the workspace's data; empty = the home region only.
+	// Regions that may store the workspace's data; empty = any.
 	Residency []string `protobuf:"bytes,5,rep,name=residency,proto3" json:"residency,omitempty"`
 	// The cell that the workspace is pinned to; empty = any.
 	Pin string `protobuf:"bytes,6,opt,name=pin,proto3" json:"pin,omitempty"`
@@ -567,6 +602,20 @@ type Workspace struct {
 	// Like connections, reported only for the top workspaces of each cell.
 	DeliveriesPerS float64 `protobuf:"fixed64,16,opt,name=deliveries_per_s,json=deliveriesPerS,proto3" json:"deliveries_per_s,omitempty"`
 	BytesStored    int64   `protobuf:"varint,17,opt,name=bytes_stored,json=bytesStored,proto3" json:"bytes_stored,omitempty"`
+	// none, auto, or the cell that should hold the standby. Empty in a request means none.
+	StandbyPolicy string `protobuf:"bytes,18,opt,name=standby_policy,json=standbyPolicy,proto3" json:"standby_policy,omitempty"`
+	// Permits a standby in another region even if losing the primary's region would lose the control
+	// plane's quorum.
+	AllowQuorumLoss bool `protobuf:"varint,19,opt,name=allow_quorum_loss,json=allowQuorumLoss,proto3" json:"allow_quorum_loss,omitempty"`
+	// Unset if the policy is none, or while no cell can accept the standby.
+	Standby *Standby `protobuf:"bytes,20,opt,name=standby,proto3" json:"standby,omitempty"`
+	// Number of forced failovers and restores.
+	Timeline       uint64          `protobuf:"varint,21,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	RetainedCopies []*RetainedCopy `protobuf:"bytes,22,rep,name=retained_copies,json=retainedCopies,proto3" json:"retained_copies,omitempty"`
+	// Set from a failover until the new primary has confirmed that it serves the workspace.
+	Promoting bool `protobuf:"varint,23,opt,name=promoting,proto3" json:"promoting,omitempty"`
+	// Why a workspace that should have a standby has none.
+	UnplacedReason string `protobuf:"bytes,24,opt,name=unplaced_reason,json=unplacedReason,proto3" json:"unplaced_reason,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -718,6 +767,55 @@ func (x *Workspace) GetBytesStored() int64 {
 		return x.BytesStored
 	}
 	return 0
+}
+
+func (x *Workspace) GetStandbyPolicy() string {
+	if x != nil {
+		return x.StandbyPolicy
+	}
+	return ""
+}
+
+func (x *Workspace) GetAllowQuorumLoss() bool {
+	if x != nil {
+		return x.AllowQuorumLoss
+	}
+	return false
+}
+
+func (x *Workspace) GetStandby() *Standby {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+func (x *Workspace) GetTimeline() uint64 {
+	if x != nil {
+		return x.Timeline
+	}
+	return 0
+}
+
+func (x *Workspace) GetRetainedCopies() []*RetainedCopy {
+	if x != nil {
+		return x.RetainedCopies
+	}
+	return nil
+}
+
+func (x *Workspace) GetPromoting() bool {
+	if x != nil {
+		return x.Promoting
+	}
+	return false
+}
+
+func (x *Workspace) GetUnplacedReason() string {
+	if x != nil {
+		return x.UnplacedReason
+	}
+	return ""
 }
 
 type PlacementPolicy struct {
@@ -1256,8 +1354,10 @@ type Peer struct {
 	Behind       uint64 `protobuf:"varint,9,opt,name=behind,proto3" json:"behind,omitempty"`
 	// How the peers list that the node started with differs from the members; empty if it matches.
 	ConfigDifference string `protobuf:"bytes,10,opt,name=config_difference,json=configDifference,proto3" json:"config_difference,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The site from the node's config; empty if it has none.
+	Site          string `protobuf:"bytes,11,opt,name=site,proto3" json:"site,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
@@ -1356,6 +1456,13 @@ func (x *Peer) GetBehind() uint64 {
 func (x *Peer) GetConfigDifference() string {
 	if x != nil {
 		return x.ConfigDifference
+	}
+	return ""
+}
+
+func (x *Peer) GetSite() string {
+	if x != nil {
+		return x.Site
 	}
 	return ""
 }
@@ -5340,10 +5447,12 @@ func (x *CreateWorkspaceRequest) GetMutation() *Mutation {
 }
 
 type CreateWorkspaceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Done          *Done                  `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
-	Verdicts      []*Verdict             `protobuf:"bytes,3,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Done      *Done                  `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
+	Verdicts  []*Verdict             `protobuf:"bytes,3,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
+	// Risks of the chosen standby.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5399,18 +5508,29 @@ func (x *CreateWorkspaceResponse) GetVerdicts() []*Verdict {
 	return nil
 }
 
+func (x *CreateWorkspaceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type UpdateWorkspaceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Workspace ID or slug.
-	Workspace     string    `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Name          *string   `protobuf:"bytes,2,opt,name=name,proto3,oneof" json:"name,omitempty"`
-	Residency     *Regions  `protobuf:"bytes,3,opt,name=residency,proto3" json:"residency,omitempty"`
-	Pin           *string   `protobuf:"bytes,4,opt,name=pin,proto3,oneof" json:"pin,omitempty"`
-	AntiAffinity  *string   `protobuf:"bytes,5,opt,name=anti_affinity,json=antiAffinity,proto3,oneof" json:"anti_affinity,omitempty"`
-	Protected     *bool     `protobuf:"varint,6,opt,name=protected,proto3,oneof" json:"protected,omitempty"`
-	Mutation      *Mutation `protobuf:"bytes,7,opt,name=mutation,proto3" json:"mutation,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Workspace    string    `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Name         *string   `protobuf:"bytes,2,opt,name=name,proto3,oneof" json:"name,omitempty"`
+	Residency    *Regions  `protobuf:"bytes,3,opt,name=residency,proto3" json:"residency,omitempty"`
+	Pin          *string   `protobuf:"bytes,4,opt,name=pin,proto3,oneof" json:"pin,omitempty"`
+	AntiAffinity *string   `protobuf:"bytes,5,opt,name=anti_affinity,json=antiAffinity,proto3,oneof" json:"anti_affinity,omitempty"`
+	Protected    *bool     `protobuf:"varint,6,opt,name=protected,proto3,oneof" json:"protected,omitempty"`
+	Mutation     *Mutation `protobuf:"bytes,7,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	// As in Workspace. With auto, an existing standby stays where it is. Naming another cell replaces
+	// the standby, and the workspace is unprotected until the new one is ready.
+	StandbyPolicy   *string `protobuf:"bytes,8,opt,name=standby_policy,json=standbyPolicy,proto3,oneof" json:"standby_policy,omitempty"`
+	AllowQuorumLoss *bool   `protobuf:"varint,9,opt,name=allow_quorum_loss,json=allowQuorumLoss,proto3,oneof" json:"allow_quorum_loss,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *UpdateWorkspaceRequest) Reset() {
@@ -5492,10 +5612,29 @@ func (x *UpdateWorkspaceRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *UpdateWorkspaceRequest) GetStandbyPolicy() string {
+	if x != nil && x.StandbyPolicy != nil {
+		return *x.StandbyPolicy
+	}
+	return ""
+}
+
+func (x *UpdateWorkspaceRequest) GetAllowQuorumLoss() bool {
+	if x != nil && x.AllowQuorumLoss != nil {
+		return *x.AllowQuorumLoss
+	}
+	return false
+}
+
 type UpdateWorkspaceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Done          *Done                  `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In a dry run, only the standby fields show the change.
+	Workspace *Workspace `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Done      *Done      `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
+	// Set if placement chose a cell for the standby.
+	StandbyVerdicts []*Verdict `protobuf:"bytes,3,rep,name=standby_verdicts,json=standbyVerdicts,proto3" json:"standby_verdicts,omitempty"`
+	// Risks of the chosen standby.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5540,6 +5679,20 @@ func (x *UpdateWorkspaceResponse) GetWorkspace() *Workspace {
 func (x *UpdateWorkspaceResponse) GetDone() *Done {
 	if x != nil {
 		return x.Done
+	}
+	return nil
+}
+
+func (x *UpdateWorkspaceResponse) GetStandbyVerdicts() []*Verdict {
+	if x != nil {
+		return x.StandbyVerdicts
+	}
+	return nil
+}
+
+func (x *UpdateWorkspaceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -5891,11 +6044,13 @@ func (x *ExplainPlacementRequest) GetWorkspace() string {
 }
 
 type ExplainPlacementResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Verdicts      []*Verdict             `protobuf:"bytes,2,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Verdicts  []*Verdict             `protobuf:"bytes,2,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
+	// The verdicts for the standby; empty if the standby policy is none.
+	StandbyVerdicts []*Verdict `protobuf:"bytes,3,rep,name=standby_verdicts,json=standbyVerdicts,proto3" json:"standby_verdicts,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ExplainPlacementResponse) Reset() {
@@ -5938,6 +6093,13 @@ func (x *ExplainPlacementResponse) GetWorkspace() *Workspace {
 func (x *ExplainPlacementResponse) GetVerdicts() []*Verdict {
 	if x != nil {
 		return x.Verdicts
+	}
+	return nil
+}
+
+func (x *ExplainPlacementResponse) GetStandbyVerdicts() []*Verdict {
+	if x != nil {
+		return x.StandbyVerdicts
 	}
 	return nil
 }
@@ -7509,7 +7671,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -7532,7 +7694,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\vreported_us\x18\x04 \x01(\x03R\n" +
 	"reportedUs\x12$\n" +
 	"\x0esearches_per_s\x18\x05 \x01(\x01R\fsearchesPerS\x12!\n" +
-	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xb1\x04\n" +
+	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xe1\x05\n" +
 	"\x04Cell\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x14\n" +
@@ -7552,7 +7714,11 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x04peak\x18\f \x01(\v2\x17.parley.control.v1.LoadR\x04peak\x12\x19\n" +
 	"\bstore_id\x18\r \x01(\tR\astoreId\x12\x1f\n" +
 	"\vstore_fault\x18\x0e \x01(\tR\n" +
-	"storeFault\x1a9\n" +
+	"storeFault\x12\x1a\n" +
+	"\bstandbys\x18\x0f \x01(\x03R\bstandbys\x121\n" +
+	"\x14reserved_connections\x18\x10 \x01(\x03R\x13reservedConnections\x12'\n" +
+	"\x0fretained_copies\x18\x11 \x01(\x03R\x0eretainedCopies\x126\n" +
+	"\bpartners\x18\x12 \x03(\v2\x1a.parley.control.v1.PartnerR\bpartners\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -7562,7 +7728,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1b\n" +
 	"\aRegions\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xdf\x03\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x95\x06\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -7585,7 +7751,14 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\vconnections\x18\x0e \x01(\x03R\vconnections\x12\x1c\n" +
 	"\tprotected\x18\x0f \x01(\bR\tprotected\x12(\n" +
 	"\x10deliveries_per_s\x18\x10 \x01(\x01R\x0edeliveriesPerS\x12!\n" +
-	"\fbytes_stored\x18\x11 \x01(\x03R\vbytesStored\"\xf1\x01\n" +
+	"\fbytes_stored\x18\x11 \x01(\x03R\vbytesStored\x12%\n" +
+	"\x0estandby_policy\x18\x12 \x01(\tR\rstandbyPolicy\x12*\n" +
+	"\x11allow_quorum_loss\x18\x13 \x01(\bR\x0fallowQuorumLoss\x124\n" +
+	"\astandby\x18\x14 \x01(\v2\x1a.parley.control.v1.StandbyR\astandby\x12\x1a\n" +
+	"\btimeline\x18\x15 \x01(\x04R\btimeline\x12H\n" +
+	"\x0fretained_copies\x18\x16 \x03(\v2\x1f.parley.control.v1.RetainedCopyR\x0eretainedCopies\x12\x1c\n" +
+	"\tpromoting\x18\x17 \x01(\bR\tpromoting\x12'\n" +
+	"\x0funplaced_reason\x18\x18 \x01(\tR\x0eunplacedReason\"\xf1\x01\n" +
 	"\x0fPlacementPolicy\x12\x1c\n" +
 	"\tautomatic\x18\x01 \x01(\bR\tautomatic\x12$\n" +
 	"\x0emoves_per_hour\x18\x02 \x01(\x05R\fmovesPerHour\x12\x1f\n" +
@@ -7625,7 +7798,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"E\n" +
 	"\x16DropSigningKeyResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x94\x02\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xa8\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
@@ -7637,7 +7810,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\rapplied_index\x18\b \x01(\x04R\fappliedIndex\x12\x16\n" +
 	"\x06behind\x18\t \x01(\x04R\x06behind\x12+\n" +
 	"\x11config_difference\x18\n" +
-	" \x01(\tR\x10configDifference\"\xc8\x01\n" +
+	" \x01(\tR\x10configDifference\x12\x12\n" +
+	"\x04site\x18\v \x01(\tR\x04site\"\xc8\x01\n" +
 	"\n" +
 	"AuditEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
@@ -7926,11 +8100,12 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\"\x8d\x01\n" +
 	"\x16CreateWorkspaceRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x127\n" +
-	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"\xba\x01\n" +
+	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"\xd6\x01\n" +
 	"\x17CreateWorkspaceResponse\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x126\n" +
-	"\bverdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\"\xd7\x02\n" +
+	"\bverdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\xdd\x03\n" +
 	"\x16UpdateWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x17\n" +
 	"\x04name\x18\x02 \x01(\tH\x00R\x04name\x88\x01\x01\x128\n" +
@@ -7938,15 +8113,21 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x03pin\x18\x04 \x01(\tH\x01R\x03pin\x88\x01\x01\x12(\n" +
 	"\ranti_affinity\x18\x05 \x01(\tH\x02R\fantiAffinity\x88\x01\x01\x12!\n" +
 	"\tprotected\x18\x06 \x01(\bH\x03R\tprotected\x88\x01\x01\x127\n" +
-	"\bmutation\x18\a \x01(\v2\x1b.parley.control.v1.MutationR\bmutationB\a\n" +
+	"\bmutation\x18\a \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12*\n" +
+	"\x0estandby_policy\x18\b \x01(\tH\x04R\rstandbyPolicy\x88\x01\x01\x12/\n" +
+	"\x11allow_quorum_loss\x18\t \x01(\bH\x05R\x0fallowQuorumLoss\x88\x01\x01B\a\n" +
 	"\x05_nameB\x06\n" +
 	"\x04_pinB\x10\n" +
 	"\x0e_anti_affinityB\f\n" +
 	"\n" +
-	"_protected\"\x82\x01\n" +
+	"_protectedB\x11\n" +
+	"\x0f_standby_policyB\x14\n" +
+	"\x12_allow_quorum_loss\"\xe5\x01\n" +
 	"\x17UpdateWorkspaceResponse\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x12+\n" +
-	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\x91\x01\n" +
+	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12E\n" +
+	"\x10standby_verdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\x0fstandbyVerdicts\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x91\x01\n" +
 	"\x16DeleteWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12 \n" +
@@ -7965,10 +8146,11 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06policy\x18\x01 \x01(\v2\".parley.control.v1.PlacementPolicyR\x06policy\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"7\n" +
 	"\x17ExplainPlacementRequest\x12\x1c\n" +
-	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x8e\x01\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\xd5\x01\n" +
 	"\x18ExplainPlacementResponse\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x126\n" +
-	"\bverdicts\x18\x02 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\"\x99\x01\n" +
+	"\bverdicts\x18\x02 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\x12E\n" +
+	"\x10standby_verdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\x0fstandbyVerdicts\"\x99\x01\n" +
 	"\x11IssueTokenRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x17\n" +
 	"\auser_id\x18\x02 \x01(\tR\x06userId\x12\x12\n" +
@@ -8072,7 +8254,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\x9d/\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xb71\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -8102,7 +8284,10 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x0fCreateWorkspace\x12).parley.control.v1.CreateWorkspaceRequest\x1a*.parley.control.v1.CreateWorkspaceResponse\x12h\n" +
 	"\x0fUpdateWorkspace\x12).parley.control.v1.UpdateWorkspaceRequest\x1a*.parley.control.v1.UpdateWorkspaceResponse\x12h\n" +
 	"\x0fDeleteWorkspace\x12).parley.control.v1.DeleteWorkspaceRequest\x1a*.parley.control.v1.DeleteWorkspaceResponse\x12b\n" +
-	"\rMoveWorkspace\x12'.parley.control.v1.MoveWorkspaceRequest\x1a(.parley.control.v1.MoveWorkspaceResponse\x12b\n" +
+	"\rMoveWorkspace\x12'.parley.control.v1.MoveWorkspaceRequest\x1a(.parley.control.v1.MoveWorkspaceResponse\x12S\n" +
+	"\bFailover\x12\".parley.control.v1.FailoverRequest\x1a#.parley.control.v1.FailoverResponse\x12e\n" +
+	"\x0eReplaceStandby\x12(.parley.control.v1.ReplaceStandbyRequest\x1a).parley.control.v1.ReplaceStandbyResponse\x12\\\n" +
+	"\vDiscardCopy\x12%.parley.control.v1.DiscardCopyRequest\x1a&.parley.control.v1.DiscardCopyResponse\x12b\n" +
 	"\rPlanRebalance\x12'.parley.control.v1.PlanRebalanceRequest\x1a(.parley.control.v1.PlanRebalanceResponse\x12q\n" +
 	"\x12GetPlacementPolicy\x12,.parley.control.v1.GetPlacementPolicyRequest\x1a-.parley.control.v1.GetPlacementPolicyResponse\x12q\n" +
 	"\x12SetPlacementPolicy\x12,.parley.control.v1.SetPlacementPolicyRequest\x1a-.parley.control.v1.SetPlacementPolicyResponse\x12k\n" +
@@ -8283,33 +8468,42 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	nil,                                 // 122: parley.control.v1.Labels.AllEntry
 	nil,                                 // 123: parley.control.v1.GetStatusResponse.PublishedEntry
 	nil,                                 // 124: parley.control.v1.ListPeersResponse.PublishedEntry
-	(*Mutation)(nil),                    // 125: parley.control.v1.Mutation
-	(*Done)(nil),                        // 126: parley.control.v1.Done
-	(*RestoreReport)(nil),               // 127: parley.control.v1.RestoreReport
-	(*GetHealthRequest)(nil),            // 128: parley.control.v1.GetHealthRequest
-	(*ListEtcdMembersRequest)(nil),      // 129: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 130: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 131: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 132: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 133: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 134: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 135: parley.control.v1.GetCellContentsRequest
-	(*BeginBackupRequest)(nil),          // 136: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 137: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 138: parley.control.v1.GetBackupStatusRequest
-	(*ReconcileRequest)(nil),            // 139: parley.control.v1.ReconcileRequest
-	(*GetHealthResponse)(nil),           // 140: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 141: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 142: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 143: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 144: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 145: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 146: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 147: parley.control.v1.GetCellContentsResponse
-	(*BeginBackupResponse)(nil),         // 148: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 149: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 150: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 151: parley.control.v1.ReconcileResponse
+	(*Partner)(nil),                     // 125: parley.control.v1.Partner
+	(*Standby)(nil),                     // 126: parley.control.v1.Standby
+	(*RetainedCopy)(nil),                // 127: parley.control.v1.RetainedCopy
+	(*Mutation)(nil),                    // 128: parley.control.v1.Mutation
+	(*Done)(nil),                        // 129: parley.control.v1.Done
+	(*RestoreReport)(nil),               // 130: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 131: parley.control.v1.GetHealthRequest
+	(*ListEtcdMembersRequest)(nil),      // 132: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 133: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 134: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 135: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 136: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 137: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 138: parley.control.v1.GetCellContentsRequest
+	(*FailoverRequest)(nil),             // 139: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 140: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 141: parley.control.v1.DiscardCopyRequest
+	(*BeginBackupRequest)(nil),          // 142: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 143: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 144: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 145: parley.control.v1.ReconcileRequest
+	(*GetHealthResponse)(nil),           // 146: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 147: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 148: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 149: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 150: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 151: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 152: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 153: parley.control.v1.GetCellContentsResponse
+	(*FailoverResponse)(nil),            // 154: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 155: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 156: parley.control.v1.DiscardCopyResponse
+	(*BeginBackupResponse)(nil),         // 157: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 158: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 159: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 160: parley.control.v1.ReconcileResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8317,242 +8511,253 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	121, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
 	3,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
 	3,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	122, // 5: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
-	11,  // 6: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	125, // 7: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 8: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	125, // 9: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 10: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	126, // 11: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 12: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	21,  // 13: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
-	24,  // 14: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
-	25,  // 15: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
-	21,  // 16: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
-	26,  // 17: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	125, // 18: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	26,  // 19: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	18,  // 20: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	26,  // 21: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	125, // 22: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	26,  // 23: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	125, // 24: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 25: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	35,  // 26: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	36,  // 27: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	39,  // 28: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	126, // 29: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	0,   // 30: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	18,  // 31: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	18,  // 32: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	125, // 33: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 34: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	126, // 35: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	125, // 36: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 37: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	126, // 38: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	125, // 39: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 40: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	126, // 41: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	123, // 42: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	0,   // 43: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	1,   // 44: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	1,   // 45: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	1,   // 46: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	125, // 47: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 48: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	126, // 49: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	125, // 50: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 51: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	126, // 52: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	125, // 53: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 54: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	0,   // 55: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	4,   // 56: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	4,   // 57: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	4,   // 58: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	125, // 59: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 60: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	126, // 61: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	125, // 62: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 63: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	126, // 64: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	2,   // 65: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 66: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	125, // 67: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 68: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	126, // 69: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	125, // 70: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 71: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	0,   // 72: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	7,   // 73: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	7,   // 74: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	7,   // 75: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	125, // 76: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 77: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	126, // 78: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 79: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	6,   // 80: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	125, // 81: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 82: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	126, // 83: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	125, // 84: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 85: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	126, // 86: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	8,   // 87: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	8,   // 88: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	125, // 89: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 90: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	126, // 91: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	7,   // 92: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 93: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	126, // 94: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	0,   // 95: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	10,  // 96: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	125, // 97: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 98: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	126, // 99: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	125, // 100: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 101: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	16,  // 102: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	124, // 103: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	125, // 104: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 105: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	125, // 106: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	126, // 107: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	126, // 108: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	127, // 109: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	116, // 110: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	127, // 111: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	0,   // 112: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 113: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	54,  // 114: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	128, // 115: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	56,  // 116: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	58,  // 117: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	60,  // 118: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	62,  // 119: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	64,  // 120: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	129, // 121: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	130, // 122: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	131, // 123: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	132, // 124: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	133, // 125: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	66,  // 126: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	68,  // 127: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	70,  // 128: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	72,  // 129: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	74,  // 130: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	76,  // 131: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	134, // 132: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	135, // 133: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	78,  // 134: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	80,  // 135: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	82,  // 136: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	84,  // 137: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	86,  // 138: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 139: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	22,  // 140: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	88,  // 141: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	90,  // 142: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	92,  // 143: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	94,  // 144: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	44,  // 145: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	46,  // 146: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	48,  // 147: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	50,  // 148: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	52,  // 149: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	27,  // 150: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	29,  // 151: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	31,  // 152: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	33,  // 153: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	37,  // 154: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	40,  // 155: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	42,  // 156: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	96,  // 157: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	98,  // 158: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	100, // 159: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 160: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 161: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	102, // 162: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	104, // 163: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	106, // 164: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	108, // 165: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	136, // 166: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	137, // 167: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	138, // 168: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	110, // 169: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	112, // 170: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	114, // 171: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	139, // 172: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	117, // 173: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	119, // 174: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 175: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	140, // 176: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 177: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 178: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 179: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 180: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 181: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	141, // 182: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	142, // 183: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	143, // 184: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	144, // 185: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	145, // 186: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	67,  // 187: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 188: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 189: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 190: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 191: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 192: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	146, // 193: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	147, // 194: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 195: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 196: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 197: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 198: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 199: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 200: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	23,  // 201: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 202: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 203: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 204: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 205: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 206: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 207: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 208: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 209: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 210: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 211: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 212: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 213: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 214: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 215: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 216: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 217: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 218: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 219: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 220: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 221: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 222: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 223: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 224: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	107, // 225: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	109, // 226: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	148, // 227: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	149, // 228: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	150, // 229: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	111, // 230: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	113, // 231: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	115, // 232: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	151, // 233: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	118, // 234: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	120, // 235: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	175, // [175:236] is the sub-list for method output_type
-	114, // [114:175] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	125, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
+	122, // 6: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	126, // 7: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
+	127, // 8: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
+	11,  // 9: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
+	128, // 10: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 11: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	128, // 12: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 13: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
+	129, // 14: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 15: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	21,  // 16: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
+	24,  // 17: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
+	25,  // 18: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
+	21,  // 19: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
+	26,  // 20: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
+	128, // 21: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	26,  // 22: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	18,  // 23: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
+	26,  // 24: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	128, // 25: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	26,  // 26: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	128, // 27: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 28: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	35,  // 29: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	36,  // 30: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	39,  // 31: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	129, // 32: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	0,   // 33: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 34: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 35: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	128, // 36: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 37: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	129, // 38: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	128, // 39: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 40: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	129, // 41: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	128, // 42: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 43: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	129, // 44: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	123, // 45: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	0,   // 46: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	1,   // 47: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	1,   // 48: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	1,   // 49: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	128, // 50: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 51: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	129, // 52: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	128, // 53: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 54: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	129, // 55: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	128, // 56: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 57: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	0,   // 58: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	4,   // 59: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	4,   // 60: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	4,   // 61: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	128, // 62: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 63: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	129, // 64: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	128, // 65: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 66: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	129, // 67: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	2,   // 68: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 69: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	128, // 70: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 71: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	129, // 72: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	128, // 73: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 74: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	0,   // 75: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 76: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 77: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 78: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	128, // 79: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 80: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	129, // 81: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 82: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 83: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	128, // 84: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 85: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	129, // 86: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 87: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	128, // 88: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 89: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	129, // 90: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 91: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 92: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	128, // 93: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 94: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	129, // 95: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 96: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 97: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 98: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	129, // 99: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	0,   // 100: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 101: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	128, // 102: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 103: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	129, // 104: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	128, // 105: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 106: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 107: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	124, // 108: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	128, // 109: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 110: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	128, // 111: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 112: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	129, // 113: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	130, // 114: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	116, // 115: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	130, // 116: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	0,   // 117: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 118: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	54,  // 119: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	131, // 120: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	56,  // 121: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	58,  // 122: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	60,  // 123: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	62,  // 124: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	64,  // 125: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	132, // 126: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	133, // 127: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	134, // 128: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	135, // 129: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	136, // 130: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	66,  // 131: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	68,  // 132: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	70,  // 133: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	72,  // 134: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	74,  // 135: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	76,  // 136: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	137, // 137: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	138, // 138: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	78,  // 139: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	80,  // 140: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	82,  // 141: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	84,  // 142: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	86,  // 143: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 144: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	139, // 145: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	140, // 146: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	141, // 147: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	22,  // 148: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	88,  // 149: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	90,  // 150: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	92,  // 151: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	94,  // 152: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	44,  // 153: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	46,  // 154: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	48,  // 155: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	50,  // 156: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	52,  // 157: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	27,  // 158: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	29,  // 159: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	31,  // 160: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	33,  // 161: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	37,  // 162: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	40,  // 163: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	42,  // 164: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	96,  // 165: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	98,  // 166: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	100, // 167: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 168: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 169: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	102, // 170: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	104, // 171: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	106, // 172: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	108, // 173: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	142, // 174: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	143, // 175: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	144, // 176: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	110, // 177: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	112, // 178: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	114, // 179: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	145, // 180: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	117, // 181: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	119, // 182: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 183: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	146, // 184: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 185: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 186: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 187: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 188: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 189: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	147, // 190: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	148, // 191: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	149, // 192: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	150, // 193: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	151, // 194: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	67,  // 195: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 196: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 197: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 198: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 199: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 200: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	152, // 201: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	153, // 202: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 203: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 204: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 205: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 206: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 207: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 208: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	154, // 209: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	155, // 210: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	156, // 211: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	23,  // 212: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 213: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 214: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 215: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 216: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 217: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 218: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 219: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 220: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 221: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 222: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 223: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 224: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 225: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 226: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 227: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 228: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 229: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 230: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 231: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 232: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 233: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 234: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	105, // 235: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	107, // 236: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	109, // 237: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	157, // 238: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	158, // 239: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	159, // 240: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	111, // 241: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	113, // 242: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	115, // 243: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	160, // 244: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	118, // 245: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	120, // 246: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	183, // [183:247] is the sub-list for method output_type
+	119, // [119:183] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -8565,6 +8770,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()
 	file_parley_control_v1_restore_proto_init()
+	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
 	file_parley_control_v1_control_proto_msgTypes[50].OneofWrappers = []any{}
 	file_parley_control_v1_control_proto_msgTypes[74].OneofWrappers = []any{}

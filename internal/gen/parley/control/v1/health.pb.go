@@ -67,7 +67,10 @@ type GetHealthResponse struct {
 	Unserved      []*UnservedWorkspace `protobuf:"bytes,4,rep,name=unserved,proto3" json:"unserved,omitempty"`
 	UnservedCount int32                `protobuf:"varint,5,opt,name=unserved_count,json=unservedCount,proto3" json:"unserved_count,omitempty"`
 	// Everything that needs attention. Empty if all of the above is healthy.
-	Problems      []string `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems   []string    `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
+	Protection *Protection `protobuf:"bytes,7,opt,name=protection,proto3" json:"protection,omitempty"`
+	// Risks that do not affect users now, such as a quorum that depends on one region.
+	Warnings      []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,6 +143,20 @@ func (x *GetHealthResponse) GetUnservedCount() int32 {
 func (x *GetHealthResponse) GetProblems() []string {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetProtection() *Protection {
+	if x != nil {
+		return x.Protection
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -781,15 +798,19 @@ var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\xb5\x02\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\x90\x03\n" +
 	"\x11GetHealthResponse\x123\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
 	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
 	"\x04etcd\x18\x03 \x03(\v2\x1d.parley.control.v1.EtcdStatusR\x04etcd\x12@\n" +
 	"\bunserved\x18\x04 \x03(\v2$.parley.control.v1.UnservedWorkspaceR\bunserved\x12%\n" +
 	"\x0eunserved_count\x18\x05 \x01(\x05R\runservedCount\x12\x1a\n" +
-	"\bproblems\x18\x06 \x03(\tR\bproblems\"\xbb\x01\n" +
+	"\bproblems\x18\x06 \x03(\tR\bproblems\x12=\n" +
+	"\n" +
+	"protection\x18\a \x01(\v2\x1d.parley.control.v1.ProtectionR\n" +
+	"protection\x12\x1a\n" +
+	"\bwarnings\x18\b \x03(\tR\bwarnings\"\xbb\x01\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -872,24 +893,26 @@ var file_parley_control_v1_health_proto_goTypes = []any{
 	(*EndedMove)(nil),              // 8: parley.control.v1.EndedMove
 	(*SurvivingCopy)(nil),          // 9: parley.control.v1.SurvivingCopy
 	(*EtcdStatus)(nil),             // 10: parley.control.v1.EtcdStatus
-	(*Mutation)(nil),               // 11: parley.control.v1.Mutation
-	(*Done)(nil),                   // 12: parley.control.v1.Done
+	(*Protection)(nil),             // 11: parley.control.v1.Protection
+	(*Mutation)(nil),               // 12: parley.control.v1.Mutation
+	(*Done)(nil),                   // 13: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
 	3,  // 1: parley.control.v1.GetHealthResponse.edges:type_name -> parley.control.v1.EdgeHealth
 	10, // 2: parley.control.v1.GetHealthResponse.etcd:type_name -> parley.control.v1.EtcdStatus
 	4,  // 3: parley.control.v1.GetHealthResponse.unserved:type_name -> parley.control.v1.UnservedWorkspace
-	11, // 4: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	12, // 5: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	7,  // 6: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
-	8,  // 7: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
-	9,  // 8: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 4: parley.control.v1.GetHealthResponse.protection:type_name -> parley.control.v1.Protection
+	12, // 5: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	13, // 6: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 7: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 8: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 9: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -899,6 +922,7 @@ func file_parley_control_v1_health_proto_init() {
 	}
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_etcd_proto_init()
+	file_parley_control_v1_standby_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -117,6 +117,14 @@ const (
 	// ControlServiceMoveWorkspaceProcedure is the fully-qualified name of the ControlService's
 	// MoveWorkspace RPC.
 	ControlServiceMoveWorkspaceProcedure = "/parley.control.v1.ControlService/MoveWorkspace"
+	// ControlServiceFailoverProcedure is the fully-qualified name of the ControlService's Failover RPC.
+	ControlServiceFailoverProcedure = "/parley.control.v1.ControlService/Failover"
+	// ControlServiceReplaceStandbyProcedure is the fully-qualified name of the ControlService's
+	// ReplaceStandby RPC.
+	ControlServiceReplaceStandbyProcedure = "/parley.control.v1.ControlService/ReplaceStandby"
+	// ControlServiceDiscardCopyProcedure is the fully-qualified name of the ControlService's
+	// DiscardCopy RPC.
+	ControlServiceDiscardCopyProcedure = "/parley.control.v1.ControlService/DiscardCopy"
 	// ControlServicePlanRebalanceProcedure is the fully-qualified name of the ControlService's
 	// PlanRebalance RPC.
 	ControlServicePlanRebalanceProcedure = "/parley.control.v1.ControlService/PlanRebalance"
@@ -265,6 +273,15 @@ type ControlServiceClient interface {
 	// MoveWorkspace starts a live migration of a workspace to another cell. A dry run checks whether
 	// the target is eligible. It fails while any node runs a build that does not support moves.
 	MoveWorkspace(context.Context, *connect.Request[v1.MoveWorkspaceRequest]) (*connect.Response[v1.MoveWorkspaceResponse], error)
+	// Failover promotes the standbys of a workspace, a cell or a region. For a workspace, it fails if
+	// the standby cannot be promoted; otherwise it lists such workspaces as skipped.
+	// Workspace.promoting shows when the new primary serves.
+	Failover(context.Context, *connect.Request[v1.FailoverRequest]) (*connect.Response[v1.FailoverResponse], error)
+	// ReplaceStandby moves a workspace's standby to the best other cell. The workspace is unprotected
+	// until the new standby is ready.
+	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
+	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
+	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
 	// PlanRebalance returns the moves that would balance the load across the cells of each region. It
 	// changes nothing; start each move with MoveWorkspace.
 	PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error)
@@ -505,6 +522,24 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceMoveWorkspaceProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("MoveWorkspace")),
+			connect.WithClientOptions(opts...),
+		),
+		failover: connect.NewClient[v1.FailoverRequest, v1.FailoverResponse](
+			httpClient,
+			baseURL+ControlServiceFailoverProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("Failover")),
+			connect.WithClientOptions(opts...),
+		),
+		replaceStandby: connect.NewClient[v1.ReplaceStandbyRequest, v1.ReplaceStandbyResponse](
+			httpClient,
+			baseURL+ControlServiceReplaceStandbyProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ReplaceStandby")),
+			connect.WithClientOptions(opts...),
+		),
+		discardCopy: connect.NewClient[v1.DiscardCopyRequest, v1.DiscardCopyResponse](
+			httpClient,
+			baseURL+ControlServiceDiscardCopyProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
 			connect.WithClientOptions(opts...),
 		),
 		planRebalance: connect.NewClient[v1.PlanRebalanceRequest, v1.PlanRebalanceResponse](
@@ -748,6 +783,9 @@ type controlServiceClient struct {
 	updateWorkspace     *connect.Client[v1.UpdateWorkspaceRequest, v1.UpdateWorkspaceResponse]
 	deleteWorkspace     *connect.Client[v1.DeleteWorkspaceRequest, v1.DeleteWorkspaceResponse]
 	moveWorkspace       *connect.Client[v1.MoveWorkspaceRequest, v1.MoveWorkspaceResponse]
+	failover            *connect.Client[v1.FailoverRequest, v1.FailoverResponse]
+	replaceStandby      *connect.Client[v1.ReplaceStandbyRequest, v1.ReplaceStandbyResponse]
+	discardCopy         *connect.Client[v1.DiscardCopyRequest, v1.DiscardCopyResponse]
 	planRebalance       *connect.Client[v1.PlanRebalanceRequest, v1.PlanRebalanceResponse]
 	getPlacementPolicy  *connect.Client[v1.GetPlacementPolicyRequest, v1.GetPlacementPolicyResponse]
 	setPlacementPolicy  *connect.Client[v1.SetPlacementPolicyRequest, v1.SetPlacementPolicyResponse]
@@ -913,6 +951,21 @@ func (c *controlServiceClient) DeleteWorkspace(ctx context.Context, req *connect
 // MoveWorkspace calls parley.control.v1.ControlService.MoveWorkspace.
 func (c *controlServiceClient) MoveWorkspace(ctx context.Context, req *connect.Request[v1.MoveWorkspaceRequest]) (*connect.Response[v1.MoveWorkspaceResponse], error) {
 	return c.moveWorkspace.CallUnary(ctx, req)
+}
+
+// Failover calls parley.control.v1.ControlService.Failover.
+func (c *controlServiceClient) Failover(ctx context.Context, req *connect.Request[v1.FailoverRequest]) (*connect.Response[v1.FailoverResponse], error) {
+	return c.failover.CallUnary(ctx, req)
+}
+
+// ReplaceStandby calls parley.control.v1.ControlService.ReplaceStandby.
+func (c *controlServiceClient) ReplaceStandby(ctx context.Context, req *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error) {
+	return c.replaceStandby.CallUnary(ctx, req)
+}
+
+// DiscardCopy calls parley.control.v1.ControlService.DiscardCopy.
+func (c *controlServiceClient) DiscardCopy(ctx context.Context, req *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
+	return c.discardCopy.CallUnary(ctx, req)
 }
 
 // PlanRebalance calls parley.control.v1.ControlService.PlanRebalance.
@@ -1134,6 +1187,15 @@ type ControlServiceHandler interface {
 	// MoveWorkspace starts a live migration of a workspace to another cell. A dry run checks whether
 	// the target is eligible. It fails while any node runs a build that does not support moves.
 	MoveWorkspace(context.Context, *connect.Request[v1.MoveWorkspaceRequest]) (*connect.Response[v1.MoveWorkspaceResponse], error)
+	// Failover promotes the standbys of a workspace, a cell or a region. For a workspace, it fails if
+	// the standby cannot be promoted; otherwise it lists such workspaces as skipped.
+	// Workspace.promoting shows when the new primary serves.
+	Failover(context.Context, *connect.Request[v1.FailoverRequest]) (*connect.Response[v1.FailoverResponse], error)
+	// ReplaceStandby moves a workspace's standby to the best other cell. The workspace is unprotected
+	// until the new standby is ready.
+	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
+	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
+	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
 	// PlanRebalance returns the moves that would balance the load across the cells of each region. It
 	// changes nothing; start each move with MoveWorkspace.
 	PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error)
@@ -1370,6 +1432,24 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceMoveWorkspaceProcedure,
 		svc.MoveWorkspace,
 		connect.WithSchema(controlServiceMethods.ByName("MoveWorkspace")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceFailoverHandler := connect.NewUnaryHandler(
+		ControlServiceFailoverProcedure,
+		svc.Failover,
+		connect.WithSchema(controlServiceMethods.ByName("Failover")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceReplaceStandbyHandler := connect.NewUnaryHandler(
+		ControlServiceReplaceStandbyProcedure,
+		svc.ReplaceStandby,
+		connect.WithSchema(controlServiceMethods.ByName("ReplaceStandby")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceDiscardCopyHandler := connect.NewUnaryHandler(
+		ControlServiceDiscardCopyProcedure,
+		svc.DiscardCopy,
+		connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServicePlanRebalanceHandler := connect.NewUnaryHandler(
@@ -1636,6 +1716,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceDeleteWorkspaceHandler.ServeHTTP(w, r)
 		case ControlServiceMoveWorkspaceProcedure:
 			controlServiceMoveWorkspaceHandler.ServeHTTP(w, r)
+		case ControlServiceFailoverProcedure:
+			controlServiceFailoverHandler.ServeHTTP(w, r)
+		case ControlServiceReplaceStandbyProcedure:
+			controlServiceReplaceStandbyHandler.ServeHTTP(w, r)
+		case ControlServiceDiscardCopyProcedure:
+			controlServiceDiscardCopyHandler.ServeHTTP(w, r)
 		case ControlServicePlanRebalanceProcedure:
 			controlServicePlanRebalanceHandler.ServeHTTP(w, r)
 		case ControlServiceGetPlacementPolicyProcedure:
@@ -1817,6 +1903,18 @@ func (UnimplementedControlServiceHandler) DeleteWorkspace(context.Context, *conn
 
 func (UnimplementedControlServiceHandler) MoveWorkspace(context.Context, *connect.Request[v1.MoveWorkspaceRequest]) (*connect.Response[v1.MoveWorkspaceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.MoveWorkspace is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) Failover(context.Context, *connect.Request[v1.FailoverRequest]) (*connect.Response[v1.FailoverResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.Failover is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ReplaceStandby is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.DiscardCopy is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error) {

@@ -1,0 +1,265 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/placement"
+)
+
+// policyNone is the API's name for state.StandbyNone.
+const policyNone = "none"
+
+// withPolicyName returns p changed to none, auto or a cell.
+func withPolicyName(p state.StandbyPolicy, name string) state.StandbyPolicy {
+	switch name {
+	case "", policyNone:
+		return state.StandbyPolicy{}
+	case string(state.StandbyAuto):
+		p.Mode, p.Cell = state.StandbyAuto, ""
+	default:
+		p.Mode, p.Cell = state.StandbyNamed, name
+	}
+	return p
+}
+
+func policyName(p state.StandbyPolicy) string { return cmp.Or(p.Cell, string(p.Mode), policyNone) }
+
+func (a *api) replication(workspace string) (r state.Replication) {
+	a.n.fsm.read(func(s *state.State) { r = s.Replication[workspace] })
+	return r
+}
+
+// standbyPlan is a checked change of a workspace's standby policy.
+type standbyPlan struct {
+	change   state.StandbyChange
+	cell     string             // where the standby will be; "" for none
+	decision placement.Decision // empty unless the standby is new
+	warnings []string
+}
+
+// planStandby checks that w can have the standby that policy asks for, in a cell other than those in
+// avoid. It keeps the current standby if that satisfies the policy.
+func (a *api) planStandby(ctx context.Context, w state.Workspace, policy state.StandbyPolicy, avoid []string) (p standbyPlan, err error) {
+	p.change = state.StandbyChange{ID: w.ID, Policy: policy}
+	if err := cmp.Or(a.checkReconciled(), a.checkEntrySupport(ctx, state.SetStandby)); err != nil || policy.Mode == state.StandbyNone {
+		return p, err
+	}
+	if policy.Mode == state.StandbyNamed {
+		if _, err := a.cell(policy.Cell); err != nil {
+			return p, problem.Field("standby_policy", "must be none, auto or a cell, and cell %.80q was not found", policy.Cell)
+		}
+	}
+	r := a.replication(w.ID)
+	r.Policy, p.cell = policy, r.Standby.Cell
+	current, _ := a.cell(p.cell) // its region is empty if there is no standby
+	allowed := len(w.Residency) == 0 || slices.Contains(w.Residency, current.Region)
+	if p.cell == "" || !allowed || slices.Contains(avoid, p.cell) || cmp.Or(policy.Cell, p.cell) != p.cell {
+		if p.decision = a.n.lead.decideStandby(w, r, avoid); p.decision.Cell == "" {
+			return p, a.explainNoStandby(w, r, avoid, p.decision)
+		}
+		p.cell = string(p.decision.Cell)
+		if err := cmp.Or(a.n.lead.checkStandbySupport(ctx, w.Cell), a.n.lead.checkStandbySupport(ctx, p.cell)); err != nil {
+			return p, err
+		}
+		if policy.Mode == state.StandbyAuto {
+			p.change.Cell = p.cell
+		}
+	}
+	p.warnings = a.standbyWarnings(w.Cell, p.cell)
+	return p, nil
+}
+
+// explainNoStandby returns the error for a decision without a cell, with the remedy if only the
+// quorum prevents a standby.
+func (a *api) explainNoStandby(w state.Workspace, r state.Replication, avoid []string, d placement.Decision) error {
+	r.Policy.AllowQuorumLoss = true
+	if a.n.lead.decideStandby(w, r, avoid).Cell == "" {
+		return noStandbyCellError(w.Slug, d)
+	}
+	return problem.New(problem.Conflict, "%s%s; or choose a cell in the primary's region; or accept manual recovery from a region loss with --allow-quorum-loss",
+		problem.Show(noStandbyCellError(w.Slug, d)), quorumRemedy)
+}
+
+// standbyWarnings returns the risks of a standby in another region.
+func (a *api) standbyWarnings(primary, standby string) []string {
+	var from, to string
+	a.n.fsm.read(func(s *state.State) { from, to = s.Cells[primary].Region, s.Cells[standby].Region })
+	risk := a.n.voterSites().Describe(topology.RegionID(from))
+	if from == to || risk == "" {
+		return nil
+	}
+	return []string{risk + ", and without it the standby in region " + to + " cannot be promoted; " + quorumRemedy}
+}
+
+// updateWithStandby serves an UpdateWorkspace request that sets a standby field. update holds the
+// request's other fields.
+func (a *api) updateWithStandby(ctx context.Context, in *controlv1.UpdateWorkspaceRequest, w state.Workspace, update state.UpdateWorkspaceBody) (*controlv1.UpdateWorkspaceResponse, error) {
+	policy := a.replication(w.ID).Policy
+	if in.AllowQuorumLoss != nil {
+		policy.AllowQuorumLoss = in.GetAllowQuorumLoss()
+	}
+	name := policyName(policy)
+	if in.StandbyPolicy != nil {
+		name = in.GetStandbyPolicy()
+	}
+	policy = withPolicyName(policy, name)
+	if update.Residency != nil {
+		w.Residency = update.Residency
+	}
+	if update.AntiAffinity != nil {
+		w.AntiAffinity = *update.AntiAffinity
+	}
+	plan, err := a.planStandby(ctx, w, policy, nil)
+	if err != nil {
+		return nil, err
+	}
+	steps := []versionedEntry{{state.SetStandby, func(expected uint64) any {
+		plan.change.Expected = expected
+		return state.SetStandbyBody{Changes: []state.StandbyChange{plan.change}}
+	}}}
+	if update.Residency != nil || cmp.Or(update.Name, update.Pin, update.AntiAffinity) != nil || update.Protected != nil {
+		steps = append(steps, versionedEntry{state.UpdateWorkspace, func(expected uint64) any { update.Expected = expected; return update }})
+	}
+	out := &controlv1.UpdateWorkspaceResponse{Done: &controlv1.Done{}, StandbyVerdicts: verdicts(plan.decision), Warnings: plan.warnings}
+	m := in.GetMutation()
+	if m.GetDryRun() || len(steps) > 1 { // try both entries, so that a refusal changes nothing
+		trial, err := a.tryEntries(steps, m.GetExpectedVersion())
+		if err != nil && len(steps) > 1 { // a wider residency must precede the standby, and a narrower one must follow it
+			slices.Reverse(steps)
+			trial, err = a.tryEntries(steps, m.GetExpectedVersion())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if m.GetDryRun() {
+			out.Workspace = a.describeWorkspace(w)
+			a.addReplication(out.GetWorkspace(), trial.Replication[w.ID], nil)
+			return out, nil
+		}
+	}
+	if out.Done, err = a.proposeEntries(ctx, steps, m.GetExpectedVersion()); err != nil {
+		return nil, err
+	}
+	if stored, err := a.workspace(w.ID); err == nil {
+		w = stored
+	}
+	out.Workspace = a.describeWorkspace(w)
+	return out, nil
+}
+
+// versionedEntry is one of several entries that change a workspace in turn.
+type versionedEntry struct {
+	t    state.Type
+	body func(expectedVersion uint64) any
+}
+
+// tryEntries applies entries to a copy of the state.
+func (a *api) tryEntries(entries []versionedEntry, expected uint64) (*state.State, error) {
+	trial := a.n.cloneState()
+	for _, step := range entries {
+		e, err := state.NewEntry(step.t, a.n.deps.Now(), step.body(expected))
+		if err == nil {
+			err = trial.Apply(trial.Index+1, e)
+		}
+		if err != nil {
+			return nil, err
+		}
+		expected = 0
+	}
+	return trial, nil
+}
+
+// proposeEntries proposes entries in turn. Only the first is subject to the expected version.
+func (a *api) proposeEntries(ctx context.Context, entries []versionedEntry, expected uint64) (done *controlv1.Done, err error) {
+	for i, step := range entries {
+		done, err = a.mutate(ctx, nil, step.t, step.body(expected))
+		if err != nil && i > 0 {
+			return nil, problem.Wrap(err, problem.KindOf(err), "the update was applied only in part; repeat it: %s", problem.Show(err))
+		}
+		if err != nil {
+			return nil, err
+		}
+		expected = 0
+	}
+	return done, nil
+}
+
+// setFirstStandby gives a workspace that has just been created the planned standby policy. The
+// leader attaches the standby once the workspace is active.
+func (a *api) setFirstStandby(ctx context.Context, w state.Workspace, p standbyPlan) error {
+	p.change.Cell = "" // concurrent requests may have filled it
+	if _, err := a.mutate(ctx, nil, state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{p.change}}); err != nil {
+		return problem.Wrap(err, problem.Conflict, "workspace %s was created without a standby: %s; run: parley workspace update %s --standby %s",
+			w.Slug, problem.Show(err), w.Slug, policyName(p.change.Policy))
+	}
+	return nil
+}
+
+// ReplaceStandby implements ControlService. A policy that names a cell then names the new one.
+func (a *api) ReplaceStandby(ctx context.Context, r *connect.Request[controlv1.ReplaceStandbyRequest]) (*connect.Response[controlv1.ReplaceStandbyResponse], error) {
+	if err := a.n.linearizable(); err != nil {
+		return nil, err
+	}
+	w, err := a.workspace(r.Msg.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	var was state.Replication
+	idle, m := false, r.Msg.GetMutation()
+	a.n.fsm.read(func(s *state.State) { was, idle = s.Replication[w.ID], s.CanAttach(w) })
+	switch {
+	case was.Standby.Cell == "":
+		return nil, problem.New(problem.Conflict, "workspace %s has no standby to replace", w.Slug)
+	case !idle && !m.GetDryRun(): // a drain plans while its moves run
+		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a move; wait for the move or cancel it", w.Slug)
+	}
+	p, err := a.planStandby(ctx, w, withPolicyName(was.Policy, string(state.StandbyAuto)), append(slices.Clip(r.Msg.GetExcludeCells()), was.Standby.Cell))
+	if err != nil {
+		return nil, err
+	}
+	if p.change.Expected = m.GetExpectedVersion(); was.Policy.Mode == state.StandbyNamed {
+		p.change.Policy, p.change.Cell = withPolicyName(was.Policy, p.cell), ""
+	}
+	done, err := a.mutate(ctx, m, state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{p.change}})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&controlv1.ReplaceStandbyResponse{Done: done, Cell: p.cell}), nil
+}
+
+// DiscardCopy implements ControlService.
+func (a *api) DiscardCopy(ctx context.Context, r *connect.Request[controlv1.DiscardCopyRequest]) (*connect.Response[controlv1.DiscardCopyResponse], error) {
+	if err := cmp.Or(a.n.linearizable(), a.checkReconciled()); err != nil {
+		return nil, err
+	}
+	w, err := a.workspace(r.Msg.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	m, cell := r.Msg.GetMutation(), r.Msg.GetCell()
+	if err := checkExpectedVersion(m, w.Version); err != nil {
+		return nil, err
+	}
+	retained, _ := a.replication(w.ID).FormerIn(cell) // the entry is rejected if there is none
+	done, err := a.update(ctx, m, state.DiscardCopy, state.DiscardBody{Workspaces: []string{w.ID}, Cell: cell})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&controlv1.DiscardCopyResponse{Done: done, Copy: &controlv1.RetainedCopy{Cell: cell, SinceUs: retained.At}}), nil
+}
+
+// checkExpectedVersion checks the precondition of a request whose entry has none.
+func checkExpectedVersion(m *controlv1.Mutation, version uint64) error {
+	if expected := m.GetExpectedVersion(); expected != 0 && expected != version {
+		return problem.New(problem.Precond, "version is %d, expected %d: the object was modified; read it again and retry", version, expected)
+	}
+	return nil
+}

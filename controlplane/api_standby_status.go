@@ -1,0 +1,179 @@
+package controlplane
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"parley/controlplane/failover"
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/wire/cellapi"
+	"parley/placement"
+)
+
+// statusUnplaced is the status of a workspace that should have a standby but has none.
+const statusUnplaced = "unplaced"
+
+// standbyStatus returns none, unplaced or the status of the standby.
+func standbyStatus(r state.Replication) string {
+	if r.Policy.Mode == state.StandbyNone {
+		return policyNone
+	}
+	return cmp.Or(string(r.Standby.Status), statusUnplaced)
+}
+
+// describeWorkspace returns w with its standby and retained copies.
+func (a *api) describeWorkspace(w state.Workspace) *controlv1.Workspace {
+	out := workspaceProto(w)
+	a.addReplication(out, a.replication(w.ID), a.n.lead.cellHealth())
+	return out
+}
+
+// addReplication sets the standby fields of w from r and the cells' latest reports.
+func (a *api) addReplication(w *controlv1.Workspace, r state.Replication, health map[string]failover.Health) {
+	w.StandbyPolicy, w.AllowQuorumLoss, w.Timeline, w.Promoting = policyName(r.Policy), r.Policy.AllowQuorumLoss, r.Timeline, r.Opening()
+	w.Standby, w.RetainedCopies, w.UnplacedReason = nil, nil, ""
+	for _, f := range r.Former {
+		if f.Retained {
+			w.RetainedCopies = append(w.RetainedCopies, &controlv1.RetainedCopy{Cell: f.Cell, SinceUs: f.At})
+		}
+	}
+	if r.Policy.Mode == state.StandbyNone {
+		return
+	}
+	progress := a.n.lead.standbyProgress(w.GetId())
+	if r.Standby.Cell == "" {
+		w.UnplacedReason = progress.Error
+		return
+	}
+	cell, _ := a.cell(r.Standby.Cell) // a cell with a standby cannot be deleted
+	s := &controlv1.Standby{Id: r.Standby.ID, Cell: r.Standby.Cell, Region: cell.Region, Status: string(r.Standby.Status), NotReadySinceUs: r.Unready}
+	w.Standby = s
+	if r.Standby.Ready() {
+		link, _ := health[w.GetCell()].Partner(s.GetCell()) // zero until the primary has reported
+		s.Seeded, s.LagUs = true, link.LagUS
+		return
+	}
+	if progress.State.Version < r.Standby.ID { // the report is from an earlier standby
+		progress.State = cellapi.AssignmentState{}
+	}
+	s.Seeded, s.CompleteUntilUs, s.Error = progress.State.Seeded, progress.State.AsOf, cmp.Or(progress.Error, progress.State.Error)
+	if c := progress.State.Copy; c != nil {
+		s.ChangesCopied, s.ChangesBehind, s.BytesCopied, s.Error = c.Changes, c.Behind, c.Bytes, cmp.Or(s.GetError(), c.Trouble)
+	}
+	if s.Error = cmp.Or(s.GetError(), r.Standby.Why); s.GetCompleteUntilUs() != 0 {
+		s.LagUs = max(0, a.n.deps.Now().UnixMicro()-s.GetCompleteUntilUs())
+	}
+}
+
+// describeCells returns cells with their load, standbys and partners.
+func (a *api) describeCells(rows ...state.Cell) []*controlv1.Cell {
+	out, reserved := make([]*controlv1.Cell, len(rows)), make([]placement.Cell, len(rows))
+	byID := make(map[string]*controlv1.Cell, len(rows))
+	for i, c := range rows {
+		out[i], reserved[i] = a.cellLoadProto(c), placementCell(c)
+		byID[c.ID] = out[i]
+	}
+	a.n.fsm.read(func(s *state.State) {
+		a.n.lead.countStandbys(s, reserved)
+		for cell, n := range retainedByCell(s) {
+			if c := byID[cell]; c != nil {
+				c.RetainedCopies = int64(n)
+			}
+		}
+		for standby, groups := range standbyGroups(s) {
+			for primary, ids := range groups {
+				partnerOf(byID[standby], primary).StandbysHere = int64(len(ids))
+				partnerOf(byID[primary], standby).StandbysThere = int64(len(ids))
+			}
+		}
+	})
+	health := a.n.lead.cellHealth()
+	for i, c := range out {
+		slices.SortFunc(c.GetPartners(), func(a, b *controlv1.Partner) int { return cmp.Compare(a.GetCell(), b.GetCell()) })
+		for _, p := range c.GetPartners() {
+			lag, _ := health[c.GetId()].Partner(p.GetCell()) // zero until the cell has reported
+			p.LagUs, p.FailingUs = lag.LagUS, lag.FailingUS
+			c.Standbys += p.GetStandbysHere()
+		}
+		c.Workspaces, c.ReservedConnections = max(0, c.GetWorkspaces()-c.GetStandbys()), int64(reserved[i].Reserved())
+	}
+	return out
+}
+
+// partnerOf returns c's record of a partner, adding it if necessary. For a nil c, it returns a
+// record that is not stored.
+func partnerOf(c *controlv1.Cell, partner string) *controlv1.Partner {
+	if i := slices.IndexFunc(c.GetPartners(), func(p *controlv1.Partner) bool { return p.GetCell() == partner }); i >= 0 {
+		return c.GetPartners()[i]
+	}
+	p := &controlv1.Partner{Cell: partner}
+	if c != nil {
+		c.Partners = append(c.Partners, p)
+	}
+	return p
+}
+
+// retainedByCell counts the copies that each cell retains.
+func retainedByCell(s *state.State) map[string]int {
+	out := map[string]int{}
+	for _, r := range s.Replication {
+		for _, f := range r.Former {
+			if f.Retained {
+				out[f.Cell]++
+			}
+		}
+	}
+	return out
+}
+
+// unprotectedMax limits the unprotected workspaces that a health report names.
+const unprotectedMax = 1000
+
+// addProtection adds the unprotected workspaces and the warnings about them and the quorum to a
+// health report. Neither is a problem, because users are not affected.
+func (a *api) addProtection(out *controlv1.GetHealthResponse, regions []state.Region) {
+	var notReady, none []*controlv1.UnprotectedWorkspace
+	var retained map[string]int
+	p, crossRegion := &controlv1.Protection{}, false
+	a.n.fsm.read(func(s *state.State) {
+		retained = retainedByCell(s)
+		for id, w := range s.Workspaces {
+			r := s.Replication[id]
+			crossRegion = crossRegion || r.Standby.Cell != "" && s.Cells[r.Standby.Cell].Region != s.Cells[w.Cell].Region
+			switch {
+			case w.State == state.WorkspaceDeleting:
+			case r.Standby.Ready():
+				p.Ready++
+			case r.Policy.Mode == state.StandbyNone:
+				none = append(none, unprotectedProto(w, r))
+			default:
+				notReady = append(notReady, unprotectedProto(w, r))
+			}
+		}
+	})
+	for _, list := range [][]*controlv1.UnprotectedWorkspace{notReady, none} {
+		slices.SortFunc(list, func(a, b *controlv1.UnprotectedWorkspace) int { return cmp.Compare(a.GetSlug(), b.GetSlug()) })
+		p.Unprotected = append(p.Unprotected, list[:min(len(list), unprotectedMax-len(p.GetUnprotected()))]...)
+	}
+	p.NotReady, p.WithoutStandby, out.Protection = count32(notReady), count32(none), p
+	out.Warnings = quorumWarnings(a.n.voterSites(), regions, crossRegion)
+	if len(notReady) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%d workspace(s) cannot fail over automatically, because their standby is not ready; see: parley workspace show %s",
+			len(notReady), notReady[0].GetSlug()))
+	}
+	for _, n := range retained {
+		p.RetainedCopies += int32(min(n, 1<<20)) //nolint:gosec // the value is limited to the int32 range
+	}
+	if len(retained) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("copies from before a forced failover or a restore are retained in %s; see: parley workspace discard-copy --help",
+			strings.Join(slices.Sorted(maps.Keys(retained)), ", ")))
+	}
+}
+
+func unprotectedProto(w state.Workspace, r state.Replication) *controlv1.UnprotectedWorkspace {
+	return &controlv1.UnprotectedWorkspace{Id: w.ID, Slug: w.Slug, Cell: w.Cell, Status: standbyStatus(r), StandbyCell: r.Standby.Cell, SinceUs: r.Unready}
+}
