@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,8 +51,17 @@ type replanFunc func(ctx context.Context) (*convoy.Plan, error)
 // the reasons, and resumeCmd.
 func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan replanFunc, summary, resumeCmd string) error {
 	bar := newProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(len(p.Moves)))
-	begun, err := runWithFailover(ctx, p, replan, func() { bar.add(1) })
+	last := p
+	begun, err := runWithFailover(ctx, p, func(ctx context.Context) (*convoy.Plan, error) {
+		next, err := replan(ctx)
+		last = cmp.Or(next, last)
+		return next, err
+	}, func() { bar.add(1) })
 	bar.stop()
+	var replaced []convoy.Replacement
+	if err == nil { // otherwise the plan may still hold the intended replacements
+		replaced = last.Standbys
+	}
 	if ctx.Err() != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "moves in progress continue in the background; to start the remaining moves, run: %s\n", withProgramName(cmd, resumeCmd))
 		return ctx.Err()
@@ -60,7 +70,7 @@ func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan re
 	if err != nil && !halted {
 		return err
 	}
-	if err := show(cmd, &controlv1.ListMigrationsResponse{Migrations: begun}, migrationTable(begun...)); err != nil {
+	if err := showBatch(cmd, begun, replaced); err != nil {
 		return err
 	}
 	if halted {

@@ -36,13 +36,19 @@ func (c *confirmation) confirm(cmd *cobra.Command, name string) error {
 }
 
 func promptForName(in io.Reader, out io.Writer, name string) error {
-	fmt.Fprintf(out, "This can't be undone. Type %s to delete it: ", name)
+	return promptFor(in, out, name, "delete it", "deleted")
+}
+
+// promptFor asks the user to type name in order to confirm an action. If the input differs, the
+// error says that nothing was done, in the word given as outcome.
+func promptFor(in io.Reader, out io.Writer, name, action, outcome string) error {
+	fmt.Fprintf(out, "This can't be undone. Type %s to %s: ", name, action)
 	line, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	if strings.TrimSpace(line) != name {
-		return usage("input does not match %s; nothing was deleted", name)
+		return usage("input does not match %s; nothing was %s", name, outcome)
 	}
 	return nil
 }

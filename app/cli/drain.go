@@ -19,7 +19,8 @@ func cellDrain() *cobra.Command {
 		Use: "drain CELL", Short: "Move all workspaces out of a cell while users stay connected", Args: exactArgs("CELL"),
 		Long: "Cordon a cell and move each of its workspaces to the best cell in the workspace's home region.\n" +
 			"Several moves run concurrently, and workspaces with the most connected users move last. If a\n" +
-			"workspace cannot be placed elsewhere, the command reports why and changes nothing.\n\n" +
+			"workspace cannot be placed elsewhere, the command reports why and changes nothing. The drain then\n" +
+			"replaces the standbys in the cell, and waits until each new one is ready.\n\n" +
 			"After Ctrl-C, or after a move fails or exceeds --max-pause, no new moves start; moves in progress\n" +
 			"continue. Run the command again to resume, or `parley cell undrain` to cancel.",
 	}
@@ -32,7 +33,7 @@ func cellDrain() *cobra.Command {
 		}
 		if d.dry {
 			printChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of cell %s", len(plan.Moves), cell))
-			return showMoves(cmd, plan.Moves)
+			return showBatch(cmd, plan.Moves, plan.Standbys)
 		}
 		return d.run(cmd, c, convoy.Drain{Cell: cell}, plan, "cell "+cell, "parley cell drain "+cell)
 	})
@@ -61,7 +62,7 @@ func regionDrain() *cobra.Command {
 		}
 		if d.dry {
 			printChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of region %s%s", len(plan.Moves), region, formatTargetRegions(plan)))
-			return showMoves(cmd, plan.Moves)
+			return showBatch(cmd, plan.Moves, plan.Standbys)
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "moving %d workspaces out of region %s%s\n", len(plan.Moves), region, formatTargetRegions(plan))
 		return d.run(cmd, c, convoy.Drain{Region: region}, plan, "region "+region, resumeCmd)
@@ -141,6 +142,18 @@ func undrain(use, short, long string, of func(name string) convoy.Drain) *cobra.
 		}
 		return showMoves(cmd, rows)
 	})}
+}
+
+// showBatch is like showMoves, and also shows the standbys that a drain replaces.
+func showBatch(cmd *cobra.Command, moves []*controlv1.Migration, standbys []convoy.Replacement) error {
+	if len(standbys) == 0 {
+		return showMoves(cmd, moves)
+	}
+	t := table{head: []string{"STANDBY OF", "FROM", "TO"}}
+	for _, s := range standbys {
+		t.add(s.Slug, s.From, s.To)
+	}
+	return showJSON(cmd, map[string]any{"migrations": messages(moves), "next_page_token": "", "standbys": standbys}, nonEmpty(migrationTable(moves...), t)...)
 }
 
 func showMoves(cmd *cobra.Command, rows []*controlv1.Migration) error {

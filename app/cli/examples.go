@@ -140,6 +140,9 @@ var examples = map[string]string{
 	"workspace update": `  # Rename a workspace
   parley workspace update acme --name 'Acme Inc.'
 
+  # Keep a standby in the best other cell
+  parley workspace update acme --standby auto
+
   # Unpin it from its cell
   parley workspace update acme --pin ''`,
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,6 +76,12 @@ func peerTable(peers []*controlv1.Peer) table {
 			role = "-" // the last known role may be stale
 		}
 		t.add(p.GetId(), p.GetAddress(), orDash(p.GetApiUrl()), role, orDash(p.GetHealth()), formatTime(p.GetSinceUs()), applied, behind)
+	}
+	if slices.ContainsFunc(peers, func(p *controlv1.Peer) bool { return p.GetSite() != "" }) {
+		t.head = append(t.head, "SITE")
+		for i, p := range peers {
+			t.rows[i] = append(t.rows[i], orDash(p.GetSite()))
+		}
 	}
 	return t
 }

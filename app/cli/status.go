@@ -26,7 +26,9 @@ func statusCommand() *cobra.Command {
 		Use: "status", Short: "Show the health of control nodes, cells, edges, etcd and workspaces", Args: exactArgs(),
 		Long: "Show the health of the control nodes, the cells, the edges and each region's etcd, and list the\n" +
 			"workspaces that no cell serves. Exits with code 1 and a summary if anything is unhealthy, and with 5\n" +
-			"if no control node responds. Without a leader, it shows only the control nodes.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
+			"if no control node responds. Without a leader, it shows only the control nodes.\n\n" +
+			"It also lists the workspaces that have no ready standby, and warns if losing one region would lose\n" +
+			"the control plane's quorum. Neither changes the exit code.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
 	}
 	controlOnly := cmd.Flags().Bool("control-only", false, "check only the control nodes")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
@@ -51,6 +53,7 @@ func statusCommand() *cobra.Command {
 		if err := showJSON(cmd, status, status.tables()...); err != nil {
 			return err
 		}
+		printWarnings(cmd, status.health.GetWarnings())
 		return summarizeProblems(status.health.GetProblems())
 	})
 	return cmd
@@ -70,7 +73,7 @@ func clusterHealth(cmd *cobra.Command, c controlv1connect.ControlServiceClient) 
 	}
 }
 
-// statusRowsMax limits the unserved workspaces and the problems that are printed without -o json.
+// statusRowsMax limits the workspaces and the problems that are printed without -o json.
 const statusRowsMax = 20
 
 func summarizeProblems(problems []string) error {
@@ -114,7 +117,8 @@ func (s *statusOutput) tables() []table {
 	for _, e := range s.health.GetEdges() {
 		edges.add(e.GetId(), e.GetRegion(), e.GetHealth(), e.GetUrl())
 	}
-	return nonEmpty(node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health))
+	all := []table{node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health)}
+	return nonEmpty(append(all, protectionTables(s.health.GetProtection())...)...)
 }
 
 func etcdHealthTable(all []*controlv1.EtcdStatus) table {

@@ -104,7 +104,7 @@ func regionCommand() *cobra.Command {
 		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" deleted")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("region", "Manage regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard(), regionEtcd())
+	return group("region", "Manage regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionFailover(), regionGuard(), regionEtcd())
 }
 
 func regionTable(rows ...*controlv1.Region) table {
@@ -133,7 +133,7 @@ func cellCommands() []*cobra.Command {
 		defer warnLostCells(cmd, r.Msg.GetCell())
 		t := cellTable(r.Msg.GetCell())
 		t.head, t.rows[0] = append(t.head, "STORE"), append(t.rows[0], orDash(r.Msg.GetCell().GetStoreId()))
-		return show(cmd, r.Msg.GetCell(), t)
+		return show(cmd, r.Msg.GetCell(), nonEmpty(t, partnerTable(r.Msg.GetCell()))...)
 	})}
 	create := &cobra.Command{Use: "create CELL", Short: "Add a cell to a region", Args: exactArgs("CELL")}
 	region := create.Flags().String("region", "", "the cell's region (required)")
@@ -155,7 +155,7 @@ func cellCommands() []*cobra.Command {
 		list, get, cellWhy(), create, cellUpdate(),
 		cellState("cordon CELL", "Stop placing new workspaces in a cell", "cordoned"),
 		cellState("uncordon CELL", "Resume placing new workspaces in a cell", "active"),
-		cellDrain(), cellUndrain(), cellDelete(), cellRemoveLost(),
+		cellDrain(), cellUndrain(), cellFailover(), cellDelete(), cellRemoveLost(),
 		group("search", "Manage the search index", rebuildCommand()),
 	}
 }
@@ -204,6 +204,7 @@ func cellTable(rows ...*controlv1.Cell) table {
 		}
 		t.add(c.GetId(), c.GetRegion(), state, strconv.FormatInt(c.GetWorkspaces(), 10), formatLimit(c.GetCapacity().GetWorkspaces()), conns, posts, at, strconv.FormatUint(c.GetVersion(), 10))
 	}
+	addCellStandbyColumns(&t, rows)
 	return t
 }
 
@@ -220,17 +221,19 @@ func workspaceCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return show(cmd, r.Msg.GetWorkspace(), workspaceTable(r.Msg.GetWorkspace()))
+		w := r.Msg.GetWorkspace()
+		return show(cmd, w, append([]table{workspaceTable(w)}, standbyTables(w)...)...)
 	})}
 	why := &cobra.Command{Use: "why WORKSPACE", Short: "Explain which cells are eligible to host a workspace", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.ExplainPlacement(cmd.Context(), connect.NewRequest(&controlv1.ExplainPlacementRequest{Workspace: args[0]}))
 		if err != nil {
 			return err
 		}
-		return show(cmd, r.Msg, verdictTable(r.Msg.GetWorkspace().GetCell(), r.Msg.GetVerdicts()))
+		w := r.Msg.GetWorkspace()
+		return show(cmd, r.Msg, nonEmpty(verdictTable(w.GetCell(), r.Msg.GetVerdicts()), standbyVerdictTable(w.GetStandby().GetCell(), r.Msg.GetStandbyVerdicts()))...)
 	})}
 	return group("workspace", "Manage workspaces and their placement", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken(),
-		workspaceAuditCommand())
+		workspaceFailover(), workspaceDiscardCopy(), workspaceAuditCommand())
 }
 
 func workspaceCreate() *cobra.Command {
@@ -244,7 +247,9 @@ func workspaceCreate() *cobra.Command {
 	f.StringVar(&w.Pin, "pin", "", "pin the workspace to this cell")
 	f.StringVar(&w.AntiAffinity, "anti-affinity", "", "anti-affinity group; workspaces in the same group never share a cell")
 	f.BoolVar(&w.Protected, "protected", false, "protect the workspace from deletion")
-	wait := f.Duration("wait", 30*time.Second, "time to wait for the workspace to become active (0 = do not wait)")
+	f.StringVar(&w.StandbyPolicy, "standby", "", standbyUsage)
+	f.BoolVar(&w.AllowQuorumLoss, "allow-quorum-loss", false, allowQuorumLossUsage)
+	wait := f.Duration("wait", 30*time.Second, "time to wait for the workspace to become active, and then for its standby to become ready (0 = do not wait)")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.CreateWorkspace(cmd.Context(), connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: w, Mutation: m}))
@@ -253,8 +258,15 @@ func workspaceCreate() *cobra.Command {
 		}
 		created := r.Msg.GetWorkspace()
 		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s placed in %s", created.GetSlug(), created.GetCell()))
+		printWarnings(cmd, r.Msg.GetWarnings())
+		if err := checkStandbyApplied(created); err != nil && wantsStandby(w) {
+			return err
+		}
 		if !m.GetDryRun() && *wait > 0 {
 			if created, err = waitActive(cmd.Context(), c, created.GetId(), *wait); err != nil {
+				return err
+			}
+			if created, err = waitStandby(cmd, c, created, *wait); err != nil {
 				return err
 			}
 			r.Msg.Workspace = created
@@ -293,6 +305,7 @@ func workspaceTable(rows ...*controlv1.Workspace) table {
 		t.add(w.GetId(), w.GetSlug(), w.GetName(), w.GetHomeRegion(), w.GetCell(), strconv.FormatUint(w.GetEpoch(), 10), w.GetState(),
 			orDash(w.GetPin()), formatTime(w.GetCreatedUs()), strconv.FormatUint(w.GetVersion(), 10))
 	}
+	addStandbyColumns(&t, rows)
 	return t
 }
 

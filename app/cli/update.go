@@ -111,9 +111,12 @@ func mergeCapacity(f *pflag.FlagSet, current, to *controlv1.Capacity) *controlv1
 
 func workspaceUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update WORKSPACE", Short: "Update the name or placement constraints of a workspace", Args: exactArgs("WORKSPACE"),
+		Use: "update WORKSPACE", Short: "Update the name, placement constraints or standby of a workspace", Args: exactArgs("WORKSPACE"),
 		Long: "Update only the fields whose flags are set. The workspace's current cell must satisfy the new\n" +
-			"constraints; if it does not, run `parley workspace move` first.",
+			"constraints; if it does not, run `parley workspace move` first.\n\n" +
+			"With --standby, a second cell keeps a synchronous copy of the workspace and takes over automatically\n" +
+			"if the primary fails. `auto` prefers a cell in another region, and leaves an existing standby where it\n" +
+			"is. The command waits until the standby is ready; Ctrl-C stops the wait, not the seeding.",
 	}
 	f := cmd.Flags()
 	name := f.String("name", "", "display name")
@@ -121,26 +124,51 @@ func workspaceUpdate() *cobra.Command {
 	pin := f.String("pin", "", "pin the workspace to this cell (\"\" = unpin)")
 	group := f.String("anti-affinity", "", "anti-affinity group; workspaces in the same group never share a cell (\"\" = none)")
 	protected := f.Bool("protected", false, "protect the workspace from deletion")
+	standby := f.String("standby", "", standbyUsage)
+	allowQuorumLoss := f.Bool("allow-quorum-loss", false, allowQuorumLossUsage)
+	wait := f.Duration("wait", defaultStandbyWait, "with --standby, time to wait for the standby to become ready (0 = do not wait)")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected"); err != nil {
+		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected", "standby", "allow-quorum-loss"); err != nil {
 			return err
 		}
 		r := &controlv1.UpdateWorkspaceRequest{
 			Workspace: args[0], Name: ifChanged(f, "name", name), Pin: ifChanged(f, "pin", pin), AntiAffinity: ifChanged(f, "anti-affinity", group),
 			Protected: ifChanged(f, "protected", protected), Mutation: m,
+			StandbyPolicy: ifChanged(f, "standby", standby), AllowQuorumLoss: ifChanged(f, "allow-quorum-loss", allowQuorumLoss),
 		}
 		if f.Changed("residency") {
 			r.Residency = &controlv1.Regions{Ids: *residency}
 		}
-		done, err := c.UpdateWorkspace(cmd.Context(), connect.NewRequest(r))
-		if err != nil {
-			return err
+		if f.Changed("standby") && *standby == "" {
+			return usage("--standby: must be a cell, auto or none")
 		}
-		printChange(cmd, done.Msg.GetDone(), "workspace "+args[0]+" updated")
-		return show(cmd, done.Msg, workspaceTable(done.Msg.GetWorkspace()))
+		return updateWorkspace(cmd, c, r, *wait)
 	})
 	return cmd
+}
+
+// updateWorkspace sends r and, if it sets a standby, waits for that to become ready.
+func updateWorkspace(cmd *cobra.Command, c controlv1connect.ControlServiceClient, r *controlv1.UpdateWorkspaceRequest, wait time.Duration) error {
+	res, err := c.UpdateWorkspace(cmd.Context(), connect.NewRequest(r))
+	if err != nil {
+		return err
+	}
+	done := res.Msg
+	printChange(cmd, done.GetDone(), "workspace "+r.GetWorkspace()+" updated")
+	printWarnings(cmd, done.GetWarnings())
+	if err := checkStandbyApplied(done.GetWorkspace()); err != nil && r.StandbyPolicy != nil {
+		return err
+	}
+	if r.GetMutation().GetDryRun() {
+		return show(cmd, done, nonEmpty(workspaceTable(done.GetWorkspace()), standbyVerdictTable("", done.GetStandbyVerdicts()))...)
+	}
+	if r.StandbyPolicy != nil {
+		if done.Workspace, err = waitStandby(cmd, c, done.GetWorkspace(), wait); err != nil {
+			return err
+		}
+	}
+	return show(cmd, done, workspaceTable(done.GetWorkspace()))
 }
 
 func policyCommand() *cobra.Command {

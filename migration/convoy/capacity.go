@@ -58,7 +58,7 @@ func capacityByRegion(rules placement.State, cells []*controlv1.Cell, sources []
 			r = &regionCapacity{workspaces: resource{bounded: true}, connections: resource{bounded: true}}
 			out[c.GetRegion()] = r
 		}
-		r.cells, r.hosted = r.cells+1, r.hosted+c.GetWorkspaces()
+		r.cells, r.hosted = r.cells+1, r.hosted+c.GetWorkspaces()+c.GetStandbys()
 		limits := c.GetCapacity()
 		if c.GetLoad() == nil { // a cell that reports no load cannot be the target of a move
 			r.workspaces.add(c.GetId(), 0, limits.GetWorkspaces())
@@ -67,7 +67,7 @@ func capacityByRegion(rules placement.State, cells []*controlv1.Cell, sources []
 		}
 		workspaces, connections := rules.Room(placement.Cell{
 			Capacity:   placement.Capacity{Workspaces: int(limits.GetWorkspaces()), Connections: int(limits.GetConnections())},
-			Workspaces: int(c.GetWorkspaces()), Load: placement.Load{Connections: int(c.GetLoad().GetConnections())},
+			Workspaces: int(c.GetWorkspaces() + c.GetStandbys()), Load: placement.Load{Connections: int(c.GetLoad().GetConnections() + c.GetReservedConnections())},
 		})
 		r.workspaces.add(c.GetId(), workspaces, limits.GetWorkspaces())
 		r.connections.add(c.GetId(), connections, limits.GetConnections())
@@ -84,9 +84,13 @@ func (t *resource) add(cell string, left int, limit int64) {
 	t.breakdown = append(t.breakdown, fmt.Sprintf("%s %d of %d", cell, left, limit))
 }
 
-func (r *regionCapacity) reserve(w *controlv1.Workspace) {
-	r.workspaces.incoming++
-	r.connections.incoming += w.GetConnections()
+// reserve counts a planned move. In its standby's cell, a workspace already has a slot and a
+// reservation for its connections.
+func (r *regionCapacity) reserve(w *controlv1.Workspace, to string) {
+	if to != w.GetStandby().GetCell() {
+		r.workspaces.incoming++
+		r.connections.incoming += w.GetConnections()
+	}
 }
 
 // compare returns a positive number if r has more free capacity than o.

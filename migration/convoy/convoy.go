@@ -48,10 +48,14 @@ type Plan struct {
 	// Moves holds the latest state of each workspace's move. Moves with a number have started. The
 	// others only name a target cell, which for a drain is the best one at planning time.
 	Moves []*controlv1.Migration
+	// Standbys holds the standbys that a drain plans to replace and, once it has moved all workspaces,
+	// those that it has replaced.
+	Standbys []Replacement
 
 	sources []string          // cells to drain, in order
 	regions map[string]string // target region by workspace
 	closed  bool
+	note    Note // from the first call of Close
 }
 
 // Regions returns the number of workspaces that a drain moves to each region.
@@ -88,10 +92,11 @@ func (w *Waited) Error() string {
 // pollInterval is how often a running move is polled.
 const pollInterval = 100 * time.Millisecond
 
-// Run cordons the cells being drained and moves all workspaces, one source cell at a time. It calls
-// progress, never concurrently, for each completed or aborted move. When ctx is done it starts no
-// more moves. Running moves continue, and planning the same drain again picks them up. A
-// drain succeeds only if the drained cells confirm that they are empty.
+// Run cordons the cells being drained, moves all workspaces, one source cell at a time, and then
+// replaces the standbys in those cells. It calls progress, never concurrently, for each completed or
+// aborted move. When ctx is done it starts no more moves. Running moves continue, and planning the
+// same drain again picks them up. A drain succeeds only if the drained cells confirm that they are
+// empty.
 func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv1.Migration)) error {
 	if err := p.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
 		return err
@@ -116,6 +121,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 		}
 		work.Wait()
 	}
+	r.replaceStandbys(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -78,7 +78,7 @@ func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Ce
 }
 
 // Close cordons the cells being drained and cancels the pre-copying moves that target them. Run
-// calls it unless it has already been called.
+// calls it unless it has already been called, and reports the standbys that it replaces to note.
 func (p *Plan) Close(ctx context.Context, note Note) error {
 	if p.closed || len(p.sources) == 0 {
 		return nil
@@ -102,9 +102,9 @@ func (p *Plan) Close(ctx context.Context, note Note) error {
 		if err != nil {
 			return err
 		}
-		note(r.Msg.GetDone(), fmt.Sprintf("stopped updating the standby copy of workspace %s in the cordoned cell", m.GetSlug()))
+		note(r.Msg.GetDone(), fmt.Sprintf("stopped updating the precopy of workspace %s in the cordoned cell", m.GetSlug()))
 	}
-	p.closed = true
+	p.closed, p.note = true, note
 	return nil
 }
 

@@ -44,7 +44,7 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := listing.Workspaces(ctx, d.Client)
+	all, err := listing.Workspaces(ctx, d.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 		drain: d, cells: cells, running: map[string]*controlv1.Migration{}, capacity: capacityByRegion(rules, cells, sources),
 	}
 	p.recordRunning(moves)
-	rows = slices.DeleteFunc(rows, func(w *controlv1.Workspace) bool {
+	rows := slices.DeleteFunc(slices.Clone(all), func(w *controlv1.Workspace) bool {
 		return !slices.Contains(sources, w.GetCell()) || w.GetState() == "deleting"
 	})
 	online := map[string]int64{}
@@ -67,6 +67,9 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 		if err := p.place(ctx, w); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.planStandbys(ctx, all); err != nil {
+		return nil, err
 	}
 	if len(p.blockers) > 0 {
 		return nil, problem.New(problem.Conflict, "%d workspace(s) cannot be moved out of %s; nothing was changed:\n%s", len(p.blockers), d.describe(), formatBlockers(p.blockers))
@@ -136,7 +139,7 @@ func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
 		if err == nil {
 			p.Moves = append(p.Moves, r.Msg.GetMigration())
 			if at := p.capacity[region]; at != nil {
-				at.reserve(w)
+				at.reserve(w, r.Msg.GetMigration().GetTo())
 			}
 			return nil
 		}
