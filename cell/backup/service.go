@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"parley/cell/directory"
+	"parley/cell/pace"
+	"parley/cell/replica"
+	"parley/cell/router"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// Policy says how often a cell backs up its workspaces, and how long it keeps the backups.
+type Policy struct {
+	Interval     time.Duration // between the restore points of a workspace that keeps changing
+	BaseInterval time.Duration // age at which a chain is replaced, if the workspace has changed
+	Retention    time.Duration
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	// Process identifies this process among those that share the stores. Leave it empty for a single
+	// process.
+	Process    string
+	Region     topology.RegionID
+	Location   *Location
+	Recipients Recipients
+	Directory  *directory.Cache
+	Client     func(topology.WorkspaceID) *replica.Client
+	Bus        router.Bus
+	Activity   *Activity
+	Pacer      *pace.Pacer
+	Now        func() time.Time
+	Log        *slog.Logger
+}
+
+// Service continuously backs up the workspaces that a cell serves. Every process with gateways runs
+// one, and the one that holds the lease does the work.
+type Service struct {
+	policy  Policy
+	deps    Deps
+	metrics metrics
+	// Bases can take hours, so they have slots of their own and never delay increments.
+	increments, bases, expiries chan struct{}
+
+	mu   sync.Mutex
+	term *term // nil unless this process holds the lease
+}
+
+// term is the work of one period in which the process holds the lease.
+type term struct {
+	stop       context.CancelFunc
+	start      func(job func(context.Context)) // runs a job in the background until the term ends
+	jobs       sync.WaitGroup
+	workspaces map[topology.WorkspaceID]*tracked // guarded by Service.mu
+	polledAt   time.Time                         // of the last successful poll; guarded by Service.mu
+	pollErr    error                             // guarded by Service.mu
+}
+
+const (
+	incrementSlots = 16
+	baseSlots      = 4
+	expirySlots    = 2
+
+	pollIntervalMax = 10 * time.Second
+	leaseName       = "backup"
+	leaseMin        = 5 * time.Second
+	rowsPage        = 1000
+	// recheckInterval is how often an idle workspace is read anyway. That finds a change whose report
+	// was lost with a process, and keeps the journal on. It causes no request to the location.
+	recheckInterval = 24 * time.Hour
+)
+
+// NewService returns a Service.
+func NewService(p Policy, d Deps) *Service {
+	return &Service{
+		policy: p, deps: d, metrics: newMetrics(),
+		increments: make(chan struct{}, incrementSlots), bases: make(chan struct{}, baseSlots), expiries: make(chan struct{}, expirySlots),
+	}
+}
+
+func (s *Service) pollInterval() time.Duration { return min(s.policy.Interval/4, pollIntervalMax) }
+
+// Run backs up workspaces until ctx is done.
+func (s *Service) Run(ctx context.Context, ready func()) error {
+	attachment := s.deps.Bus.Attach(s.deps.Activity)
+	defer attachment.Close()
+	attachment.Follow(router.BeaconTopic)
+	attachment.Follow(usersTopic)
+	defer s.endTerm()
+	ready()
+	ticker := time.NewTicker(s.pollInterval())
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		s.deps.Activity.announce(s.deps.Bus)
+		switch held, err := s.holdLease(ctx); {
+		case err != nil: // running jobs may continue, because two writers do not harm each other
+			s.deps.Log.Debug("failed to renew the backup lease", "err", err)
+		case held:
+			s.poll(ctx, s.beginTerm(ctx))
+		default:
+			s.endTerm()
+			s.deps.Activity.take() // a new term reads every workspace
+		}
+	}
+}
+
+func (s *Service) holdLease(ctx context.Context) (bool, error) {
+	if s.deps.Process == "" {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollIntervalMax)
+	defer cancel()
+	return s.deps.Directory.Lease(ctx, leaseName, s.deps.Process, s.deps.Now(), max(3*s.pollInterval(), leaseMin))
+}
+
+// beginTerm returns the current term, which it starts if there is none.
+func (s *Service) beginTerm(ctx context.Context) *term {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.term == nil {
+		ctx, stop := context.WithCancel(ctx)
+		t := &term{stop: stop, workspaces: map[topology.WorkspaceID]*tracked{}, polledAt: s.deps.Now()}
+		t.start = func(job func(context.Context)) { t.jobs.Go(func() { job(ctx) }) }
+		s.term = t
+	}
+	return s.term
+}
+
+func (s *Service) endTerm() {
+	s.mu.Lock()
+	t := s.term
+	s.term = nil
+	s.mu.Unlock()
+	if t != nil {
+		t.stop()
+		t.jobs.Wait()
+	}
+}
+
+// poll finds out which workspaces have changed, and starts the jobs that are due.
+func (s *Service) poll(ctx context.Context, t *term) {
+	now := s.deps.Now()
+	rows, err := s.rows(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t.pollErr = err; err != nil {
+		s.deps.Log.Warn("failed to list the workspaces to back up", "err", err)
+		return
+	}
+	changed, missed := s.deps.Activity.take()
+	for _, row := range rows {
+		w := t.workspaces[row.ID]
+		if w == nil || w.row.Epoch != row.Epoch || served(w.row.Workspace) != served(row.Workspace) {
+			w = &tracked{changedAt: t.polledAt, expireAt: now}
+			t.workspaces[row.ID] = w
+		}
+		if missed || row.Writes != w.row.Writes {
+			w.changedAt = earliest(w.changedAt, t.polledAt)
+		}
+		w.row, w.changedAt = row, earliest(w.changedAt, changed[row.ID])
+		s.schedule(t, w, now)
+	}
+	t.polledAt = now
+}
+
+// served reports whether the cell is the workspace's primary.
+func served(row directory.Workspace) bool {
+	return row.Open() || row.State == directory.StateFenced && !row.Promoting && !row.Retained()
+}
+
+// rows returns all workspace rows with their write counters.
+func (s *Service) rows(ctx context.Context) (all []directory.Replication, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, pollIntervalMax)
+	defer cancel()
+	for after := topology.WorkspaceID(""); ; {
+		page, err := s.deps.Directory.Workspaces(ctx, after, rowsPage)
+		if err != nil || len(page) == 0 {
+			return all, err
+		}
+		ids := make([]topology.WorkspaceID, len(page))
+		for i := range page {
+			ids[i] = page[i].ID
+		}
+		found, err := s.deps.Directory.Replications(ctx, ids)
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range ids {
+			if row, ok := found[id]; ok {
+				all = append(all, row)
+			}
+		}
+		if after = ids[len(ids)-1]; len(page) < rowsPage {
+			return all, nil
+		}
+	}
+}
+
+// withSlot runs do once one of the slots is free.
+func withSlot(ctx context.Context, slots chan struct{}, do func() error) error {
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+		return do()
+	case <-ctx.Done():
+		return problem.Wrap(ctx.Err(), problem.Unavailable, "the backup service is stopping")
+	}
+}
