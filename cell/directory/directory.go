@@ -297,7 +297,7 @@ type Directory struct {
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions
 	pushes    coalescer[struct{}] // confirmations that nobody waits for
-	caches    subscribers // the caches of this process, for writes that invalidate them before returning
+	caches    subscribers         // the caches of this process, for writes that invalidate them before returning
 }
 
 // initBatchers connects the query batchers to d and returns d.

@@ -79,3 +79,18 @@ func (d *Directory) Away() bool {
 	defer d.watcher.mu.Unlock()
 	return d.watcher.outage != nil
 }
+
+// JournalWrites is the number of transactions for which the journal keeps its entries.
+const JournalWrites = journalWrites
+
+// SkipWrites advances every write counter by at least n, so that the next write trims the journal.
+func (d *Directory) SkipWrites(ctx context.Context, n int) error {
+	_, err := d.write.ExecContext(ctx, `UPDATE workspaces SET writes = ((writes + $1) / $2 + 1) * $2 - 1`, n, trimInterval)
+	return err
+}
+
+// JournalEntries returns the number of a table's rows that are recorded as changed.
+func (d *Directory) JournalEntries(ctx context.Context, table string) (n int, err error) {
+	err = d.read.QueryRowContext(ctx, `SELECT COUNT(*) FROM row_changes WHERE name = $1`, table).Scan(&n)
+	return n, err
+}
