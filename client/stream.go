@@ -261,6 +261,11 @@ func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 		if s.resolveWaiter(e) {
 			return nil
 		}
+		if e.Type == chat.TypeError && e.ID == "" { // the user is not in the channel, and a later join starts over
+			s.mu.Lock()
+			delete(s.cursors, key)
+			s.mu.Unlock()
+		}
 		return s.deliver(ctx, e)
 	case e.Type == chat.TypeResumed, e.Type == chat.TypeReset:
 	case rev == 0:

@@ -38,7 +38,15 @@ type authWorkspaceIn struct {
 func authRoute[I, O any](a *API, doc huma.API, root *http.ServeMux, method, path, id, summary string, status int, handle func(context.Context, *I) (*O, error)) {
 	path = chat.AuthPrefix + "/{workspace}" + path
 	mux := http.NewServeMux()
-	route(a, humago.New(mux, huma.Config{OpenAPI: doc.OpenAPI(), Formats: jsonOnly()}), method, path, id, summary, status, authBodyBytesMax, handle)
+	api := humago.New(mux, huma.Config{OpenAPI: doc.OpenAPI(), Formats: jsonOnly()})
+	route(a, api, method, path, id, summary, status, authBodyBytesMax, func(ctx context.Context, in *I) (*O, error) {
+		if !worksWhileLocked(id) {
+			if err := a.checkUnlocked(ctx, callerOf(ctx).Place, problem.Denied); err != nil {
+				return nil, err
+			}
+		}
+		return handle(ctx, in)
+	})
 	item := doc.OpenAPI().Paths[path]
 	for _, op := range []*huma.Operation{item.Get, item.Post} {
 		if op != nil {
@@ -57,7 +65,7 @@ func (a *API) anonymous(next http.Handler) http.Handler {
 			return
 		}
 		c := caller{Place: row.Place(), Address: r.Header.Get(cellapi.HeaderAddress)}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r)}
+		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
 	})
 }
@@ -94,6 +102,9 @@ func (a *API) registerAuth(doc huma.API, root *http.ServeMux) {
 
 func (a *API) authInfo(ctx context.Context, _ *authWorkspaceIn) (*body[chat.AuthInfo], error) {
 	out, err := a.accounts.Info(ctx, callerOf(ctx).Place)
+	if err == nil {
+		out.Locked, err = a.isLocked(ctx, callerOf(ctx).Place)
+	}
 	return respond(out), err
 }
 

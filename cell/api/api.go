@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"strconv"
 	"time"
 
@@ -31,6 +32,7 @@ import (
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/cellapi"
+	"parley/internal/wire/revs"
 )
 
 // Directory is the subset of the directory store that the API uses.
@@ -145,6 +147,7 @@ func Handler(d Deps) http.Handler {
 	cfg.OpenAPIPath, cfg.DocsPath, cfg.SchemasPath = "", "", ""
 	cfg.Formats = jsonOnly()
 	cfg.CreateHooks = nil // keep undocumented fields such as $schema out of bodies
+	cfg.Transformers = []huma.Transformer{revTransformer()}
 	doc := humago.New(public, cfg)
 	doc.UseMiddleware(a.restrictGuests)
 	doc.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
@@ -159,6 +162,7 @@ func Handler(d Deps) http.Handler {
 	a.registerDeletion(doc)
 	a.registerSearch(doc)
 	a.registerRetention(doc)
+	a.registerLock(doc)
 	root := http.NewServeMux()
 	a.registerFiles(doc, root)
 	a.registerNotifications(doc, root)
@@ -256,7 +260,13 @@ func route[I, O any](a *API, doc huma.API, method, path, id, summary string, sta
 			http.StatusServiceUnavailable, http.StatusInsufficientStorage,
 		},
 	}
+	takesRevs := revs.PathsOf(reflect.TypeFor[I]()) != nil
 	huma.Register(doc, op, func(ctx context.Context, in *I) (*O, error) {
+		if takesRevs {
+			if err := toStoredRevs(ctx, in); err != nil {
+				return nil, humaError(err)
+			}
+		}
 		out, err := handle(ctx, in)
 		if err == nil {
 			return out, nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -37,7 +38,7 @@ func (a *API) registerBots(doc huma.API, internal *http.ServeMux) {
 	route(a, doc, http.MethodGet, webhooks, "admin-list-webhooks", "List the workspace's incoming webhooks", http.StatusOK, 0, a.listWebhooks)
 	route(a, doc, http.MethodPost, webhooks, "admin-create-webhook", "Create an incoming webhook", http.StatusCreated, chat.BodyBytesMax, a.createWebhook)
 	route(a, doc, http.MethodDelete, webhooks+"/{webhook_id}", "admin-revoke-webhook", "Revoke an incoming webhook", http.StatusNoContent, 0, a.revokeWebhook)
-	internal.HandleFunc("POST "+cellapi.PathBotIdentity, workspaceHandler(a, a.bots.Identify))
+	internal.HandleFunc("POST "+cellapi.PathBotIdentity, workspaceHandler(a, unlessLocked(a, problem.Unavailable, a.bots.Identify)))
 }
 
 func (a *API) listBots(ctx context.Context, _ *struct{}) (*body[chat.BotList], error) {

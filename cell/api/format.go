@@ -14,11 +14,7 @@ import (
 // alter, so that messages are stored exactly as sent.
 func jsonOnly() map[string]huma.Format {
 	f := huma.Format{
-		Marshal: func(w io.Writer, v any) error {
-			e := json.NewEncoder(w)
-			e.SetEscapeHTML(false)
-			return e.Encode(v)
-		},
+		Marshal: encodeJSON,
 		Unmarshal: func(b []byte, v any) error {
 			if _, err := jsontext.Check(b); err != nil {
 				return fmt.Errorf("the body %w", err)
@@ -27,4 +23,10 @@ func jsonOnly() map[string]huma.Format {
 		},
 	}
 	return map[string]huma.Format{"application/json": f, "json": f}
+}
+
+func encodeJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(v)
 }

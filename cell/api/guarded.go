@@ -25,6 +25,7 @@ type guardedWriter struct {
 	place   topology.Place
 	epoch   topology.Epoch
 	recheck bool
+	confirm bool // the response may acknowledge directory data; see needsConfirmation
 
 	wroteHeader bool
 	replaced    bool // an error was sent instead, so further writes are discarded
@@ -39,6 +40,22 @@ func needsRecheck(r *http.Request) bool {
 	default:
 		return r.Method == http.MethodGet || r.Method == http.MethodHead
 	}
+}
+
+// needsConfirmation reports whether the response to r must wait until the workspace's standby has the
+// directory. A retry that changes nothing runs no transaction, but still acknowledges the first
+// attempt's. Posts and amendments are exempt, because the channel server has already waited for both
+// the change and the directory.
+func needsConfirmation(r *http.Request) bool {
+	ofChannel, _ := strings.CutPrefix(r.URL.Path, "/api/v1/channels/")
+	_, rest, _ := strings.Cut(ofChannel, "/")
+	return !needsRecheck(r) && !strings.HasPrefix(rest, "messages")
+}
+
+// acknowledges reports whether a client may conclude from a status that its change has been applied.
+// The retry of a creation can get a conflict, and that of a deletion 404.
+func acknowledges(status int) bool {
+	return status < http.StatusMultipleChoices || status == http.StatusNotFound || status == http.StatusConflict
 }
 
 // WriteHeader implements http.ResponseWriter.
@@ -59,15 +76,33 @@ func (g *guardedWriter) WriteHeader(status int) {
 			err = errMoved()
 		}
 		if err != nil {
-			g.replaced = true
-			for _, name := range []string{"Content-Length", "Content-Range", "Content-Disposition", "Cache-Control", "ETag"} {
-				g.Header().Del(name)
-			}
-			problem.Write(g.ResponseWriter, err)
+			g.replace(err)
+			return
+		}
+	case g.confirm && acknowledges(status) && !failpoint.Mutant(failpoint.DirectoryAlone):
+		if err := g.a.roles.AwaitConfirmed(g.ctx, g.place); err != nil {
+			g.replace(errUnconfirmed(err))
 			return
 		}
 	}
 	g.ResponseWriter.WriteHeader(status)
+}
+
+// errUnconfirmed returns the error for a request whose handler has run. It is never of kind Moved,
+// because the edge would then repeat a request that is not idempotent.
+func errUnconfirmed(cause error) error {
+	return &problem.Error{
+		Kind: problem.Unknown, Msg: "the workspace's standby has not confirmed the change, which may have been applied; check its result or try again", Cause: cause,
+	}
+}
+
+// replace sends err instead of the handler's response.
+func (g *guardedWriter) replace(err error) {
+	g.replaced = true
+	for _, name := range []string{"Content-Length", "Content-Range", "Content-Disposition", "Cache-Control", "ETag"} {
+		g.Header().Del(name)
+	}
+	problem.Write(g.ResponseWriter, err)
 }
 
 // stillServing reports whether this cell still serves the workspace at the request's epoch and

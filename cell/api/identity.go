@@ -30,6 +30,8 @@ type caller struct {
 	// Session is the ID of the caller's sign-in session, or empty if the caller used a token.
 	Session string
 	Address string // the client's IP address; empty if the edge did not report it
+	// Timeline is the workspace's timeline, which the caller's revs must carry.
+	Timeline topology.Timeline
 }
 
 type callerKey struct{}
@@ -48,7 +50,7 @@ func (a *API) identify(next http.Handler) http.Handler {
 			problem.Write(w, err)
 			return
 		}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r)}
+		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		ctx := directory.WithActor(r.Context(), c.User, c.Address)
 		next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
@@ -105,7 +107,7 @@ func errMoved() error {
 // been revoked.
 func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, error) {
 	c := caller{
-		Place: row.Place(),
+		Place: row.Place(), Timeline: row.Timeline,
 		User:  topology.UserID(r.Header.Get(cellapi.HeaderUser)),
 		Admin: r.Header.Get(cellapi.HeaderRole) == token.RoleAdmin, Session: r.Header.Get(cellapi.HeaderSession),
 	}

@@ -123,14 +123,26 @@ func (a *API) resolveCursor(ctx context.Context, field string, id topology.Messa
 	if err != nil || p.ReplyRev != 0 || p.Number != row.Number {
 		return 0, problem.Field(field, "must be the message_id of a top-level message of this channel, or a time")
 	}
+	if exists, err := a.hasMessage(ctx, ref, id, p.Seq); err != nil || exists {
+		return p.Seq, err
+	}
+	return 0, problem.Field(field, "refers to a message that does not exist in this channel; reload the channel")
+}
+
+// hasMessage reports whether a top-level message is in history, even as a tombstone. After a loss a
+// new message reuses the seq of a lost one, so the whole ID must match.
+func (a *API) hasMessage(ctx context.Context, ref topology.ChannelRef, id topology.MessageID, seq topology.Seq) (bool, error) {
 	heads, err := a.channels.Heads(ctx, []topology.ChannelRef{ref})
-	if err != nil {
-		return 0, err
+	switch {
+	case err != nil || seq > heads[0].Seq:
+		return false, err
+	case callerOf(ctx).Timeline == 0: // no seq has been reused
+		return true, nil
+	case seq <= heads[0].Expired.Seq: // any expired message selects the same page
+		return true, nil
 	}
-	if p.Seq > heads[0].Seq {
-		return 0, problem.Field(field, "refers to a message that does not exist in this channel yet")
-	}
-	return p.Seq, nil
+	ms, err := a.channels.Page(ctx, ref, history.PageQuery{Before: seq + 1, Limit: 1, WithExpired: true})
+	return len(ms) > 0 && ms[0].ID == id, err
 }
 
 func (a *API) message(ctx context.Context, in *struct {

@@ -37,8 +37,8 @@ func (a *API) registerSSO(doc huma.API, root *http.ServeMux) {
 	route(a, doc, http.MethodDelete, settings, "delete-sso", "Turn single sign-on off", http.StatusNoContent, 0, a.deleteSSO)
 	route(a, doc, http.MethodDelete, settings+"/identities/{user_id}", "unlink-sso", "Unlink a user from their account at the identity provider", http.StatusNoContent, 0, a.unlinkSSO)
 	authRoute(a, doc, root, http.MethodPost, "/sso/start", "start-sso", "Begin a sign-in at the workspace's identity provider", http.StatusOK, a.startSSO)
-	root.HandleFunc("POST "+cellapi.PathSSOExchange, workspaceHandler(a, a.sso.Exchange))
-	root.HandleFunc("POST "+cellapi.PathSSOSignIn, workspaceHandler(a, a.sso.SignIn))
+	root.HandleFunc("POST "+cellapi.PathSSOExchange, workspaceHandler(a, unlessLocked(a, problem.Denied, a.sso.Exchange)))
+	root.HandleFunc("POST "+cellapi.PathSSOSignIn, workspaceHandler(a, unlessLocked(a, problem.Denied, a.sso.SignIn)))
 	documentSSOFinish(doc)
 
 	route(a, doc, http.MethodPut, "/api/v1/terminal_login", "approve-terminal", "Let the terminal that shows a code sign in as the caller", http.StatusNoContent, chat.BodyBytesMax, a.approveTerminal)

@@ -245,13 +245,18 @@ func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	s.send(frame.SessionFrame{Channel: chat.UserCursor, From: topology.Rev(urev), To: topology.Rev(urev), Payload: payload})
 }
 
-// changesOf returns the changes to a user's channel list after a urev. If any change adds a
+// changesOf returns the confirmed changes to a user's channel list after a urev. If any change adds a
 // channel or concerns a conversation, it also returns the user's current channels.
 func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev) (changes []directory.UserChange, in map[topology.ChannelID]bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if changes, err = g.deps.Directory.UserChanges(ctx, u.Place, u.id, after, changesMax); err != nil {
 		return nil, nil, err
+	}
+	if len(changes) > 0 {
+		if err := g.awaitConfirmed(ctx, u.Place); err != nil {
+			return nil, nil, err
+		}
 	}
 	if !slices.ContainsFunc(changes, func(c directory.UserChange) bool { return c.Kind == directory.Gained || c.Direct }) {
 		return changes, nil, nil
@@ -312,9 +317,7 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	gained := map[topology.ChannelID]bool{}
 	at := topology.URev(cursor)
 	if at > now {
-		s.send(frame.SessionFrame{Channel: chat.UserCursor, To: topology.Rev(now), Payload: chat.Encode(chat.ResetEvent{
-			Type: chat.TypeReset, ChannelID: chat.UserCursor, Rev: topology.Rev(now), Reason: "the cursor is ahead of the user's list of channels",
-		})})
+		s.reset(chat.UserCursor, topology.Rev(now), "the cursor is ahead of the user's list of channels")
 		at = now
 	}
 	s.mu.Lock()
@@ -340,12 +343,17 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 			at = c.URev
 		}
 	}
+	s.listResumed(at)
+	return gained, nil
+}
+
+// listResumed reports the end of the channel list's catch-up to a client that has asked to resume.
+func (s *session) listResumed(at topology.URev) {
 	if s.open.ResumeExpected {
 		s.send(frame.SessionFrame{Channel: chat.UserCursor, To: topology.Rev(at), Payload: chat.Encode(chat.ResumedEvent{
 			Type: chat.TypeResumed, ChannelID: chat.UserCursor, Rev: topology.Rev(at),
 		})})
 	}
-	return gained, nil
 }
 
 // urevBatchSize is the maximum number of users in one URevs query.

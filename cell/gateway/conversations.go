@@ -160,7 +160,7 @@ func (s *session) replayClosed(ch topology.ChannelID, at, end topology.Rev) erro
 			events, err := s.g.readLog(s.ctx, f.ref, at)
 			switch {
 			case problem.Is(err, problem.Conflict):
-				f.reset(s, end, "the cursor is too old")
+				s.reset(f.ref.Channel, end, "the cursor is too old")
 				return nil
 			case err != nil:
 				return err

@@ -34,10 +34,19 @@ type follower struct {
 	started   bool         // rev is known
 	repairing bool
 	advanced  chan struct{} // closed when rev advances; nil if there are no waiters
-	groups    map[*peer]*group
+	groups    map[groupKey]*group
 	recent    []event // most recent events, contiguous and ending at rev
 	bytes     int     // total payload size of recent
 }
+
+// groupKey identifies a follower's group. The sessions of a group share the bytes of each event, so
+// they must be on the same timeline.
+type groupKey struct {
+	peer     *peer
+	timeline topology.Timeline
+}
+
+func (s *session) groupKey() groupKey { return groupKey{s.peer, s.timeline} }
 
 // group is the set of sessions on one link that subscribe to the channel.
 type group struct {
@@ -157,8 +166,8 @@ func (f *follower) emit(e event) {
 		f.recent = f.recent[1:]
 	}
 	delivered := 0
-	for p, gr := range f.groups {
-		p.send(f.lane, frame.GroupFrame{Group: gr.id, From: from, To: e.rev, Payload: e.payload})
+	for key, gr := range f.groups {
+		key.peer.send(f.lane, key.timeline, frame.GroupFrame{Group: gr.id, From: from, To: e.rev, Payload: e.payload})
 		f.g.metrics.frames.Inc()
 		delivered += len(gr.sessions)
 	}
@@ -213,14 +222,14 @@ func (f *follower) unsubscribeAll() {
 // unsubscribe sends Leave and ends the session's subscription. It reports whether the session was
 // in a group. The caller must hold f.mu.
 func (f *follower) unsubscribe(s *session) bool {
-	gr := f.groups[s.peer]
+	gr := f.groups[s.groupKey()]
 	if gr == nil {
 		return false
 	}
 	if _, ok := gr.sessions[s]; !ok {
 		return false
 	}
-	s.peer.send(f.lane, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
+	s.peer.send(f.lane, s.timeline, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 	f.remove(s, gr)
 	s.recordLeave(f.ref.Channel, f.rev)
 	s.unclaim(f)
@@ -232,15 +241,15 @@ func (f *follower) unsubscribe(s *session) bool {
 func (f *follower) remove(s *session, gr *group) {
 	delete(gr.sessions, s)
 	if len(gr.sessions) == 0 {
-		s.peer.send(f.lane, frame.GroupClose{Group: gr.id})
-		delete(f.groups, s.peer)
+		s.peer.send(f.lane, s.timeline, frame.GroupClose{Group: gr.id})
+		delete(f.groups, s.groupKey())
 	}
 }
 
 // drop removes a closed session and releases its reference to the follower.
 func (f *follower) drop(s *session) {
 	f.mu.Lock()
-	if gr := f.groups[s.peer]; gr != nil {
+	if gr := f.groups[s.groupKey()]; gr != nil {
 		if _, ok := gr.sessions[s]; ok {
 			f.remove(s, gr)
 		}
@@ -335,7 +344,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 	}
 	for _, gr := range f.groups {
 		for s := range gr.sessions {
-			s.peer.send(f.lane, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
+			s.peer.send(f.lane, s.timeline, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 			f.remove(s, gr)
 			f.g.spawn(func(context.Context) {
 				joined, err := f.restart(s, "the gateway was too far behind", false)
@@ -353,8 +362,8 @@ func (f *follower) typing(u topology.UserID) {
 	payload := chat.Encode(chat.TypingEvent{Type: chat.TypeTyping, ChannelID: f.ref.Channel, UserID: u})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for p, gr := range f.groups {
-		p.send(f.lane, frame.GroupFrame{Group: gr.id, Payload: payload})
+	for key, gr := range f.groups {
+		key.peer.send(f.lane, key.timeline, frame.GroupFrame{Group: gr.id, Payload: payload})
 	}
 }
 

@@ -72,7 +72,7 @@ func (r *followers) acquire(g *Gateway, ref topology.ChannelRef) (f *follower, f
 	// Replace any follower from another generation. Its sessions belong to a previous placement of
 	// the workspace.
 	f = &follower{
-		g: g, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[*peer]*group{}, deliveries: g.deliveries.counter(ref.Workspace),
+		g: g, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[groupKey]*group{}, deliveries: g.deliveries.counter(ref.Workspace),
 	}
 	f.retain()
 	byChannel[ref.Channel] = f

@@ -14,6 +14,9 @@
 //	   superseded by the next one.
 //	G4 Live events never wait for an edge; a link that cannot keep up is closed.
 //	   Catch-up waits while its lane has a large backlog.
+//	G5 Revs and urevs carry the workspace's timeline outside the gateway. A cursor of another
+//	   timeline results in a reset.
+//	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
 // Lock order: a lane's catch-up lock, follower.mu, Gateway.mu, user.mu, session.mu, peer.mu.
 // followers.mu and presenceState.mu are held on their own.
@@ -46,6 +49,7 @@ import (
 	"parley/internal/tracing"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
+	"parley/internal/wire/revs"
 )
 
 // Config holds a gateway's settings. Zero fields use the defaults shown in brackets.
@@ -165,6 +169,7 @@ type Gateway struct {
 	log          *slog.Logger
 	metrics      *metrics
 	links        *link.Server
+	eventRevs    *revs.Paths
 	openSem      chan struct{} // limits concurrent session opens and new subscriptions
 	timeSliceSem chan struct{} // limits sessions actively running setup; nil means unlimited
 	logReadSem   chan struct{} // limits concurrent log reads
@@ -218,7 +223,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	g := &Gateway{
-		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)),
+		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)), eventRevs: eventRevs(),
 		openSem: make(chan struct{}, openingMax), logReadSem: make(chan struct{}, logReadConcurrency), readStateSem: make(chan struct{}, readStateConcurrency),
 		peers: map[*peer]struct{}{}, users: map[topology.UserID][]*user{}, sessionCounts: map[topology.WorkspaceID]int{}, needsResync: map[*user]struct{}{},
 		sessionClosed: make(chan struct{}), workers: workerPool{tasks: make(chan func(context.Context))},

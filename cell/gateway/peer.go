@@ -48,7 +48,7 @@ func (p *peer) close(reason error) {
 }
 
 func (p *peer) sendDraining() {
-	p.send(frame.Control, frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // DrainAfter is positive
+	p.sendControl(frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // DrainAfter is positive
 	p.flush()
 }
 
@@ -110,7 +110,7 @@ func (p *peer) sendMoved(s *session, f frame.Moved) {
 	}
 	p.mu.Unlock()
 	if !sent {
-		p.send(frame.Control, f)
+		p.sendControl(f)
 		p.flush()
 	}
 }
@@ -118,18 +118,25 @@ func (p *peer) sendMoved(s *session, f frame.Moved) {
 // sendMoving announces a workspace's target cell if the edge supports the Moving frame.
 func (p *peer) sendMoving(f frame.Moving) {
 	if c := p.conn.Load(); c != nil && c.Moving() {
-		p.send(frame.Control, f)
+		p.sendControl(f)
 		p.flush()
 	}
 }
 
-// send queues frames. It ignores a closed link, which Closed handles.
-func (p *peer) send(lane int, fs ...frame.Frame) {
+// sendControl queues a frame that has no revs on the control lane.
+func (p *peer) sendControl(f frame.Frame) { p.send(frame.Control, 0, f) }
+
+// send queues a frame, with its stored revs converted to timeline t. It ignores a closed link, which
+// Closed handles.
+func (p *peer) send(lane int, t topology.Timeline, f frame.Frame) {
 	c := p.conn.Load()
 	if c == nil {
 		return
 	}
-	if err := c.Send(lane, fs...); err != nil && c.Err() == nil {
+	if t != 0 {
+		f = toWire(f, t, p.g.eventRevs)
+	}
+	if err := c.Send(lane, f); err != nil && c.Err() == nil {
 		p.g.log.Warn("failed to send frame", "edge", string(p.edge), "err", err)
 	}
 }
@@ -227,7 +234,7 @@ func (p *peer) open(f frame.Open) {
 		if draining {
 			r.Kind, r.Detail = problem.Unavailable, "the gateway is shutting down"
 		}
-		p.send(frame.Control, r)
+		p.sendControl(r)
 		return
 	}
 	g.metrics.sessions.Inc()

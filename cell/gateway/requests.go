@@ -146,7 +146,10 @@ func (s *session) admitRequest() bool {
 // respond sends the response to a request. If the workspace has moved, it sends none: the edge
 // keeps the request and retries it in the owning cell.
 func (s *session) respond(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
-	if err != nil {
+	var timeline topology.Timeline // an error has no rev, and may precede the handshake that sets s.timeline
+	if err == nil {
+		timeline = s.timeline
+	} else {
 		body = frame.AnswerBody{Kind: problem.KindOf(err), Detail: problem.Show(err), Channel: ch}
 		if p, ok := errors.AsType[*problem.Error](err); ok {
 			body.Field = p.Field
@@ -157,7 +160,7 @@ func (s *session) respond(ch topology.ChannelID, req uint64, err error, body fra
 			return
 		}
 	}
-	s.peer.send(frame.LaneOf(string(ch)), frame.Answer{Session: s.open.Session, Req: req, Body: body})
+	s.peer.send(frame.LaneOf(string(ch)), timeline, frame.Answer{Session: s.open.Session, Req: req, Body: body})
 	s.peer.flush()
 }
 

@@ -30,8 +30,9 @@ type session struct {
 	batchedPresence atomic.Bool // the client has subscribed, so it gets no single-user presence events
 
 	mu             sync.Mutex
-	place          topology.Place // set by start, before the hello is sent
-	user           *user          // set by start, before the hello is sent
+	place          topology.Place    // set by start, before the hello is sent
+	timeline       topology.Timeline // set with place
+	user           *user             // set by start, before the hello is sent
 	helloSent      bool
 	closed         bool
 	idle           bool
@@ -145,7 +146,7 @@ func (s *session) send(f frame.SessionFrame) {
 	if f.Channel != "" && f.Channel != chat.UserCursor {
 		lane = frame.LaneOf(string(f.Channel))
 	}
-	s.peer.send(lane, f)
+	s.peer.send(lane, s.timeline, f)
 }
 
 // start opens the session and catches it up.
@@ -166,6 +167,9 @@ func (s *session) start(context.Context) {
 		}
 		s.peer.flush()
 	}()
+	if err == nil && state.unconfirmed {
+		err = s.sendConfirmedHello(state, leaveBurst)
+	}
 	if err == nil && s.expectsCursors() {
 		s.awaitCursors(leaveBurst)
 	}
@@ -215,7 +219,7 @@ func (s *session) refuse(err error) {
 	if problem.Is(err, problem.Moved) {
 		s.notifyMoved()
 	} else {
-		s.peer.send(frame.Control, frame.Refused{
+		s.peer.sendControl(frame.Refused{
 			Session: s.open.Session, Kind: problem.KindOf(err), Detail: problem.Show(err), RetryMS: retryMS,
 		})
 	}
@@ -236,11 +240,14 @@ func (s *session) notifyMoved() {
 
 // helloState holds the followers acquired for a session and the revs sent in its hello.
 type helloState struct {
-	fs   []*follower
-	revs []topology.Rev
+	fs          []*follower
+	revs        []topology.Rev
+	urev        topology.URev
+	unconfirmed bool // the hello is not sent yet, because it must wait for the standby
 }
 
-// handshake authorizes the user, acquires the followers of the user's channels and sends the hello.
+// handshake authorizes the user and acquires the followers of the user's channels. It sends the hello
+// unless the workspace waits for a standby.
 func (s *session) handshake() (helloState, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
@@ -250,7 +257,7 @@ func (s *session) handshake() (helloState, error) {
 		return helloState{}, err
 	}
 	s.mu.Lock()
-	s.place = w.Place()
+	s.place, s.timeline = w.Place(), w.Timeline
 	s.mu.Unlock()
 	version := s.g.statusVersion.Load()
 	if err := s.checkAccountStatus(ctx); err != nil {
@@ -270,39 +277,41 @@ func (s *session) handshake() (helloState, error) {
 	if err != nil {
 		return helloState{}, err
 	}
-	state := helloState{revs: make([]topology.Rev, len(refs))}
+	state := helloState{revs: make([]topology.Rev, len(refs)), urev: urev}
 	if state.fs, err = s.g.follow(ctx, refs); err != nil {
 		return helloState{}, err
 	}
 	for i, f := range state.fs {
 		state.revs[i] = f.currentRev()
 	}
-	if _, err := s.servedWorkspace(ctx, dir.Serving); err != nil { // if the workspace has moved, the hello could be stale
+	if w, err = s.servedWorkspace(ctx, dir.Serving); err != nil { // if the workspace has moved, the hello could be stale
 		for _, f := range state.fs {
 			f.release()
 		}
 		return helloState{}, err
 	}
-	s.sendHello(state, urev)
+	if state.unconfirmed = w.Waits(); !state.unconfirmed {
+		s.sendHello(state)
+	}
 	return state, nil
 }
 
-func (s *session) sendHello(state helloState, urev topology.URev) {
+func (s *session) sendHello(state helloState) {
 	h := chat.Hello{
 		Type: chat.TypeHello, SessionID: fmt.Sprintf("%s-%d", s.peer.edge, s.open.Session), WorkspaceID: s.open.Workspace,
-		UserID: s.open.User, URev: urev, Channels: make([]chat.HelloChannel, len(state.fs)), HeartbeatS: int(heartbeatInterval.Seconds()),
+		UserID: s.open.User, URev: state.urev, Channels: make([]chat.HelloChannel, len(state.fs)), HeartbeatS: int(heartbeatInterval.Seconds()),
 	}
 	for i, f := range state.fs {
 		h.Channels[i] = chat.HelloChannel{ID: f.ref.Channel, Rev: state.revs[i]}
 	}
 	s.mu.Lock()
-	s.urev, s.helloSent = urev, true
+	s.urev, s.helloSent = state.urev, true
 	if s.signedOutAt > 0 { // the edge compares this with the token's issue time
 		h.SignedOutTS = new(chat.Timestamp(s.signedOutAt))
 	}
 	h.Ended = s.revokedSignIns // the edge compares this with the socket's sign-in session
 	s.mu.Unlock()
-	s.peer.send(frame.Control, frame.Opened{Session: s.open.Session, Payload: chat.Encode(h)})
+	s.peer.send(frame.Control, s.timeline, frame.Opened{Session: s.open.Session, Payload: chat.Encode(h)})
 	s.peer.flush()
 }
 
@@ -314,8 +323,8 @@ func (s *session) catchUp(state helloState) error {
 	cursors := s.cursors
 	s.cursors = nil
 	s.mu.Unlock()
-	if !s.expectsCursors() {
-		cursors = nil
+	if err := s.storedCursors(state, cursors); err != nil {
+		return err
 	}
 	gained, err := s.catchUpList(cursors)
 	if err != nil {

@@ -40,7 +40,7 @@ func (s *session) subscribe(at startPosition) (joined bool, err error) {
 		}
 		if private { // do not replay private events from before the join
 			c = j - 1
-			f.reset(s, c, "the user joined the channel at a later rev")
+			s.reset(f.ref.Channel, c, "the user joined the channel at a later rev")
 			at.checked = max(at.checked, c)
 		}
 	}
@@ -67,7 +67,7 @@ func (f *follower) restart(s *session, reason string, resumed bool) (joined bool
 	if err != nil || !ok {
 		return false, err
 	}
-	f.reset(s, c, reason)
+	s.reset(f.ref.Channel, c, reason)
 	return f.replayAndJoin(s, m, c, resumed)
 }
 
@@ -273,11 +273,9 @@ func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) 
 }
 
 // reset sends an event that makes the client reload the channel. Delivery continues after rev.
-func (f *follower) reset(s *session, rev topology.Rev, reason string) {
-	f.g.metrics.resets.Inc()
-	s.send(frame.SessionFrame{Channel: f.ref.Channel, To: rev, Payload: chat.Encode(chat.ResetEvent{
-		Type: chat.TypeReset, ChannelID: f.ref.Channel, Rev: rev, Reason: reason,
-	})})
+func (s *session) reset(ch topology.ChannelID, rev topology.Rev, reason string) {
+	s.g.metrics.resets.Inc()
+	s.send(frame.SessionFrame{Channel: ch, To: rev, Payload: chat.Encode(chat.ResetEvent{Type: chat.TypeReset, ChannelID: ch, Rev: rev, Reason: reason})})
 }
 
 // join adds a session that is at the follower's rev to its link's group. It returns false if the
@@ -291,14 +289,14 @@ func (f *follower) join(s *session, resumed bool) bool {
 			Type: chat.TypeResumed, ChannelID: f.ref.Channel, Rev: f.rev,
 		})})
 	}
-	gr := f.groups[s.peer]
+	gr := f.groups[s.groupKey()]
 	if gr == nil {
 		gr = &group{id: frame.GroupID(s.peer.groups.Add(1)), sessions: map[*session]struct{}{}}
-		f.groups[s.peer] = gr
-		s.peer.send(f.lane, frame.GroupOpen{Group: gr.id, Workspace: f.ref.Workspace, Channel: f.ref.Channel, Rev: f.rev})
+		f.groups[s.groupKey()] = gr
+		s.peer.send(f.lane, s.timeline, frame.GroupOpen{Group: gr.id, Workspace: f.ref.Workspace, Channel: f.ref.Channel, Rev: f.rev})
 	}
 	gr.sessions[s] = struct{}{}
-	s.peer.send(f.lane, frame.Join{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
+	s.peer.send(f.lane, s.timeline, frame.Join{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 	return true
 }
 

@@ -148,7 +148,7 @@ func (s *scanner) due(now time.Time) (due []*workspace, saving *workspace) {
 }
 
 // prepare reports whether a workspace can be scanned now, and loads its settings if they changed. It
-// discards a workspace that is gone or has no recipients.
+// discards a workspace that is gone, is locked or has no recipients.
 func (s *scanner) prepare(ctx context.Context, ws *workspace, status directory.WorkspaceStatus) (ready bool, err error) {
 	if ws.copying && status.State != directory.StateCopy {
 		ws.resumeAt = time.Now().Add(reconnectGrace)
@@ -156,6 +156,13 @@ func (s *scanner) prepare(ctx context.Context, ws *workspace, status directory.W
 	ws.copying = status.State == directory.StateCopy
 	state := decode[workspaceState](status.Setting)
 	reachable := state.Devices || status.HasAddresses && s.deps.Providers.Mail != nil
+	if reachable && status.Open() { // the recipients of a locked workspace may include users who were deactivated
+		locked, err := s.dir.Locked(ctx, status.Workspace)
+		if err != nil {
+			return false, err
+		}
+		reachable = !locked
+	}
 	switch {
 	case isGone(status.Workspace, ws.place), status.Open() && !reachable:
 		s.discard(ws)

@@ -37,6 +37,7 @@ type AuthInfo struct {
 	SSO       bool             `json:"sso" doc:"true if single sign-on is configured"`
 	SSOLabel  string           `json:"sso_label,omitempty" doc:"name of the identity provider"`
 	Mail      bool             `json:"mail" doc:"true if the server can send invitations and password resets by email"`
+	Locked    bool             `json:"locked,omitempty" doc:"true after a forced failover or a restore, until an admin unlocks the workspace; only sign-in links work meanwhile"`
 }
 
 // PasswordSignIn is a request to sign in with a password. Wrong credentials result in 401, and a

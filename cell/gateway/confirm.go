@@ -1,0 +1,47 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"parley/cell/directory"
+	"parley/internal/failpoint"
+	"parley/internal/topology"
+)
+
+// confirmer is implemented by a Directory whose workspaces can have a standby.
+type confirmer interface {
+	AwaitConfirmed(ctx context.Context, p topology.Place) error
+}
+
+var (
+	_ confirmer = (*directory.Cache)(nil)
+	_ confirmer = (*directory.Fresh)(nil)
+)
+
+// awaitConfirmed waits until the workspace's standby has the urevs that have been read so far (G6).
+// After an automatic failover, another change would reuse an unconfirmed urev, and a client that had
+// received it would skip that change. The caller must not hold anything that other workspaces need.
+func (g *Gateway) awaitConfirmed(ctx context.Context, p topology.Place) error {
+	c, ok := g.deps.Directory.(confirmer)
+	if !ok || failpoint.Mutant(failpoint.EarlyURev) {
+		return nil
+	}
+	return c.AwaitConfirmed(ctx, p)
+}
+
+// slowConfirmation is how long a session that waits for a standby counts as part of a reconnect burst,
+// to which the background work of all workspaces yields.
+const slowConfirmation = 100 * time.Millisecond
+
+// sendConfirmedHello sends the hello once the standby has confirmed its urev.
+func (s *session) sendConfirmedHello(state helloState, leaveBurst func()) error {
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
+	defer cancel()
+	defer time.AfterFunc(slowConfirmation, leaveBurst).Stop()
+	if err := s.g.awaitConfirmed(ctx, s.place); err != nil {
+		return err
+	}
+	s.sendHello(state)
+	return nil
+}
