@@ -2,15 +2,19 @@
   import Button from '../ui/Button.svelte'
   import Notice from '../ui/Notice.svelte'
   import { toastOnError } from '../ui/toasts.svelte'
+  import Locked from './Locked.svelte'
   import { getNavigation } from './navigation.svelte'
   import type { Workspace } from './model/types'
   import { declineNotifications, enableNotifications } from './notifications'
   import { t } from './t'
 
-  /** Banners for the connection status and the notification prompt. */
+  /** Banners for the connection status, a locked workspace and the notification prompt. */
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
   const waiting = $derived(workspace.unsent.length)
+  const recovery = $derived(workspace.recovery)
+
+  $effect(() => void recovery?.load().catch(() => undefined))
 
   function notify(on: boolean) {
     if (on && nav.missed) toastOnError(enableNotifications(nav.missed))
@@ -28,6 +32,8 @@
       {#if waiting > 0}{t.waiting(waiting)}{/if}
     </Notice>
   </div>
+{:else if recovery?.unreviewed}
+  <div><Locked loss={recovery.unreviewed} onunlock={() => recovery.unlock()} /></div>
 {:else if nav.missed}
   <div>
     <Notice>

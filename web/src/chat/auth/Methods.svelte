@@ -81,7 +81,7 @@
   <Links links={[back]} />
 {:else}
   <h1 dir="auto">{t.enter(info.workspace.name)}</h1>
-  {#if notice}<Notice kind="warn">{notice}</Notice>{/if}
+  {#if info.locked || notice}<Notice kind="warn">{info.locked ? s.locked : notice}</Notice>{/if}
   {#if info.sso && view === 'usual'}<SsoButton {info} />{/if}
   {#if !ssoOnly}
     {#if info.sso && view === 'usual'}<Hint>{s.orPassword}</Hint>{/if}

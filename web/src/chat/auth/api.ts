@@ -19,6 +19,8 @@ export interface AuthInfo {
   sso: boolean
   sso_label?: string
   mail: boolean
+  /** Only sign-in links work, until an admin has reviewed a forced failover or a restore. */
+  locked?: boolean
 }
 
 export interface Enrollment {

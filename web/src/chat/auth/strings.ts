@@ -14,6 +14,8 @@ const en = {
   useLink: 'Use a sign-in link',
   backToSignIn: 'Back to sign-in',
   goToSignIn: 'Go to sign-in',
+  locked:
+    'This workspace is locked after a failover or a restore from backup. You can sign in again when an admin has reviewed and unlocked it. Admins: ask the operator for a sign-in link.',
   sessionEnded: 'Your session has ended. Sign in again to continue.',
   tooSlow: 'This sign-in has expired. Enter your password again.',
   removeData: 'Remove this workspace’s data from this browser',
@@ -143,6 +145,8 @@ const de: typeof en = {
   useLink: 'Anmeldelink verwenden',
   backToSignIn: 'Zurück zur Anmeldung',
   goToSignIn: 'Zur Anmeldung',
+  locked:
+    'Dieser Workspace ist nach einem Failover oder einer Wiederherstellung gesperrt. Du kannst dich wieder anmelden, sobald ein Admin ihn geprüft und entsperrt hat. Admins: Bitte den Betreiber um einen Anmeldelink.',
   sessionEnded: 'Deine Sitzung ist beendet. Melde dich erneut an.',
   tooSlow: 'Diese Anmeldung ist abgelaufen. Gib dein Passwort erneut ein.',
   removeData: 'Daten dieses Workspace aus diesem Browser entfernen',

@@ -137,6 +137,12 @@ export class ChannelModel implements Channel {
     this.topLevelMentions = s.mention_count - (s.reply_mention_count ?? 0)
   }
 
+  /** Discards the local read position and unsent marks, so that the server's next read state applies. */
+  forgetReadState(): void {
+    this.marks.clear()
+    Object.assign(this, { lastRead: '', readVersion: 0 })
+  }
+
   restore(r: ChannelRow): this {
     const { info, unread, mentions: topLevelMentions, lastRead, readVersion = 0, muted: mutedLocally, lastActivity } = r
     this.#savedJson = JSON.stringify(r)

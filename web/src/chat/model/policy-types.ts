@@ -95,3 +95,20 @@ export interface Retention {
   dryRun(channelId: string, days: number | null): Promise<RetentionImpact>
   set(channelId: string, days: number | null): Promise<void>
 }
+
+/** A period whose changes may be missing from the workspace. */
+export interface DataLoss {
+  readonly cause: 'forced_failover' | 'restore'
+  /** Missing if the start is unknown. */
+  readonly from?: number
+  readonly until: number
+}
+
+/** The lock that follows a forced failover or a restore, until an admin has reviewed the members. */
+export interface Recovery {
+  /** Set for an admin while the workspace is locked. */
+  readonly unreviewed?: DataLoss
+  /** Updates `unreviewed`. It sends no request if the workspace cannot be locked or the user is not an admin. */
+  load(): Promise<void>
+  unlock(): Promise<void>
+}

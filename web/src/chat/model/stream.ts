@@ -251,6 +251,8 @@ export class Stream {
         this.#cursors.set(e.channel_id, e.rev)
         this.#behind.delete(e.channel_id)
         if (e.type === 'reset') this.listener.change(e, true)
+        // Only a hello lists the user's channels, including those that the skipped changes removed.
+        if (e.type === 'reset' && e.channel_id === userCursor) this.#dial(true)
         return
       default:
         return this.#change(conn, e)

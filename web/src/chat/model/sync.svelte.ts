@@ -55,6 +55,7 @@ export class Sync implements Listener {
 
   hello(hello: Hello): Map<string, number> {
     const { cache, stream, channelList, readState } = this.ws
+    this.ws.recovery.onHello(hello.urev)
     const cursors = new Map([[userCursor, hello.urev]])
     let sum = 0
     let skipped = false

@@ -9,7 +9,7 @@
 import type { Api } from './api'
 import type { Commands } from './command-types'
 import type { Attachments, Files, StoredFile } from './file-types'
-import type { Notifications, Retention } from './policy-types'
+import type { Notifications, Recovery, Retention } from './policy-types'
 import type { Rich } from './rich-types'
 
 /** The root of the model, with one workspace per session in this browser. */
@@ -91,6 +91,8 @@ export interface Workspace {
   readonly commands?: Commands
   readonly notifications: Notifications
   readonly retention: Retention
+  /** Missing in the demo. */
+  readonly recovery?: Recovery
 
   /** The followed threads, with the latest reply first. */
   readonly threadList: Feed<ThreadEntry>

@@ -17,6 +17,7 @@ import { Outbox, type Lock } from './outbox.svelte'
 import { channelPath } from './paths'
 import { PresenceSubscription } from './presence'
 import { ReadState } from './readstate'
+import { RecoveryModel } from './recovery.svelte'
 import { RetentionModel } from './retention.svelte'
 import { search } from './search'
 import type { Store } from './store'
@@ -58,6 +59,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly notifications: NotificationsModel = new NotificationsModel(this)
   readonly presence: PresenceSubscription = new PresenceSubscription(this)
   readonly readState: ReadState = new ReadState(this)
+  readonly recovery: RecoveryModel = new RecoveryModel(this)
   readonly retention: RetentionModel = new RetentionModel(this)
   readonly sync: Sync = new Sync(this)
   readonly threads: Threads = new Threads(this)
@@ -126,7 +128,8 @@ export class WorkspaceModel implements T.Workspace {
 
   /** Loads cached data, then connects. If the local database fails, everything loads from the server. */
   async start(): Promise<void> {
-    await Promise.allSettled([this.cache.open(), this.channelList.open(), this.inbox.open(), this.outbox.load()])
+    const opening = [this.cache.open(), this.channelList.open(), this.inbox.open(), this.recovery.open()]
+    await Promise.allSettled([...opening, this.outbox.load()])
     const cached = this.channelList.mine.length > 0
     // If the cache is empty, fetch the channel list without waiting for the socket.
     if (!cached) void this.channelList.load().catch(() => undefined)

@@ -60,6 +60,18 @@ export const chat: typeof en.chat = {
   offline:
     'Du bist offline. Du kannst weiter lesen und schreiben. Deine Nachrichten werden gesendet, sobald du wieder online bist.',
   reconnecting: 'Verbindung unterbrochen. Sie wird wiederhergestellt …',
+  lock: {
+    forced_failover: 'Dieser Workspace ist nach einem erzwungenen Failover gesperrt.',
+    restore: 'Dieser Workspace ist nach einer Wiederherstellung aus einem Backup gesperrt.',
+    missing: (until, from) =>
+      `Änderungen ${from ? `zwischen ${from} und` : 'vor'} ${until} können fehlen, auch Deaktivierungen. Andere Mitglieder und Bots können sich erst anmelden, wenn du ihn entsperrst.`,
+    review: 'Mitglieder prüfen',
+    unlock: 'Entsperren',
+    unlockTitle: 'Diesen Workspace entsperren?',
+    unlockText:
+      'Alle aktiven Mitglieder, Bots und Webhooks erhalten wieder Zugriff. Wiederhole zuerst fehlende Deaktivierungen, Rollenänderungen und Entfernungen aus privaten Kanälen.',
+    unlocked: 'Der Workspace ist entsperrt',
+  },
   outage: (reason) => `Der Workspace ist nicht verfügbar. Der Server meldet: ${reason}.`,
   waiting: (n) => `${plural(n, 'Nachricht', 'Nachrichten')} noch nicht gesendet.`,
 

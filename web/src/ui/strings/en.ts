@@ -59,6 +59,18 @@ export const chat = {
   found: 'Results',
   offline: 'You are offline. You can keep reading and writing, and your messages will be sent when you reconnect.',
   reconnecting: 'Connection lost. Reconnecting…',
+  lock: {
+    forced_failover: 'This workspace is locked after a forced failover.',
+    restore: 'This workspace is locked after a restore from backup.',
+    missing: (until: string, from: string) =>
+      `Changes ${from ? `between ${from} and` : 'before'} ${until} may be missing, including deactivations. Other members and bots cannot sign in until you unlock it.`,
+    review: 'Review members',
+    unlock: 'Unlock',
+    unlockTitle: 'Unlock this workspace?',
+    unlockText:
+      'Every active member, bot and webhook gets access again. First repeat any deactivations, role changes and removals from private channels that are missing.',
+    unlocked: 'The workspace is unlocked',
+  },
   outage: (reason: string) => `Cannot connect: ${reason}.`,
   waiting: (n: number) => `${plural(n, 'unsent message', 'unsent messages')}.`,
 

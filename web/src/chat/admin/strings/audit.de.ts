@@ -17,6 +17,7 @@ export const categories: typeof en.categories = {
   import: 'Importe',
   export: 'Exporte',
   service_token: 'Service-Tokens',
+  workspace: 'Failover und Wiederherstellungen',
 }
 
 export const auditActions: typeof en.auditActions = {
@@ -56,6 +57,8 @@ export const auditActions: typeof en.auditActions = {
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
+  'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
+  'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
   'bot.create': (actor) => `${actor} hat einen Bot erstellt`,
   'bot.set_scopes': (actor) => `${actor} hat die Scopes eines Bots geändert`,
   'bot.rotate': (actor) => `${actor} hat die Tokens eines Bots ersetzt`,

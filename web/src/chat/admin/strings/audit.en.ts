@@ -18,6 +18,7 @@ export const categories = {
   import: 'Imports',
   export: 'Exports',
   service_token: 'Service tokens',
+  workspace: 'Failovers and restores',
 }
 
 const sentences = {
@@ -56,6 +57,8 @@ const sentences = {
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
+  'workspace.lock': () => 'The workspace was locked after a failover or a restore',
+  'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
   'bot.create': (actor) => `${actor} created a bot`,
   'bot.set_scopes': (actor) => `${actor} changed the scopes of a bot`,
   'bot.rotate': (actor) => `${actor} replaced the tokens of a bot`,

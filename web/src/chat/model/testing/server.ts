@@ -55,6 +55,10 @@ export class Server {
   outage = ''
   /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
   maxReplay = 10_000
+  /** The timeline in the urev of a hello. Channel revs do not carry it. */
+  timeline = 0
+  /** The response to GET /api/v1/admin/lock. */
+  lock: { locked: boolean; loss?: object } = { locked: false }
   #ids = 0
   now: () => number = () => Date.now()
 
@@ -325,6 +329,7 @@ export class Server {
     if (what === 'tickets') return { ticket: session }
     const personal = this.account(userId).handle(method, parts, body)
     if (personal) return personal
+    if (what === 'admin' && id === 'lock') return Object.assign(this.lock, method === 'DELETE' && { locked: false })
     if (what === 'dms') return this.#directs(userId, body.user_ids as string[] | undefined)
     if (what === 'unread')
       return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }

@@ -40,7 +40,8 @@ export class Socket {
     this.onopen?.()
     const mine = this.server.channelsOf(userId)
     const channels = mine.map((r) => ({ id: r.info.id, rev: r.log.length }))
-    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev: this.server.account(userId).urev, channels })
+    const urev = this.server.timeline * 2 ** 39 + this.server.account(userId).urev
+    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev, channels })
   }
 
   emit(e: Event): void {
