@@ -50,6 +50,15 @@ func printStarted(w io.Writer, program, data string, s serve.Started) {
 	if !s.Mail {
 		b.WriteString("No mail server is set (--smtp), so admins pass invitation links on themselves.\n")
 	}
+	switch {
+	case s.BackupTo == "":
+		b.WriteString("No backups are made (--backup-to, --backup-key), so losing this disk loses all data.\n")
+	case s.SetupLink != "":
+		fmt.Fprintf(&b, "Backups go to %s. To restore one you need the private key from `%s backup keygen`\n"+
+			"and access to that location. Keep both, and your configuration, away from this machine.\n", s.BackupTo, program)
+	default:
+		fmt.Fprintf(&b, "Backups go to %s.\n", s.BackupTo)
+	}
 	flag := " --data " + shellWord(data)
 	if filepath.Clean(data) == serve.PackagedData {
 		flag = ""

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/api"
+	"parley/cell/backup"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/export"
@@ -59,6 +60,7 @@ type Cell struct {
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
 	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
+	Backup        Backup        `yaml:"backup" doc:"continuous backup of the workspaces that this cell serves"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
 	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers"`
 
@@ -79,7 +81,7 @@ type Gateway struct {
 func DefaultCell() Cell {
 	return Cell{
 		Process: Process{DrainMax: defaultDrainTimeout}, Workers: workers(), WorkspacePostsPerS: defaultPostRate, SessionsMax: 100_000,
-		Stores: defaultEngines(), Files: defaultFiles(), Notifications: defaultNotifications(),
+		Stores: defaultEngines(), Files: defaultFiles(), Backup: defaultBackup(), Notifications: defaultNotifications(),
 	}
 }
 
@@ -102,6 +104,7 @@ func (c Cell) Validate() error {
 	c.validateComponents(&f)
 	c.Stores.validate(&f)
 	c.validateFiles(&f)
+	c.validateBackup(&f)
 	c.Notifications.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
@@ -132,6 +135,7 @@ type cell struct {
 	metrics  *metricSet
 	tracer   *tracing.Tracer
 	pacer    *pace.Pacer
+	activity *backup.Activity // nil without continuous backup
 
 	storeID   regions.StoreID
 	lastFound regions.StoreID // latest result of readStoreID; used only by the store check
@@ -348,10 +352,10 @@ func (w *cell) liveServers() []topology.ServerID {
 // trackedMarks returns the read state store for writes that a move must copy.
 func (w *cell) trackedMarks() readstate.Store { //nolint:ireturn // the store depends on the configuration
 	if w.shared != nil || w.Stores.redis() { // other processes write too, so the store tracks the writes
-		return w.marks
+		return w.watchMarks(w.marks)
 	}
 	if w.readers == nil {
-		w.readers = replica.NewReaders(w.marks)
+		w.readers = replica.NewReaders(w.watchMarks(w.marks))
 	}
 	return w.readers
 }
@@ -375,7 +379,7 @@ func (w *cell) wireServices() error {
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
 	}
-	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents} {
+	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {
 			return err
 		}

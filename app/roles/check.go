@@ -52,7 +52,7 @@ func (c Cell) Check(ctx context.Context) error {
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
-	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.checkFiles(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.checkFiles(ctx), c.checkBackup(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
 }
 
 func checkEtcd(ctx context.Context, etcd []string, identity *pki.Bundle) error {

@@ -42,6 +42,9 @@ type Config struct {
 	SMTPPasswordFile string `yaml:"smtp_password_file" doc:"file containing the password for the mail server"`
 	MailFrom         string `yaml:"mail_from" doc:"sender of email; defaults to Parley <parley@HOST>, with the host of url"`
 
+	BackupTo  string   `yaml:"backup_to" doc:"directory or s3://BUCKET/PREFIX that receives continuous backups, short for backup.to; it should not be on this machine's disk"`
+	BackupKey []string `yaml:"backup_key" doc:"public key (age1...) from parley backup keygen that backups are encrypted to, short for backup.recipients"`
+
 	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which cells and edges on other machines reach it; if empty, all internal ports are on the loopback address"`
 	ClusterPort  int           `yaml:"cluster_port" doc:"first of the three ports on the advertise address: etcd (TCP), then the cell's links and its API (UDP)"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
@@ -51,6 +54,7 @@ type Config struct {
 	TraceEndpoint string `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318"`
 
 	Files         roles.Files         `yaml:"files" doc:"storage and limits of uploaded files" see:"cell"`
+	Backup        roles.Backup        `yaml:"backup" doc:"continuous backup" see:"cell"`
 	Notifications roles.Notifications `yaml:"notifications" doc:"push and email notifications; public_url defaults to url" see:"cell"`
 	SSO           roles.SSO           `yaml:"sso" doc:"single sign-on; allow_private defaults to true, because the workspace's owner is the operator" see:"cell"`
 }
@@ -61,7 +65,7 @@ func Default() Config {
 	cell.SSO.AllowPrivate = true
 	return Config{
 		ACMECA: certmagic.LetsEncryptProductionCA, ACMECheck: certmagic.DefaultRenewCheckInterval, ClusterPort: 8410, CertLifetime: pki.DefaultLifetime,
-		Files: cell.Files, Notifications: cell.Notifications, SSO: cell.SSO,
+		Files: cell.Files, Backup: cell.Backup, Notifications: cell.Notifications, SSO: cell.SSO,
 	}
 }
 
@@ -215,6 +219,7 @@ func (c Config) Validate() error {
 		v.optionalAddr("http_listen", c.HTTPListen)
 	}
 	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
+	c.validateBackup(&v)
 	ip, err := netip.ParseAddr(c.Advertise)
 	v.check(c.Advertise == "" || err == nil && !ip.IsUnspecified(), "advertise", "%q must be an IP address of this machine, without a port", c.Advertise)
 	v.check(c.ClusterPort >= 1 && c.ClusterPort <= maxPort-2, "cluster_port", "must be between 1 and %d", maxPort-2)

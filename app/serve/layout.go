@@ -129,7 +129,7 @@ func (c Config) cell(a addresses) roles.Cell {
 	r.Process, r.ID, r.Region, r.Etcd = c.process(string(cellID)), cellID, region, []string{a.Etcd}
 	r.Servers = []topology.ServerID{topology.ServerID(cellID + "-cs-1")}
 	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(cellID + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
-	r.Files, r.Notifications, r.SSO = c.Files, c.notifications(), c.SSO
+	r.Files, r.Backup, r.Notifications, r.SSO = c.Files, c.backup(), c.notifications(), c.SSO
 	return r
 }
 

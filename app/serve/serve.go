@@ -29,6 +29,7 @@ type Started struct {
 	URL       string
 	SetupLink string // empty once the workspace has an owner
 	Mail      bool   // email is configured
+	BackupTo  string // empty without continuous backup
 }
 
 // server holds what the roles of an installation share.
@@ -75,7 +76,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 	}
 	err = lifecycle.Run(ctx, func() {
 		health.MarkReady()
-		ready(Started{URL: c.origin().String(), SetupLink: s.setup.link(), Mail: c.mailConfigured()})
+		ready(Started{URL: c.origin().String(), SetupLink: s.setup.link(), Mail: c.mailConfigured(), BackupTo: c.backup().To})
 	}, drainTimeout, log,
 		part("admin", health.Run),
 		part("internal certificates", s.certs.run),

@@ -87,6 +87,7 @@ type Deps struct {
 	BotEvents *botevents.Service
 	Exports   *export.Service
 	Marks     readstate.Store
+	Backups   Source             // reports the state of continuous backup; may be nil
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
 	Moves     Moves              // nil disables moves
@@ -186,6 +187,9 @@ func Handler(d Deps) http.Handler {
 		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
 	a.registerInternal(root)
+	if d.Backups != nil {
+		d.Backups.Register(root)
+	}
 	root.HandleFunc("PUT "+cellapi.PathTicket("{word}"), a.storeTicket)
 	root.HandleFunc("DELETE "+cellapi.PathTicket("{word}"), a.redeemTicket)
 	if d.Moves != nil && d.Source != nil {

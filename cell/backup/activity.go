@@ -114,8 +114,14 @@ func (a *Activity) wrote(ws topology.WorkspaceID) {
 	a.written[ws] = struct{}{}
 }
 
-// Watch returns a store that reports its writes to a.
+// Watch returns a store that reports its writes to a. It implements readstate.Feed if s does.
 func (a *Activity) Watch(s readstate.Store) readstate.Store { //nolint:ireturn // it decorates an interface
+	if feed, ok := s.(readstate.Feed); ok {
+		return struct {
+			watchedStore
+			readstate.Feed
+		}{watchedStore{s, a}, feed}
+	}
 	return watchedStore{s, a}
 }
 

@@ -1,0 +1,29 @@
+package serve
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"parley/app/roles"
+	"parley/cell/backup"
+	"parley/internal/problem"
+)
+
+// backup returns the cell's backup settings with the short keys applied.
+func (c Config) backup() roles.Backup {
+	b := c.Backup
+	b.To, b.Recipients = cmp.Or(c.BackupTo, b.To), slices.Concat(c.BackupKey, b.Recipients)
+	return b
+}
+
+func (c Config) validateBackup(v *checker) {
+	b := c.backup()
+	v.check(b.To != "" || len(b.Recipients) == 0, "backup_to", "is required with backup_key")
+	v.check(b.To == "" || len(b.Recipients) > 0, "backup_key", "is required with backup_to; run `parley backup keygen FILE` on another machine, and set the public key that it prints")
+	v.check(b.To == "" || backup.IsS3(b.To) || !roles.Within(b.To, c.Data), "backup_to", "must be outside the data directory, and should be on another disk")
+	if len(c.BackupKey) > 0 {
+		_, err := backup.ParseRecipients(c.BackupKey...)
+		v.check(err == nil, "backup_key", "%s", strings.TrimPrefix(problem.Show(err), "recipients: "))
+	}
+}
