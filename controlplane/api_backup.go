@@ -147,7 +147,7 @@ func backupPath(ws topology.WorkspaceID, q *controlv1.ReadBackupRequest) (string
 		return "", problem.Field("method", "must be GET or POST")
 	case q.GetPart() == "" || strings.Trim(q.GetPart(), "abcdefghijklmnopqrstuvwxyz-") != "":
 		return "", problem.Field("part", "must name a part of a workspace")
-	case err != nil || !query.Has("backup"):
+	case err != nil || !query.Has(cellapi.CopyBackup):
 		return "", problem.Field("query", "must be the query of a backup request")
 	}
 	return cellapi.PathCopy(ws, q.GetPart()) + "?" + query.Encode(), nil

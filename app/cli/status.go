@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,7 +46,8 @@ func statusCommand() *cobra.Command {
 		}
 		status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers(), health: &controlv1.GetHealthResponse{}}
 		if !*controlOnly && slices.ContainsFunc(status.peers, (*controlv1.Peer).GetLeader) {
-			status.health = clusterHealth(cmd, c)
+			status.health, status.backups = clusterHealth(cmd, c), cellBackups(cmd.Context(), c)
+			status.health.Problems = append(status.health.Problems, backupProblems(status.backups, "late", "failing")...)
 		}
 		if err := checkPeerHealth(status.peers); err != nil {
 			status.health.Problems = slices.Insert(status.health.GetProblems(), 0, err.Error())
@@ -93,13 +95,25 @@ func summarizeProblems(problems []string) error {
 type statusOutput struct {
 	*controlv1.GetStatusResponse
 
-	peers  []*controlv1.Peer
-	health *controlv1.GetHealthResponse
+	peers   []*controlv1.Peer
+	health  *controlv1.GetHealthResponse
+	backups []*controlv1.CellBackup
 }
 
 // MarshalJSON implements json.Marshaler.
 func (s *statusOutput) MarshalJSON() ([]byte, error) {
-	return marshalMerged(&controlv1.ListPeersResponse{Peers: s.peers, Published: s.GetPublished()}, s.GetStatusResponse, s.health)
+	merged, err := marshalMerged(&controlv1.ListPeersResponse{Peers: s.peers, Published: s.GetPublished()}, s.GetStatusResponse, s.health)
+	if err != nil {
+		return nil, err
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(merged, &fields); err != nil {
+		return nil, err
+	}
+	if fields["backups"], err = json.Marshal(messages(s.backups)); err != nil {
+		return nil, err
+	}
+	return json.Marshal(fields)
 }
 
 func (s *statusOutput) tables() []table {
@@ -118,6 +132,9 @@ func (s *statusOutput) tables() []table {
 		edges.add(e.GetId(), e.GetRegion(), e.GetHealth(), e.GetUrl())
 	}
 	all := []table{node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health)}
+	if slices.ContainsFunc(s.backups, func(c *controlv1.CellBackup) bool { return c.GetDestination() != "" }) {
+		all = append(all, cellBackupTable(s.backups))
+	}
 	return nonEmpty(append(all, protectionTables(s.health.GetProtection())...)...)
 }
 

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+)
+
+func backupStatus() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show the state of the cells' continuous backups", Args: exactArgs(),
+		Long: "Show the state of continuous backup for each cell and workspace. LAG is the age of the oldest change that\n" +
+			"is not in a backup. Exits with code 1 if a backup is late or failing, or if a cell does not report.\n\n" +
+			"  ok       every change is backed up, or will be within the interval\n" +
+			"  pending  the cell has not finished the workspace's first backup\n" +
+			"  late     the lag exceeds two intervals and two minutes\n" +
+			"  failing  the latest attempt failed\n" +
+			"  off      the cell has no backup settings\n" +
+			"  unknown  the cell did not report",
+		Example: "  parley backup status --workspace acme",
+	}
+	workspace := cmd.Flags().String("workspace", "", "show only this workspace and its cell")
+	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+		status, err := allBackupStatus(cmd.Context(), c, *workspace)
+		if err != nil {
+			return err
+		}
+		workspaces := table{head: []string{"WORKSPACE", "CELL", "BACKUP", "NEWEST RESTORE POINT", "LAG"}}
+		var lost int64
+		for _, w := range status.GetWorkspaces() {
+			workspaces.add(w.GetSlug(), w.GetCell(), w.GetState(), formatTime(w.GetNewestPointUs()), formatBackupLag(w.GetLagUs()))
+			lost += w.GetLostChunks()
+		}
+		warnOfLostChunks(cmd, lost)
+		if err := show(cmd, status, cellBackupTable(status.GetCells()), workspaces); err != nil {
+			return err
+		}
+		return summarizeProblems(backupProblems(status.GetCells(), "late", "failing", "unknown"))
+	})
+	return cmd
+}
+
+// allBackupStatus reads all pages.
+func allBackupStatus(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) (*controlv1.GetBackupStatusResponse, error) {
+	const pageSize = 1000
+	all := &controlv1.GetBackupStatusResponse{}
+	for token := ""; ; {
+		res, err := c.GetBackupStatus(ctx, connect.NewRequest(&controlv1.GetBackupStatusRequest{Workspace: workspace, PageSize: pageSize, PageToken: token}))
+		if err != nil {
+			return nil, err
+		}
+		all.Cells, all.Workspaces = res.Msg.GetCells(), append(all.GetWorkspaces(), res.Msg.GetWorkspaces()...)
+		if token = res.Msg.GetNextPageToken(); token == "" {
+			return all, nil
+		}
+	}
+}
+
+// cellBackups returns the cells' backup states for `parley status`, or nil if the leader reports none.
+func cellBackups(ctx context.Context, c controlv1connect.ControlServiceClient) []*controlv1.CellBackup {
+	res, err := c.GetBackupStatus(ctx, connect.NewRequest(&controlv1.GetBackupStatusRequest{ProblemsOnly: true, PageSize: 1}))
+	if err != nil { // the health report names an unavailable or older leader
+		return nil
+	}
+	return res.Msg.GetCells()
+}
+
+func cellBackupTable(cells []*controlv1.CellBackup) table {
+	t := table{head: []string{"CELL", "BACKUP", "LAG", "BEHIND", "DESTINATION"}}
+	for _, c := range cells {
+		t.add(c.GetCell(), c.GetState(), formatBackupLag(c.GetLagUs()), strconv.FormatInt(c.GetBehind(), 10), orDash(c.GetDestination()))
+	}
+	return t
+}
+
+// backupProblems describes the cells that are in one of the given states.
+func backupProblems(cells []*controlv1.CellBackup, states ...string) (problems []string) {
+	for _, c := range cells {
+		switch {
+		case !slices.Contains(states, c.GetState()):
+		case c.GetState() == "unknown":
+			problems = append(problems, fmt.Sprintf("the state of cell %s's backups is unknown: %s", c.GetCell(), c.GetError()))
+		case c.GetError() != "":
+			problems = append(problems, fmt.Sprintf("backups of cell %s are failing: %s", c.GetCell(), c.GetError()))
+		default:
+			problems = append(problems, fmt.Sprintf("backups of cell %s are %s behind", c.GetCell(), formatBackupLag(c.GetLagUs())))
+		}
+	}
+	return problems
+}
+
+func formatBackupLag(us int64) string {
+	if us == 0 {
+		return "-"
+	}
+	return (time.Duration(us) * time.Microsecond).Round(time.Second).String()
+}
