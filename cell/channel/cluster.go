@@ -11,12 +11,12 @@ import (
 	"parley/internal/topology"
 )
 
-// ownerWaitTimeout limits how long a request waits for a shard owner. A takeover takes about a
+// ownerWaitTimeout limits how long a request waits for shard owners in total. A takeover takes about a
 // second, so a much longer wait indicates an outage and the caller should retry later.
 const ownerWaitTimeout = 30 * time.Second
 
 // wakeInterval is how often a request that is waiting for an owner prompts the servers to reconcile
-// shard ownership.
+// shard ownership. It is also how long callers avoid an owner that has refused a request.
 const wakeInterval = 250 * time.Millisecond
 
 // ClusterConfig configures a Cluster.
@@ -40,8 +40,10 @@ type Cluster struct {
 // shardOwner records the server that acquired a shard and its fencing token.
 type shardOwner struct {
 	token topology.Token
-	id    topology.ServerID  // empty after the server releases the shard
+	id    topology.ServerID  // empty after the server releases the shard or becomes unreachable
 	calls map[*call]struct{} // in-flight calls to this owner
+
+	suspendedUntil time.Time // see recordRefused
 }
 
 // call is an in-flight request to a shard owner. It is canceled when another server acquires the
@@ -225,26 +227,46 @@ func (c *Cluster) recordReleased(id topology.Shard, t topology.Token) {
 	c.changed.fire()
 }
 
-// owner returns the last known owner of a shard and its fencing token.
+// recordRefused suspends calls to the owner with token t for wakeInterval, because it has refused one.
+// The owner is not forgotten: the refusal may come from a connection that has since been replaced,
+// and an owner reports its shards only when they change.
+func (c *Cluster) recordRefused(id topology.Shard, t topology.Token) {
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if o := &c.owners[id]; o.token == t && !now.Before(o.suspendedUntil) {
+		o.suspendedUntil = now.Add(wakeInterval)
+	}
+}
+
+// owner returns the last known owner of a shard and its fencing token, or nil if it is suspended.
 //
 //nolint:ireturn // the peer may be local or remote
 func (c *Cluster) owner(id topology.Shard) (Peer, topology.Token) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	o := c.owners[id]
+	o := &c.owners[id]
+	if !o.suspendedUntil.IsZero() {
+		if time.Now().Before(o.suspendedUntil) {
+			return nil, o.token
+		}
+		o.suspendedUntil = time.Time{}
+	}
 	return c.servers[o.id], o.token
 }
 
 // awaitOwner returns the owner of a shard. If there is none, it waits until ctx is done or
-// ownerWaitTimeout elapses.
+// waited, which adds up the waits of one request, reaches ownerWaitTimeout.
 //
 //nolint:ireturn // the peer may be local or remote
-func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard) (Peer, topology.Token, error) {
+func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard, waited *time.Duration) (Peer, topology.Token, error) {
 	if s, t := c.owner(id); s != nil {
 		return s, t, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownerWaitTimeout)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, ownerWaitTimeout-*waited)
 	defer cancel()
+	defer func() { *waited += time.Since(began) }()
 	remind := time.NewTicker(wakeInterval)
 	defer remind.Stop()
 	c.wakeAll()
@@ -272,10 +294,11 @@ func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard) (Peer, topo
 // was not applied.
 func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, idempotent bool, call func(context.Context, Peer) (T, error)) (T, error) {
 	var unknown error
+	var waited time.Duration
 	for {
 		var v T
 		var superseded bool
-		s, token, err := c.awaitOwner(ctx, ch.Shard())
+		s, token, err := c.awaitOwner(ctx, ch.Shard(), &waited)
 		if err == nil {
 			callCtx, end := c.trackCall(ctx, ch.Shard(), token)
 			v, err = call(callCtx, s)
@@ -285,7 +308,7 @@ func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, i
 		case err == nil:
 			return v, nil
 		case kind == problem.NotOwner, kind == problem.Fenced:
-			c.recordReleased(ch.Shard(), token)
+			c.recordRefused(ch.Shard(), token)
 		case superseded && kind == problem.Unavailable: // the previous owner never started the request
 		case kind == problem.Unknown && idempotent && ctx.Err() == nil:
 			unknown = err

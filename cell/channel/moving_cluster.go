@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -14,11 +15,12 @@ import (
 // Changed runs q with one call per channel server, and returns one result per shard in any order.
 func (c *Cluster) Changed(ctx context.Context, q ChangedQuery) ([]ShardChanges, error) {
 	out := make([]ShardChanges, 0, len(q.Shards))
+	var waited time.Duration
 	for pending := q.Shards; len(pending) > 0; {
 		byOwner := map[Peer][]ShardQuery{}
 		var tokens [topology.Shards]topology.Token
 		for _, sq := range pending {
-			s, t, err := c.awaitOwner(ctx, sq.Shard)
+			s, t, err := c.awaitOwner(ctx, sq.Shard, &waited)
 			if err != nil {
 				return nil, err
 			}
@@ -60,7 +62,7 @@ func (c *Cluster) changedOn(ctx context.Context, s Peer, tokens *[topology.Shard
 	}
 	missed = slices.DeleteFunc(q.Shards, func(sq ShardQuery) bool { return owned[sq.Shard] })
 	for _, sq := range missed {
-		c.recordReleased(sq.Shard, tokens[sq.Shard])
+		c.recordRefused(sq.Shard, tokens[sq.Shard])
 	}
 	return results, missed, nil
 }

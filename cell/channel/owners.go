@@ -2,6 +2,7 @@ package channel
 
 import (
 	"context"
+	"time"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -9,8 +10,9 @@ import (
 
 // CheckOwners returns an error unless every shard has an owner, or gets one before ctx is done.
 func (c *Cluster) CheckOwners(ctx context.Context) error {
+	var waited time.Duration
 	for id := range topology.Shard(topology.Shards) {
-		if _, _, err := c.awaitOwner(ctx, id); err != nil {
+		if _, _, err := c.awaitOwner(ctx, id, &waited); err != nil {
 			return problem.Wrap(err, problem.Unavailable, "shard %d has no owner", id)
 		}
 	}

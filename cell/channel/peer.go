@@ -2,6 +2,7 @@ package channel
 
 import (
 	"context"
+	"time"
 
 	"parley/cell/change"
 	"parley/cell/history"
@@ -94,7 +95,7 @@ func (c *Cluster) updateHoldings(p Peer, held map[topology.Shard]topology.Token,
 		case holds && t > o.token:
 			c.setOwner(id, t, p.ID())
 		case holds && t == o.token:
-			o.id = p.ID() // the peer was temporarily unreachable
+			o.id, o.suspendedUntil = p.ID(), time.Time{} // the peer was temporarily unreachable
 		case o.id == p.ID():
 			o.id = ""
 			released++

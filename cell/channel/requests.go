@@ -3,6 +3,7 @@ package channel
 import (
 	"context"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -71,11 +72,12 @@ func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, fetch he
 	for i := range chs {
 		pending = append(pending, i)
 	}
+	var waited time.Duration
 	for len(pending) > 0 {
 		byOwner := map[Peer][]int{}
 		tokens := map[topology.Shard]topology.Token{}
 		for _, i := range pending {
-			s, t, err := c.awaitOwner(ctx, chs[i].Shard())
+			s, t, err := c.awaitOwner(ctx, chs[i].Shard(), &waited)
 			if err != nil {
 				return nil, err
 			}
@@ -89,7 +91,7 @@ func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, fetch he
 			one := func() error {
 				missed, err := c.headsOf(ctx, fetch, s, tokens[chs[at[0]].Shard()], chs, at, out)
 				for _, i := range missed {
-					c.recordReleased(chs[i].Shard(), tokens[chs[i].Shard()])
+					c.recordRefused(chs[i].Shard(), tokens[chs[i].Shard()])
 				}
 				mu.Lock()
 				defer mu.Unlock()

@@ -32,6 +32,7 @@ func (c *Cluster) Barrier(ctx context.Context, places []topology.Place) error {
 	if err := c.CheckLevel(LevelStandby); err != nil {
 		return err
 	}
+	var waited time.Duration
 	var passed [topology.Shards]bool
 	for slices.Contains(passed[:], false) {
 		byOwner := map[Peer][]topology.Shard{}
@@ -40,7 +41,7 @@ func (c *Cluster) Barrier(ctx context.Context, places []topology.Place) error {
 			if passed[id] {
 				continue
 			}
-			s, t, err := c.awaitOwner(ctx, id)
+			s, t, err := c.awaitOwner(ctx, id, &waited)
 			if err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ func (c *Cluster) barrierOn(ctx context.Context, p Peer, places []topology.Place
 	}
 	for _, id := range shards {
 		if passed[id] = slices.Contains(owned, id); !passed[id] {
-			c.recordReleased(id, tokens[id])
+			c.recordRefused(id, tokens[id])
 		}
 	}
 	return nil
