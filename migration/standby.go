@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -45,6 +46,9 @@ const (
 // needsPass reports whether cutover must wait for the standby. The target of a swap is the standby, so
 // the move's own copy is sufficient.
 func (p planner) needsPass() bool {
+	if failpoint.Mutant(failpoint.MoveAheadOfCopy) {
+		return false
+	}
 	k := p.k
 	expired := !k.Pass.Asked.IsZero() && p.now.Sub(k.Pass.Asked) > standbyPassTimeout
 	return k.Assignment.Standby.Status == cellapi.StandbyReady && !p.m.Swap && k.StandbyPassed() == 0 && !expired

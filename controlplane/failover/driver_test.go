@@ -207,6 +207,37 @@ func TestMoveKeepsTheStandbyReady(t *testing.T) {
 	}
 }
 
+// moveAfterUnconfirmedChange moves a workspace whose last directory change did not reach the standby,
+// and returns an error if the standby still lacks that change after a retry has acknowledged it.
+func moveAfterUnconfirmedChange(t *testing.T) (err error) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, 1, 1, failover.Config{})
+		id := k.ids[0]
+		k.protect(named("b"))
+		k.must(state.BeginMove, state.MoveBody{ID: id, To: "c"})
+		k.pause(2500 * time.Millisecond) // cutover begins after three seconds
+		k.with(func() {
+			k.cut[[2]string{"a", "b"}] = true
+			k.write(id, true)
+			clear(k.cut)
+		})
+		k.await("the move", 5*time.Second, func() bool { return k.servedBy("c")() && k.settled() })
+		k.with(func() {
+			k.write(id, true)
+			err = k.check(id, 0)
+		})
+	})
+	return err
+}
+
+func TestStandbyCopiesTheClosedDirectory(t *testing.T) {
+	t.Parallel()
+	if err := moveAfterUnconfirmedChange(t); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAbortedSwapLeavesTheStandby(t *testing.T) {
 	scenario(t, 1, failover.Config{}, func(k *cluster, id string) {
 		was := k.replication(id).Standby
