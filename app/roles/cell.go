@@ -26,6 +26,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/replica"
 	"parley/cell/roster"
+	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/internal/admin"
 	"parley/internal/failpoint"
@@ -142,20 +143,22 @@ type cell struct {
 	unpaired  bool            // the directory has channels whose messages are not in this message log
 
 	*stores
-	cached   *directory.Cache
-	servers  *channel.Cluster
-	unread   *unread.Counter
-	inbox    *inbox.Service
-	roster   *roster.Roster
-	files    *files.Service
-	notify   *notify.Service
-	readers  *replica.Readers // nil if other processes also write read state
-	searches searchCounter
-	sizes    sizes
-	handler  http.Handler
-	tap      tap
-	parts    []lifecycle.Part
-	switches []*lifecycle.Switch
+	cached    *directory.Cache
+	servers   *channel.Cluster
+	unread    *unread.Counter
+	inbox     *inbox.Service
+	roster    *roster.Roster
+	files     *files.Service
+	notify    *notify.Service
+	readers   *replica.Readers // nil if other processes also write read state
+	sender    *standby.Sender
+	forwarder *standby.Forwarder // nil until a component writes read state
+	searches  searchCounter
+	sizes     sizes
+	handler   http.Handler
+	tap       tap
+	parts     []lifecycle.Part
+	switches  []*lifecycle.Switch
 
 	mu           sync.Mutex
 	gateways     map[topology.GatewayID]*gateway.Gateway // current instance of each gateway
@@ -257,7 +260,7 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
-	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCluster, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}
@@ -315,7 +318,7 @@ func (w *cell) makeServer(id topology.ServerID) ([]lifecycle.Part, error) {
 	s, err := channel.New(cfg, channel.Deps{
 		Log: msglog.Breakable(w.messages, id), History: w.history, Events: w.events, Bus: w.bus,
 		Directory: directory.ForChannels(w.cached.Fresh()), Peers: w.servers, Live: w.liveServers, Now: failpoint.Clock(string(id)), Logger: w.log,
-		Metrics: w.metrics.newRegistry(string(id)), Tap: w.tap.forServer(id), Pacer: w.pacer,
+		Metrics: w.metrics.newRegistry(string(id)), Tap: w.tap.forServer(id), Pacer: w.pacer, Standby: w.sender,
 	})
 	if err != nil {
 		return nil, err
@@ -365,19 +368,23 @@ func (w *cell) wireServices() error {
 	if len(w.Gateways) == 0 {
 		return nil
 	}
-	marks := w.trackedMarks()
+	marks := w.forwardedMarks()
 	w.unread = unread.New(w.cached, w.servers, marks, w.bus)
 	w.inbox = &inbox.Service{Directory: w.cached, Channels: w.servers, Store: marks, Unread: w.unread, Bus: w.bus, Now: time.Now}
 	w.roster = roster.New(w.rosterConfig(), w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
-	moves, source := w.wireMoves(marks, w.readers)
+	moves, source := w.wireMoves(w.trackedMarks(), w.readers)
+	standbys, err := w.wireStandbys(moves.Target())
+	if err != nil {
+		return err
+	}
 	w.searches.Finder = w.newFinder()
 	deps := api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Now: time.Now},
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
-		Moves: moves, Source: source, Presence: w.presence, Tracer: w.tracer,
+		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer,
 	}
 	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {
@@ -432,7 +439,10 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 }
 
 func (w *cell) apiServer(g Gateway, h http.Handler) lifecycle.Part {
-	s := &h3.Server{Addr: cmp.Or(g.APIListen, g.APIAddr), TLS: w.identity.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Handler: h, Log: w.log, Net: w.Net}
+	s := &h3.Server{
+		Addr: cmp.Or(g.APIListen, g.APIAddr), TLS: w.identity.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway, pki.RoleCell),
+		Handler: restrictCellRole(h), Log: w.log, Net: w.Net,
+	}
 	return lifecycle.Part{Name: "api", Run: s.Run}
 }
 

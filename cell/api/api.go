@@ -69,6 +69,9 @@ type Moves interface {
 // Source serves a workspace's data to the target cell of a move.
 type Source interface{ Register(mux *http.ServeMux) }
 
+// Standbys serves the control plane's assignments and the replication between cells.
+type Standbys interface{ Register(mux *http.ServeMux) }
+
 // Deps holds the API's dependencies.
 type Deps struct {
 	Cell      topology.CellID
@@ -92,6 +95,7 @@ type Deps struct {
 	Rebuild   Rebuild            // nil disables index rebuilds
 	Moves     Moves              // nil disables moves
 	Source    Source             // nil disables moves
+	Standbys  Standbys           // nil disables standbys
 	Presence  presence.Store     // nil disables the presence snapshot
 	Keys      func() []token.Key // returns the signing keys from the region's registry; may be nil
 	Now       func() time.Time
@@ -195,6 +199,9 @@ func Handler(d Deps) http.Handler {
 	if d.Moves != nil && d.Source != nil {
 		root.HandleFunc("PUT "+cellapi.PathMove("{id}"), func(w http.ResponseWriter, r *http.Request) { a.applyMoveStep(w, r, d.Moves) })
 		d.Source.Register(root)
+	}
+	if d.Standbys != nil {
+		d.Standbys.Register(root)
 	}
 	return a.withTimeoutAndRecovery(withProblemErrors(root))
 }

@@ -71,12 +71,15 @@ func (g *Gateway) ownerOf(w directory.Workspace) topology.CellID {
 	return g.cfg.Cell
 }
 
+// hasLeft reports whether another cell serves the workspace. The source of a swap is its standby.
+func hasLeft(w directory.Workspace) bool { return w.State == directory.StateMoved || w.IsStandby() }
+
 // announceMove notifies the edges if the workspace has moved, or is about to move, to another cell.
 func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	w, err := g.deps.Directory.Workspace(ctx, ws)
-	if err != nil || w.State != directory.StateMoved && w.State != directory.StateClosing {
+	if err != nil || !hasLeft(w) && w.State != directory.StateClosing {
 		return
 	}
 	for _, p := range g.allPeers() {
@@ -103,7 +106,7 @@ func (g *Gateway) announceAllMoves(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	for ws := range all {
-		if w, err := g.deps.Directory.Serving(ctx, ws); err == nil && w.State == directory.StateMoved {
+		if w, err := g.deps.Directory.Serving(ctx, ws); err == nil && hasLeft(w) {
 			g.announceMove(ctx, ws)
 		}
 	}

@@ -1,0 +1,76 @@
+package roles
+
+import (
+	"context"
+	"net/http"
+
+	"parley/cell/replica"
+	"parley/cell/standby"
+	"parley/internal/lifecycle"
+	"parley/internal/link"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// wireSender sets up replication to standbys. Every process needs it, because each may write to the
+// directory. It starts before and stops after all writers.
+func (w *cell) wireSender() error {
+	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
+	w.sender = standby.NewSender(standby.SenderDeps{
+		Directory: w.cached, Web: requests, Gateways: w.gatewayAddrs, Bus: w.bus, Log: w.log, Metrics: w.metrics.newRegistry("standby sender"),
+	})
+	w.cached.SetConfirmer(w.sender.ConfirmDirectory)
+	w.add(lifecycle.Part{Name: "standby sender", Run: func(ctx context.Context, ready func()) error {
+		defer func() { _ = requests.Close() }() // the requests in flight have been canceled
+		return w.sender.Run(ctx, ready)
+	}})
+	return nil
+}
+
+// gatewayAddrs returns the API addresses of a cell's gateways from the registry's cache, which
+// works without etcd and the control plane.
+func (w *cell) gatewayAddrs(id topology.CellID) (addrs []string) {
+	for _, g := range w.registry.Gateways(id) {
+		addrs = append(addrs, g.APIAddr)
+	}
+	return addrs
+}
+
+// forwardedMarks returns the read state store for writes that moves and standbys must copy.
+func (w *cell) forwardedMarks() *standby.Forwarder {
+	if w.forwarder == nil {
+		w.forwarder = standby.NewForwarder(w.trackedMarks(), w.sender)
+		w.add(lifecycle.Part{Name: "read state forwarder", Run: w.forwarder.Run})
+	}
+	return w.forwarder
+}
+
+// wireStandbys sets up the component that applies assignments and holds this cell's standbys.
+func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
+	log, ok := w.messages.(interface{ ProbeWrite(context.Context) error })
+	if !ok {
+		return nil, problem.New(problem.Internal, "the message store %T does not support write probes", w.messages)
+	}
+	m := standby.NewManager(standby.Deps{
+		Cell: w.ID, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
+		AfterLoss: func(context.Context, cellapi.Assignment) error {
+			return problem.New(problem.Unsupported, "this cell cannot open a workspace after a data loss")
+		},
+		Log: w.log, Metrics: w.metrics.newRegistry("standbys"),
+	})
+	w.add(lifecycle.Part{Name: "standbys", Run: m.Run})
+	return m, nil
+}
+
+// restrictCellRole lets processes without a gateway call nothing but the standby's receiver.
+func restrictCellRole(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if peer, err := replica.PeerOf(r); err == nil && peer.Role == pki.RoleCell && r.URL.Path != cellapi.PathConfirmations {
+			problem.Write(w, problem.New(problem.Denied, "role %s is not allowed to call this endpoint", peer.Role))
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
