@@ -119,6 +119,8 @@ func mergeReports(reports []cellapi.ReplicationReport) cellapi.ReplicationReport
 // CheckSupport returns an Unsupported error if any gateway of a cell runs a build without standbys,
 // and an Unavailable error if none responds.
 func (w *MoveOrders) CheckSupport(ctx context.Context, cell string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	results, n := w.pollGateways(ctx, cell)
 	err, responded := noGatewayError(), false
 	for range n {

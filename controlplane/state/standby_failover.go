@@ -6,6 +6,7 @@ import (
 
 	"parley/internal/failpoint"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
@@ -116,12 +117,9 @@ func (s *State) checkForced(all []Forced) error {
 	return s.CheckReconciled()
 }
 
-// maxTimeline is the highest timeline whose revs fit JavaScript integers.
-const maxTimeline = 1<<14 - 1
-
 func checkTimeline(w Workspace, current uint64) error {
-	if current >= maxTimeline {
-		return problem.New(problem.Conflict, "workspace %s has reached the limit of %d forced failovers and restores", w.Slug, maxTimeline)
+	if current >= uint64(topology.MaxTimeline) {
+		return problem.New(problem.Conflict, "workspace %s has reached the limit of %d forced failovers and restores", w.Slug, topology.MaxTimeline)
 	}
 	return nil
 }
