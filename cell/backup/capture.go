@@ -49,7 +49,7 @@ const journalKeep = 35 * 24 * time.Hour
 func (c *capture) base(ctx context.Context) error {
 	c.enter("files")
 	if err := c.retry(ctx, func() error {
-		return c.client.Tables(ctx, []string{chunksTable}, func(page directory.TablePage) error { return c.addBlobs(ctx, page) })
+		return c.client.Table(ctx, chunksTable, func(page directory.TablePage) error { return c.addBlobs(ctx, page) })
 	}); err != nil {
 		return err
 	}
@@ -61,11 +61,13 @@ func (c *capture) base(ctx context.Context) error {
 		return err
 	}
 	c.next.Position = c.start
-	// A retry repeats pages, which is harmless because each replaces a range of keys.
-	if err := c.retry(ctx, func() error {
-		return c.client.Tables(ctx, c.state.JournalTables, func(page directory.TablePage) error { return c.addPage(ctx, page) })
-	}); err != nil {
-		return err
+	for _, table := range c.state.JournalTables {
+		// A retry repeats pages, which is harmless because each replaces a range of keys.
+		if err := c.retry(ctx, func() error {
+			return c.client.Table(ctx, table, func(page directory.TablePage) error { return c.addPage(ctx, page) })
+		}); err != nil {
+			return err
+		}
 	}
 	if err := c.addJournal(ctx, true); err != nil {
 		return err
@@ -191,25 +193,17 @@ func (c *capture) addChannel(ctx context.Context, ch topology.ChannelID, cs []ch
 
 // missingRanges returns the ranges from have to heads, and the number of changes in them.
 func missingRanges(have map[topology.ChannelID]topology.Rev, heads []cellapi.CopyHead) (ranges []cellapi.CopyRange, changes int64) {
-	index := map[topology.ChannelID]int{} // a channel can be listed twice
 	for _, h := range heads {
-		i, listed := index[h.Channel]
-		switch {
-		case listed:
-			ranges[i].UpTo = max(ranges[i].UpTo, h.Rev)
-		case h.Rev > have[h.Channel]:
-			index[h.Channel] = len(ranges)
-			ranges = append(ranges, cellapi.CopyRange{Channel: h.Channel, After: have[h.Channel], UpTo: h.Rev})
+		if at := have[h.Channel]; h.Rev > at {
+			ranges = append(ranges, cellapi.CopyRange{Channel: h.Channel, After: at, UpTo: h.Rev})
+			changes += int64(h.Rev - at) //nolint:gosec // revs have 39 bits
 		}
-	}
-	for _, r := range ranges {
-		changes += int64(r.UpTo - r.After) //nolint:gosec // revs have 39 bits
 	}
 	return ranges, changes
 }
 
-// A step is tried up to attemptsMax times, with delays that add up to about 8 s. That covers a shard
-// takeover or an election of the control plane's leader.
+// A step that makes no progress is tried up to attemptsMax times, with delays that add up to about 8 s.
+// That covers a shard takeover or an election of the control plane's leader.
 const (
 	attemptsMax     = 6
 	firstRetryDelay = 250 * time.Millisecond
@@ -218,7 +212,11 @@ const (
 // retry repeats a step while the cell is unavailable. The location's driver has retries of its own.
 func (c *capture) retry(ctx context.Context, step func() error) error {
 	for attempt := 1; ; attempt++ {
+		before := c.out.totals
 		err := step()
+		if c.out.totals.Changes > before.Changes || c.out.totals.Chunks > before.Chunks { // neither is read twice
+			attempt = 1
+		}
 		transient := problem.Is(err, problem.Unavailable) || problem.Is(err, problem.Unknown)
 		if !transient || isStoreError(err) || attempt == attemptsMax || sleep.For(ctx, firstRetryDelay<<(attempt-1)) != nil {
 			return err

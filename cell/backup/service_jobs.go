@@ -156,6 +156,8 @@ func (s *Service) continueChain(ctx context.Context, row directory.Workspace, wr
 			return nil, Result{}, ErrNeedsBase
 		}
 	}
+	// Pacing must not make the next point late, or the lag would grow for as long as the load lasts.
+	defer time.AfterFunc(s.policy.Interval/2, src.client.Hurry).Stop()
 	result, err := writer.Write(ctx, src)
 	return writer, result, err
 }
