@@ -3,7 +3,9 @@ package roles
 import (
 	"context"
 	"net/http"
+	"time"
 
+	"parley/cell/recovery"
 	"parley/cell/replica"
 	"parley/cell/standby"
 	"parley/internal/lifecycle"
@@ -55,8 +57,8 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 	}
 	m := standby.NewManager(standby.Deps{
 		Cell: w.ID, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
-		AfterLoss: func(context.Context, cellapi.Assignment) error {
-			return problem.New(problem.Unsupported, "this cell cannot open a workspace after a data loss")
+		AfterLoss: func(ctx context.Context, a cellapi.Assignment) error {
+			return recovery.AfterLoss(ctx, recovery.Deps{Directory: w.cached, Channels: w.servers, Marks: target.Marks, Now: time.Now}, a)
 		},
 		Log: w.log, Metrics: w.metrics.newRegistry("standbys"),
 	})
