@@ -25,6 +25,7 @@ import (
 	"parley/cell/inbox"
 	"parley/cell/pebbledb"
 	"parley/cell/presence"
+	"parley/cell/recovery"
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/search"
@@ -45,15 +46,17 @@ const patience = time.Minute
 
 // cell runs a cell's API on real components. Tests call it as an edge would.
 type cell struct {
-	t       testing.TB
-	rows    *directory.Directory
-	cached  *directory.Cache
-	url     string
-	edge    *http.Client
-	control *http.Client
-	epoch   string
-	index   *index
-	inbox   *inbox.Service
+	t        testing.TB
+	rows     *directory.Directory
+	cached   *directory.Cache
+	url      string
+	edge     *http.Client
+	control  *http.Client
+	epoch    string
+	timeline topology.Timeline
+	recovery recovery.Deps
+	index    *index
+	inbox    *inbox.Service
 	fileFixture
 	doc    *document
 	online *presence.Memory
@@ -141,6 +144,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 		Presence: c.online,
 		Rebuild:  rebuild.New(cached, servers, c.index, time.Now),
 	}
+	c.recovery = recovery.Deps{Directory: cached, Channels: servers, Marks: db.ReadState(), Now: time.Now}
 	c.addFiles(&deps, db)
 	c.addNotifications(&deps, db)
 	c.addRetention(&deps, db)
@@ -235,6 +239,7 @@ func (c *cell) as(user, method, path string, body any, headers ...string) answer
 	}, headers...)...)
 	if a.status != http.StatusMisdirectedRequest { // the edge handles this status
 		c.conforms(method, path, a)
+		c.checkTimeline(a)
 	}
 	return a
 }

@@ -53,11 +53,12 @@ func TestRights_OfEachCall(t *testing.T) {
 	}
 	for _, area := range []rights{
 		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
-		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(),
+		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
 	} {
 		maps.Copy(rows, area)
 	}
 	c := newCell(t)
+	c.assign(1, cellapi.Standby{}) // so that every operation's revs are checked
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Udan", Name: "dan"}})
 	c.check(err)
 	n := 0
