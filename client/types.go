@@ -40,6 +40,7 @@ type (
 	DND                         = chat.DND
 	DNDRequest                  = chat.DNDRequest
 	DNDSchedule                 = chat.DNDSchedule
+	DataLoss                    = chat.DataLoss
 	Delivery                    = chat.Delivery
 	Device                      = chat.Device
 	DeviceRequest               = chat.DeviceRequest
@@ -149,6 +150,7 @@ type (
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent
 	Webhook                     = chat.Webhook
+	WorkspaceLock               = chat.WorkspaceLock
 	WorkspaceID                 = topology.WorkspaceID
 )
 

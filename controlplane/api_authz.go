@@ -29,7 +29,7 @@ func requiredScopes() map[string]state.Scope {
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
-			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "BeginBackup", "ReadBackup",
+			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "ExportLostChanges", "BeginBackup", "ReadBackup",
 		},
 	} {
 		for _, c := range calls {
@@ -60,7 +60,7 @@ func alsoAllowed(call string) []state.Scope {
 
 // issuesSecret reports whether an RPC yields a secret that would outlive a console session.
 func issuesSecret(call string) bool {
-	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "IssueToken", "SaveSnapshot", "RestoreSnapshot", "BeginBackup", "ReadBackup"}, call)
+	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "ExportLostChanges", "IssueToken", "SaveSnapshot", "RestoreSnapshot", "BeginBackup", "ReadBackup"}, call)
 }
 
 // authorize returns an error unless token t permits the request.

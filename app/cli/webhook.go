@@ -61,13 +61,17 @@ func webhookList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t := table{head: []string{"ID", "NAME", "CHANNEL", "LOCKED", "CREATED"}}
-		for _, h := range hooks {
-			t.add(h.ID, h.Name, "#"+h.ChannelName, strconv.FormatBool(h.Locked), formatTime(int64(h.CreatedTS)))
-		}
-		return showJSON(cmd, chat.WebhookList{Webhooks: hooks}, t)
+		return showJSON(cmd, chat.WebhookList{Webhooks: hooks}, webhookTable(hooks...))
 	})
 	return cmd
+}
+
+func webhookTable(hooks ...chat.Webhook) table {
+	t := table{head: []string{"ID", "NAME", "CHANNEL", "LOCKED", "CREATED"}}
+	for _, h := range hooks {
+		t.add(h.ID, h.Name, "#"+h.ChannelName, strconv.FormatBool(h.Locked), formatTime(int64(h.CreatedTS)))
+	}
+	return t
 }
 
 func webhookRevoke() *cobra.Command {

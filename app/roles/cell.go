@@ -24,6 +24,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/pace"
 	"parley/cell/readstate"
+	"parley/cell/recovery"
 	"parley/cell/replica"
 	"parley/cell/roster"
 	"parley/cell/standby"
@@ -391,6 +392,7 @@ func (w *cell) wireServices() error {
 			return err
 		}
 	}
+	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source}
 	w.handler = api.Handler(deps)
 	w.wireUpgrade()
 	return w.wirePurger()

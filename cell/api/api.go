@@ -97,6 +97,7 @@ type Deps struct {
 	Source    Source             // nil disables moves
 	Standbys  Standbys           // nil disables standbys
 	Presence  presence.Store     // nil disables the presence snapshot
+	Lost      Source             // serves cellapi.PathLost; may be nil
 	Keys      func() []token.Key // returns the signing keys from the region's registry; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
@@ -190,6 +191,9 @@ func Handler(d Deps) http.Handler {
 		}
 		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
+	if d.Lost != nil {
+		d.Lost.Register(root)
+	}
 	a.registerInternal(root)
 	if d.Backups != nil {
 		d.Backups.Register(root)

@@ -7671,7 +7671,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -8254,7 +8254,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xb71\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xa92\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -8287,7 +8287,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\rMoveWorkspace\x12'.parley.control.v1.MoveWorkspaceRequest\x1a(.parley.control.v1.MoveWorkspaceResponse\x12S\n" +
 	"\bFailover\x12\".parley.control.v1.FailoverRequest\x1a#.parley.control.v1.FailoverResponse\x12e\n" +
 	"\x0eReplaceStandby\x12(.parley.control.v1.ReplaceStandbyRequest\x1a).parley.control.v1.ReplaceStandbyResponse\x12\\\n" +
-	"\vDiscardCopy\x12%.parley.control.v1.DiscardCopyRequest\x1a&.parley.control.v1.DiscardCopyResponse\x12b\n" +
+	"\vDiscardCopy\x12%.parley.control.v1.DiscardCopyRequest\x1a&.parley.control.v1.DiscardCopyResponse\x12p\n" +
+	"\x11ExportLostChanges\x12+.parley.control.v1.ExportLostChangesRequest\x1a,.parley.control.v1.ExportLostChangesResponse0\x01\x12b\n" +
 	"\rPlanRebalance\x12'.parley.control.v1.PlanRebalanceRequest\x1a(.parley.control.v1.PlanRebalanceResponse\x12q\n" +
 	"\x12GetPlacementPolicy\x12,.parley.control.v1.GetPlacementPolicyRequest\x1a-.parley.control.v1.GetPlacementPolicyResponse\x12q\n" +
 	"\x12SetPlacementPolicy\x12,.parley.control.v1.SetPlacementPolicyRequest\x1a-.parley.control.v1.SetPlacementPolicyResponse\x12k\n" +
@@ -8485,25 +8486,27 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*FailoverRequest)(nil),             // 139: parley.control.v1.FailoverRequest
 	(*ReplaceStandbyRequest)(nil),       // 140: parley.control.v1.ReplaceStandbyRequest
 	(*DiscardCopyRequest)(nil),          // 141: parley.control.v1.DiscardCopyRequest
-	(*BeginBackupRequest)(nil),          // 142: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 143: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 144: parley.control.v1.GetBackupStatusRequest
-	(*ReconcileRequest)(nil),            // 145: parley.control.v1.ReconcileRequest
-	(*GetHealthResponse)(nil),           // 146: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 147: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 148: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 149: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 150: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 151: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 152: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 153: parley.control.v1.GetCellContentsResponse
-	(*FailoverResponse)(nil),            // 154: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 155: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 156: parley.control.v1.DiscardCopyResponse
-	(*BeginBackupResponse)(nil),         // 157: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 158: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 159: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 160: parley.control.v1.ReconcileResponse
+	(*ExportLostChangesRequest)(nil),    // 142: parley.control.v1.ExportLostChangesRequest
+	(*BeginBackupRequest)(nil),          // 143: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 144: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 145: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 146: parley.control.v1.ReconcileRequest
+	(*GetHealthResponse)(nil),           // 147: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 148: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 149: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 150: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 151: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 152: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 153: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 154: parley.control.v1.GetCellContentsResponse
+	(*FailoverResponse)(nil),            // 155: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 156: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 157: parley.control.v1.DiscardCopyResponse
+	(*ExportLostChangesResponse)(nil),   // 158: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 159: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 160: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 161: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 162: parley.control.v1.ReconcileResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8654,107 +8657,109 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	139, // 145: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
 	140, // 146: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
 	141, // 147: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	22,  // 148: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	88,  // 149: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	90,  // 150: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	92,  // 151: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	94,  // 152: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	44,  // 153: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	46,  // 154: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	48,  // 155: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	50,  // 156: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	52,  // 157: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	27,  // 158: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	29,  // 159: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	31,  // 160: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	33,  // 161: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	37,  // 162: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	40,  // 163: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	42,  // 164: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	96,  // 165: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	98,  // 166: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	100, // 167: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 168: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 169: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	102, // 170: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	104, // 171: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	106, // 172: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	108, // 173: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	142, // 174: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	143, // 175: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	144, // 176: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	110, // 177: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	112, // 178: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	114, // 179: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	145, // 180: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	117, // 181: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	119, // 182: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 183: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	146, // 184: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 185: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 186: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 187: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 188: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 189: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	147, // 190: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	148, // 191: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	149, // 192: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	150, // 193: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	151, // 194: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	67,  // 195: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 196: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 197: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 198: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 199: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 200: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	152, // 201: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	153, // 202: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 203: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 204: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 205: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 206: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 207: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 208: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	154, // 209: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	155, // 210: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	156, // 211: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	23,  // 212: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 213: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 214: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 215: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 216: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 217: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 218: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 219: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 220: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 221: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 222: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 223: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 224: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 225: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 226: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 227: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 228: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 229: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 230: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 231: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 232: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 233: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 234: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 235: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	107, // 236: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	109, // 237: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	157, // 238: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	158, // 239: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	159, // 240: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	111, // 241: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	113, // 242: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	115, // 243: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	160, // 244: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	118, // 245: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	120, // 246: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	183, // [183:247] is the sub-list for method output_type
-	119, // [119:183] is the sub-list for method input_type
+	142, // 148: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 149: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	88,  // 150: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	90,  // 151: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	92,  // 152: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	94,  // 153: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	44,  // 154: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	46,  // 155: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	48,  // 156: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	50,  // 157: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	52,  // 158: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	27,  // 159: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	29,  // 160: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	31,  // 161: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	33,  // 162: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	37,  // 163: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	40,  // 164: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	42,  // 165: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	96,  // 166: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	98,  // 167: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	100, // 168: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 169: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 170: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	102, // 171: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	104, // 172: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	106, // 173: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	108, // 174: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	143, // 175: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	144, // 176: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	145, // 177: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	110, // 178: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	112, // 179: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	114, // 180: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	146, // 181: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	117, // 182: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	119, // 183: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 184: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	147, // 185: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 186: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 187: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 188: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 189: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 190: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	148, // 191: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	149, // 192: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	150, // 193: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	151, // 194: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	152, // 195: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	67,  // 196: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 197: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 198: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 199: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 200: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 201: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	153, // 202: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	154, // 203: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 204: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 205: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 206: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 207: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 208: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 209: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	155, // 210: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	156, // 211: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	157, // 212: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	158, // 213: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 214: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 215: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 216: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 217: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 218: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 219: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 220: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 221: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 222: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 223: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 224: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 225: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 226: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 227: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 228: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 229: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 230: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 231: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 232: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 233: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 234: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 235: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 236: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	105, // 237: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	107, // 238: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	109, // 239: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	159, // 240: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	160, // 241: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	161, // 242: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	111, // 243: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	113, // 244: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	115, // 245: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	162, // 246: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	118, // 247: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	120, // 248: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	184, // [184:249] is the sub-list for method output_type
+	119, // [119:184] is the sub-list for method input_type
 	119, // [119:119] is the sub-list for extension type_name
 	119, // [119:119] is the sub-list for extension extendee
 	0,   // [0:119] is the sub-list for field type_name
@@ -8769,6 +8774,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()
+	file_parley_control_v1_lost_proto_init()
 	file_parley_control_v1_restore_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}

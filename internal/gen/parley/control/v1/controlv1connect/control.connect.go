@@ -125,6 +125,9 @@ const (
 	// ControlServiceDiscardCopyProcedure is the fully-qualified name of the ControlService's
 	// DiscardCopy RPC.
 	ControlServiceDiscardCopyProcedure = "/parley.control.v1.ControlService/DiscardCopy"
+	// ControlServiceExportLostChangesProcedure is the fully-qualified name of the ControlService's
+	// ExportLostChanges RPC.
+	ControlServiceExportLostChangesProcedure = "/parley.control.v1.ControlService/ExportLostChanges"
 	// ControlServicePlanRebalanceProcedure is the fully-qualified name of the ControlService's
 	// PlanRebalance RPC.
 	ControlServicePlanRebalanceProcedure = "/parley.control.v1.ControlService/PlanRebalance"
@@ -282,6 +285,9 @@ type ControlServiceClient interface {
 	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
 	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
 	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
+	// ExportLostChanges streams the changes that a retained copy has and the primary lacks, including
+	// private ones. It is audited.
+	ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest]) (*connect.ServerStreamForClient[v1.ExportLostChangesResponse], error)
 	// PlanRebalance returns the moves that would balance the load across the cells of each region. It
 	// changes nothing; start each move with MoveWorkspace.
 	PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error)
@@ -542,6 +548,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
 			connect.WithClientOptions(opts...),
 		),
+		exportLostChanges: connect.NewClient[v1.ExportLostChangesRequest, v1.ExportLostChangesResponse](
+			httpClient,
+			baseURL+ControlServiceExportLostChangesProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ExportLostChanges")),
+			connect.WithClientOptions(opts...),
+		),
 		planRebalance: connect.NewClient[v1.PlanRebalanceRequest, v1.PlanRebalanceResponse](
 			httpClient,
 			baseURL+ControlServicePlanRebalanceProcedure,
@@ -786,6 +798,7 @@ type controlServiceClient struct {
 	failover            *connect.Client[v1.FailoverRequest, v1.FailoverResponse]
 	replaceStandby      *connect.Client[v1.ReplaceStandbyRequest, v1.ReplaceStandbyResponse]
 	discardCopy         *connect.Client[v1.DiscardCopyRequest, v1.DiscardCopyResponse]
+	exportLostChanges   *connect.Client[v1.ExportLostChangesRequest, v1.ExportLostChangesResponse]
 	planRebalance       *connect.Client[v1.PlanRebalanceRequest, v1.PlanRebalanceResponse]
 	getPlacementPolicy  *connect.Client[v1.GetPlacementPolicyRequest, v1.GetPlacementPolicyResponse]
 	setPlacementPolicy  *connect.Client[v1.SetPlacementPolicyRequest, v1.SetPlacementPolicyResponse]
@@ -966,6 +979,11 @@ func (c *controlServiceClient) ReplaceStandby(ctx context.Context, req *connect.
 // DiscardCopy calls parley.control.v1.ControlService.DiscardCopy.
 func (c *controlServiceClient) DiscardCopy(ctx context.Context, req *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
 	return c.discardCopy.CallUnary(ctx, req)
+}
+
+// ExportLostChanges calls parley.control.v1.ControlService.ExportLostChanges.
+func (c *controlServiceClient) ExportLostChanges(ctx context.Context, req *connect.Request[v1.ExportLostChangesRequest]) (*connect.ServerStreamForClient[v1.ExportLostChangesResponse], error) {
+	return c.exportLostChanges.CallServerStream(ctx, req)
 }
 
 // PlanRebalance calls parley.control.v1.ControlService.PlanRebalance.
@@ -1196,6 +1214,9 @@ type ControlServiceHandler interface {
 	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
 	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
 	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
+	// ExportLostChanges streams the changes that a retained copy has and the primary lacks, including
+	// private ones. It is audited.
+	ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest], *connect.ServerStream[v1.ExportLostChangesResponse]) error
 	// PlanRebalance returns the moves that would balance the load across the cells of each region. It
 	// changes nothing; start each move with MoveWorkspace.
 	PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error)
@@ -1450,6 +1471,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceDiscardCopyProcedure,
 		svc.DiscardCopy,
 		connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceExportLostChangesHandler := connect.NewServerStreamHandler(
+		ControlServiceExportLostChangesProcedure,
+		svc.ExportLostChanges,
+		connect.WithSchema(controlServiceMethods.ByName("ExportLostChanges")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServicePlanRebalanceHandler := connect.NewUnaryHandler(
@@ -1722,6 +1749,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceReplaceStandbyHandler.ServeHTTP(w, r)
 		case ControlServiceDiscardCopyProcedure:
 			controlServiceDiscardCopyHandler.ServeHTTP(w, r)
+		case ControlServiceExportLostChangesProcedure:
+			controlServiceExportLostChangesHandler.ServeHTTP(w, r)
 		case ControlServicePlanRebalanceProcedure:
 			controlServicePlanRebalanceHandler.ServeHTTP(w, r)
 		case ControlServiceGetPlacementPolicyProcedure:
@@ -1915,6 +1944,10 @@ func (UnimplementedControlServiceHandler) ReplaceStandby(context.Context, *conne
 
 func (UnimplementedControlServiceHandler) DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.DiscardCopy is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest], *connect.ServerStream[v1.ExportLostChangesResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ExportLostChanges is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) PlanRebalance(context.Context, *connect.Request[v1.PlanRebalanceRequest]) (*connect.Response[v1.PlanRebalanceResponse], error) {

@@ -1,0 +1,141 @@
+package controlplane
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/lost"
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/link"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
+	"parley/regions"
+)
+
+const (
+	// lostRequestTimeout is a little longer than a cell's own timeout, so that its error arrives.
+	lostRequestTimeout = 12 * time.Second
+	// lostResponseBytesMax allows for a page whose text is all escaped.
+	lostResponseBytesMax = 8 << 20
+)
+
+// ExportLostChanges streams the changes that a retained copy has and the primary lacks.
+func (a *api) ExportLostChanges(ctx context.Context, r *connect.Request[controlv1.ExportLostChangesRequest], to *connect.ServerStream[controlv1.ExportLostChangesResponse]) error {
+	err := a.n.linearizable()
+	if err != nil {
+		return err
+	}
+	var w state.Workspace
+	var former state.FormerCopy
+	if a.n.fsm.read(func(s *state.State) { w, former, err = exportableCopy(s, r.Msg.GetWorkspace(), r.Msg.GetCell()) }); err != nil {
+		return err
+	}
+	totals := &controlv1.ExportLostChangesResponse{Cell: former.Cell}
+	note := state.NoteBody{Action: "workspace.export_lost", Object: w.ID + " from " + former.Cell}
+	if totals.AuditId, _, err = a.n.propose(state.Note, callerOf(ctx), note); err != nil {
+		return err
+	}
+	requests := link.NewRequests(a.n.deps.Identity.Client(pki.RoleGateway), a.n.deps.Net)
+	defer func() { _ = requests.Close() }() // no requests are in flight
+	cells := NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
+		_, gateways, _, _ := a.n.lead.liveEndpoints()
+		return gateways
+	})
+	export := lost.Export{
+		Retained: cells.lostCopy(w.ID, former.Cell, former.Generation), Primary: cells.lostCopy(w.ID, w.Cell, w.Generation), Since: former.Loss.From,
+		Emit: func(changes []cellapi.LostChange, channels int64) error {
+			totals.Channels = channels
+			if err := encodeLost(totals, changes); err != nil {
+				return err
+			}
+			return to.Send(totals)
+		},
+	}
+	if err := export.Emit(nil, 0); err != nil {
+		return err
+	}
+	return export.Run(ctx)
+}
+
+// exportableCopy returns a workspace and its copy in a cell, or its only retained copy if cell is empty.
+func exportableCopy(s *state.State, name, cell string) (w state.Workspace, found state.FormerCopy, err error) {
+	if w, err = s.Workspace(name); err != nil {
+		return w, found, err
+	}
+	r := s.Replication[w.ID]
+	var retaining []string
+	for _, f := range r.Former {
+		if !f.Retained {
+			continue
+		}
+		if retaining = append(retaining, f.Cell); cell == "" || cell == f.Cell {
+			found = f
+		}
+	}
+	switch {
+	case len(retaining) == 0:
+		err = problem.New(problem.NotFound, "workspace %s has no retained copy; only a forced failover or a restore into another cell leaves one", w.Slug)
+	case found.Cell == "", cell == "" && len(retaining) > 1:
+		err = problem.Field("cell", "must be a cell that retains a copy of workspace %s: %s", w.Slug, strings.Join(retaining, ", "))
+	case !found.Told:
+		err = problem.New(problem.Conflict, "cell %s has not confirmed that it no longer serves workspace %s, so its copy may still change; start the cell or restore its network, and try again",
+			found.Cell, w.Slug)
+	case r.Opening():
+		err = problem.New(problem.Conflict, "cell %s has not opened workspace %s yet; try again when it has", w.Cell, w.Slug)
+	}
+	return w, found, err
+}
+
+// encodeLost replaces the lines of a response, and adds them to its totals.
+func encodeLost(out *controlv1.ExportLostChangesResponse, changes []cellapi.LostChange) error {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	for i := range changes {
+		if err := e.Encode(&changes[i]); err != nil {
+			return err
+		}
+		if changes[i].Type == chat.TypeMessage {
+			out.Messages++
+		} else {
+			out.OtherChanges++
+		}
+	}
+	out.Lines = b.Bytes()
+	return nil
+}
+
+// lostCopy returns a reader of the workspace's copy in a cell.
+func (w *MoveOrders) lostCopy(workspace, cell string, generation uint64) lost.Copy {
+	return func(ctx context.Context, operation string, in cellapi.LostRequest) (out cellapi.LostResponse, err error) {
+		in.Generation = topology.Generation(generation)
+		body, err := json.Marshal(in)
+		if err != nil {
+			return out, err
+		}
+		err = w.tryGateways(ctx, cell, w.gateways(), func(g regions.Gateway) error {
+			out = cellapi.LostResponse{}
+			return w.call(ctx, g, gatewayCall{
+				method: http.MethodPost, path: cellapi.PathLost(topology.WorkspaceID(workspace), operation), body: body,
+				feature: "exporting lost changes", timeout: lostRequestTimeout, limit: lostResponseBytesMax,
+			}, &out)
+		})
+		if p, ok := errors.AsType[*problem.Error](err); ok {
+			return out, problem.Wrap(err, p.Kind, "cannot read the workspace in cell %s: %s", cell, p.Msg)
+		} else if err != nil {
+			return out, problem.Wrap(err, problem.Unavailable, "cell %s did not respond; check that it is running, and try again", cell)
+		}
+		return out, nil
+	}
+}
