@@ -49,10 +49,13 @@ func (c *cell) lose(from int64) cellapi.Assignment {
 	c.t.Helper()
 	a := c.assignment(c.timeline + 1)
 	a.Loss = cellapi.Loss{Cause: cellapi.LossRestore, From: from, Until: time.Now().UnixMicro(), Actor: "ops"}
-	c.put(directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateFenced})
+	a.Epoch, a.Promoted = a.Epoch+1, true
+	done, err := c.cached.Assign(c.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
+	c.check(errors.Join(err, done[0].Err))
 	c.check(recovery.AfterLoss(c.t.Context(), c.recovery, a))
-	c.put(directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen})
-	c.assign(a.Timeline, cellapi.Standby{})
+	_, err = c.cached.OpenPromoted(c.t.Context(), []directory.Workspace{done[0].Row})
+	c.check(err)
+	c.epoch, c.timeline = strconv.FormatUint(uint64(a.Epoch), 10), a.Timeline
 	return a
 }
 
