@@ -272,7 +272,9 @@ func TestFailedBackupLeavesNoRestorePoint(t *testing.T) {
 				want(t, "has a warning", r.Warning != "", true)
 				break
 			}
-			wantError(t, err, "the test location: it is full")
+			if wantError(t, err, "the test location: it is full"); t.Failed() {
+				return
+			}
 			want(t, "objects after a failure", c.objects("*/*"), before)
 		}
 		c.store.intercept(nil)
