@@ -183,26 +183,11 @@ func (s *Service) rows(ctx context.Context) (all []directory.Replication, _ erro
 	ctx, cancel := context.WithTimeout(ctx, pollIntervalMax)
 	defer cancel()
 	for after := topology.WorkspaceID(""); ; {
-		page, err := s.deps.Directory.Workspaces(ctx, after, rowsPage)
-		if err != nil || len(page) == 0 {
+		page, err := s.deps.Directory.AllReplications(ctx, after, rowsPage)
+		if all = append(all, page...); err != nil || len(page) < rowsPage {
 			return all, err
 		}
-		ids := make([]topology.WorkspaceID, len(page))
-		for i := range page {
-			ids[i] = page[i].ID
-		}
-		found, err := s.deps.Directory.Replications(ctx, ids)
-		if err != nil {
-			return nil, err
-		}
-		for _, id := range ids {
-			if row, ok := found[id]; ok {
-				all = append(all, row)
-			}
-		}
-		if after = ids[len(ids)-1]; len(page) < rowsPage {
-			return all, nil
-		}
+		after = page[len(page)-1].ID
 	}
 }
 

@@ -46,6 +46,11 @@ func (d *Directory) Replications(ctx context.Context, ids []topology.WorkspaceID
 	return out, nil
 }
 
+// AllReplications returns a page of all workspace rows with their write counters, sorted by ID.
+func (d *Directory) AllReplications(ctx context.Context, after topology.WorkspaceID, limit int) ([]Replication, error) {
+	return queryAll(ctx, d, scanReplication, `SELECT `+replicationColumns+` FROM workspaces WHERE id > $1 ORDER BY id LIMIT $2`, after, clampLimit(limit))
+}
+
 // Replicated returns a page of the rows that are a standby or have one, sorted by ID.
 func (d *Directory) Replicated(ctx context.Context, after topology.WorkspaceID, limit int) ([]Workspace, error) {
 	return queryAll(ctx, d, scanWorkspace,
