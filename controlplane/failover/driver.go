@@ -85,6 +85,7 @@ func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, 
 			continue
 		}
 		k := d.known[id].For(r.Version)
+		k.Observe(r, now)
 		d.known[id] = k
 		do, next := Plan(d.view(s, id, now), k, now)
 		again = earliest(again, next)

@@ -121,6 +121,15 @@ func TestLostStandbyDelaysAPostBriefly(t *testing.T) {
 	})
 }
 
+func TestNewStandbyWaitsForCachedRowsToExpire(t *testing.T) {
+	scenario(t, 1, failover.Config{}, func(k *cluster, id string) {
+		k.must(state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{{ID: id, Policy: named("c")}}})
+		if took := k.await("the join", 5*time.Second, func() bool { return k.state.Replication[id].Standby.Waits() }); took < 3*time.Second {
+			k.t.Errorf("joined %s after it was attached", took)
+		}
+	})
+}
+
 func TestFlappingStandbyBacksOff(t *testing.T) {
 	scenario(t, 1, failover.Config{}, func(k *cluster, id string) {
 		flap := func() time.Duration {

@@ -34,6 +34,16 @@ type Known struct {
 	Standby uint64                  // ID of the standby that State describes
 	State   cellapi.AssignmentState // its latest response
 	Heard   time.Time
+
+	Admitted   uint64    // ID of the latest standby that the primary has stored
+	AdmittedAt time.Time // when this leader first saw that
+}
+
+// Observe records when the primary has stored r's standby.
+func (k *Known) Observe(r state.Replication, now time.Time) {
+	if r.Standby.ID != k.Admitted && r.Applied >= r.Standby.ID {
+		k.Admitted, k.AdmittedAt = r.Standby.ID, now
+	}
 }
 
 // Retry schedules the next order to one cell.

@@ -16,6 +16,9 @@ const (
 	// with each further failure, because each one stalls writes.
 	minRejoinDelay = 4 * time.Second
 	maxRejoinDelay = 5 * time.Minute
+	// minAttachAge is the minimum time between the primary storing a new standby and its first join. It
+	// exceeds the maximum age of a cached workspace row, so no process still assumes that there is none.
+	minAttachAge = 3 * time.Second
 )
 
 // View is what the Raft state and the detector say about one workspace.
@@ -75,7 +78,8 @@ func misplaced(r state.Replication) bool {
 }
 
 // Plan returns the actions to execute now, concurrently, and the time to call Plan again even if
-// nothing changes, or zero for never. k must be current for v.Version; see Known.For.
+// nothing changes, or zero for never. k must be current for v.Version; see Known.For and
+// Known.Observe.
 func Plan(v View, k Known, now time.Time) (do []Action, again time.Time) {
 	p := planner{v: v, k: k, now: now}
 	p.formerCopies()
@@ -205,10 +209,16 @@ func (p *planner) passed() bool {
 	return s.Passed == p.k.Pass && s.Seeded && !p.diverged()
 }
 
+// admitted reports whether every process of the primary's cell knows about the standby.
+func (p *planner) admitted() bool {
+	b := p.v.Standby
+	return b.ReadyUntil != 0 || p.k.Admitted == b.ID && p.due(p.k.AdmittedAt.Add(minAttachAge))
+}
+
 // catchUp polls a degraded standby. It may join once a pass has shown that it keeps up.
 func (p *planner) catchUp() {
 	v := p.v
-	mayJoin := v.Applied == v.Version && !v.InCutover && !p.diverged() && p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected)
+	mayJoin := v.Applied == v.Version && !v.InCutover && !p.diverged() && p.admitted() && p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected)
 	class, order := Poll, cellapi.AssignmentOrder{}
 	if v.Standby.Applied != v.Version {
 		class = Standby
