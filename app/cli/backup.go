@@ -19,7 +19,7 @@ const backupLocationHelp = "A location is a directory or s3://BUCKET/PREFIX. For
 	"and AWS_REGION or AWS_ENDPOINT_URL."
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Back up and restore workspaces", backupKeygen(), backupCreate(), backupList(), backupVerify(), backupStatus())
+	return group("backup", "Back up and restore workspaces", backupKeygen(), backupCreate(), backupList(), backupVerify(), backupRestore(), backupStatus())
 }
 
 func backupKeygen() *cobra.Command {

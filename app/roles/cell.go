@@ -26,6 +26,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/recovery"
 	"parley/cell/replica"
+	"parley/cell/restore"
 	"parley/cell/roster"
 	"parley/cell/standby"
 	"parley/cell/unread"
@@ -393,6 +394,7 @@ func (w *cell) wireServices() error {
 		}
 	}
 	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source}
+	deps.Restores = restore.NewReceiver(moves.Target(), w.servers, time.Now)
 	w.handler = api.Handler(deps)
 	w.wireUpgrade()
 	return w.wirePurger()

@@ -72,6 +72,9 @@ type Source interface{ Register(mux *http.ServeMux) }
 // Standbys serves the control plane's assignments and the replication between cells.
 type Standbys interface{ Register(mux *http.ServeMux) }
 
+// Restores fills a workspace generation from a backup.
+type Restores interface{ Register(mux *http.ServeMux) }
+
 // Deps holds the API's dependencies.
 type Deps struct {
 	Cell      topology.CellID
@@ -83,6 +86,7 @@ type Deps struct {
 	Files     *files.Service // nil disables files
 	Notify    *notify.Service
 	Retention Retention
+	Restores  Restores         // nil disables restores
 	Roles     *directory.Cache // roles, guest visibility and the audit log
 	Accounts  *accounts.Service
 	SSO       *sso.Service
@@ -193,6 +197,9 @@ func Handler(d Deps) http.Handler {
 	})
 	if d.Lost != nil {
 		d.Lost.Register(root)
+	}
+	if d.Restores != nil {
+		d.Restores.Register(root)
 	}
 	a.registerInternal(root)
 	if d.Backups != nil {
