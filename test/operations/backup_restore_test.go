@@ -1,0 +1,265 @@
+//go:build e2e
+
+package operations_test
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/client"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+// TestBackupRestore_NewCluster follows restore.md with nothing but the backup and its key.
+func TestBackupRestore_NewCluster(t *testing.T) {
+	t.Parallel()
+	testRestoreIntoNewCluster(t, startCluster(t, shape{}), func() *cluster { return startCluster(t, shape{controls: 3}) })
+}
+
+func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *cluster) *backedUp {
+	t.Helper()
+	w := newBackedUp(old, "eu-1")
+	users := old.startUsers("acme")
+	oldToken := w.token("ann")
+	ann := w.clientWith(oldToken)
+	w.backUp()
+	doomed, err := ann.CreateChannel(t.Context(), chat.CreateChannelRequest{Name: "doomed"})
+	old.must(err)
+	w.post(ann, doomed.ID, chat.PostRequest{Text: "a doomed zeppelin"})
+	w.backUp()
+	old.parley("channel", "delete", "doomed", "--workspace", "acme", "--yes")
+	view, before := w.settledView(ann), w.publicHistory(ann)
+	w.backUp()
+	users.Verify()
+	after := w.publicHistory(ann)
+	for _, n := range slices.Clone(old.nodes) {
+		n.wipe()
+	}
+
+	w.c = startNew()
+	w.c.parley(w.restoreArgs("--dry-run")...)
+	w.c.fails("not found", "workspace", "show", "acme")
+	w.c.parley(w.restoreArgs()...)
+	if _, err := w.clientWith(oldToken).SignInWithPassword(t.Context(), "acme", "bob@example.com", bobsPassword); err == nil {
+		t.Error("a member signed in before the review")
+	}
+	w.unlock()
+	ann = w.client("ann")
+	w.requireView(ann, view)
+	restored := w.publicHistory(ann)
+	requirePrefixes(t, "before the backup", before, restored)
+	requirePrefixes(t, "after the restore", restored, after)
+	w.awaitSearch(ann, "zeppelin", 3)
+	w.ok(ann.SignInWithPassword(t.Context(), "acme", "bob@example.com", bobsPassword))
+	if _, err := w.clientWith(oldToken).Me(t.Context()); !problem.Is(err, problem.Unauthentic) {
+		t.Errorf("a token of the old cluster got %v", err)
+	}
+	w.requireReset(ann, 1)
+	w.post(ann, w.general, chat.PostRequest{Text: "we are back"})
+	w.ok(ann.RemoveMember(t.Context(), w.general, w.users["cat"]))
+	w.backUp() // continues in the same location
+	w.c.parley("backup", "verify", "--from", w.location, "--key", w.key)
+	return w
+}
+
+// TestBackupRestore_RollBack restores an earlier point in the workspace's own cell, and then in another.
+func TestBackupRestore_RollBack(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCluster(t, shape{cells: 2}), t.Context()
+	w := newBackedUp(c, "eu-1")
+	ann, bob, admin := w.client("ann"), w.client("bob"), w.client("")
+	view := w.settledView(ann)
+	w.backUp()
+	at := time.Now().Format(time.RFC3339Nano)
+	late := w.post(ann, w.general, chat.PostRequest{Text: "a late zeppelin"})
+	w.ok(ann.DeleteMessage(ctx, w.general, w.post(ann, w.general, chat.PostRequest{Text: "never restored", ThreadRoot: &w.root})))
+	w.ok(bob.DeleteMessage(ctx, w.general, w.reply))
+	w.ok(admin.SetAccountStatus(ctx, w.users["cat"], "deactivate"))
+	w.backUp()
+	w.ok(bob.DeleteMessage(ctx, w.general, w.withFile))
+	w.backUp("--full")
+
+	got := w.restore("--at", at, "--replace")
+	if got.Restore.Cell != "eu-1" || got.Deleted != 2 || len(got.Deactivated) != 1 || got.Deactivated[0].Name != "cat" {
+		t.Errorf("the restore returned %+v, want eu-1, two deletions and cat", got)
+	}
+	if _, err := ann.Me(ctx); !problem.Is(err, problem.Unauthentic) {
+		t.Errorf("a token from before the restore got %v", err)
+	}
+	ann = w.client("ann")
+	if _, err := ann.Message(ctx, w.general, late); !problem.Is(err, problem.NotFound) {
+		t.Errorf("a message from after the restore point: %v", err)
+	}
+	requireReapplied(w, ann)
+	w.requireReset(ann, 1)
+
+	if again := w.restore("--at", at, "--replace", "--no-reapply", "--cell", "eu-2"); again.Restore.Timeline <= got.Restore.Timeline {
+		t.Errorf("the timeline went from %d to %d", got.Restore.Timeline, again.Restore.Timeline)
+	}
+	w.requireView(w.client("ann"), view)
+	c.fails("discard-copy", w.restoreArgs("--replace", "--cell", "eu-1")...)
+	c.parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
+	c.eventually("workspace", "move", "acme", "--to", "eu-1")
+	w.requireView(w.client("ann"), view)
+}
+
+func requireReapplied(w *backedUp, ann *client.Client) {
+	t, ctx := w.c.t, w.c.t.Context()
+	t.Helper()
+	root, err := ann.Message(ctx, w.general, w.root)
+	w.c.must(err)
+	pins, err := ann.Pins(ctx, w.general)
+	w.c.must(err)
+	if root.ReplyCount != 2 || root.DeletedReplyCount != 2 || len(pins.Messages) != 0 {
+		t.Errorf("the thread is %+v and the pins are %+v; want two deleted replies and no pin", root, pins)
+	}
+	if _, err := ann.File(ctx, w.file); !problem.Is(err, problem.NotFound) {
+		t.Errorf("the file of a deleted message: %v", err)
+	}
+	cat, err := ann.UsersByID(ctx, w.users["cat"])
+	if w.c.must(err); !cat[0].Inactive {
+		t.Error("a deactivated user is active again")
+	}
+	w.awaitSearch(ann, "zeppelin", 2)
+}
+
+// TestBackupRestore_LostOrDeleted restores a workspace that was deleted, whose cell is down, and that
+// was removed with its lost cell.
+func TestBackupRestore_LostOrDeleted(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{cells: 2})
+	w := newBackedUp(c, "eu-1")
+	view := w.settledView(w.client("ann"))
+	w.backUp()
+
+	c.parley("workspace", "delete", "acme", "--yes")
+	w.restore("--cell", "eu-1")
+	w.requireView(w.client("ann"), view)
+
+	c.node("eu-1").kill()
+	if got := w.restore("--replace"); got.Restore.Cell != "eu-2" {
+		t.Fatalf("the restore chose %s", got.Restore.Cell)
+	}
+	start(c.node("eu-1"))
+	c.parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
+	w.requireView(w.client("ann"), view)
+
+	cell := c.node("eu-2")
+	awaitStoreID(c, "eu-2", "")
+	cell.wipe()
+	cell.launch()
+	awaitStatus(c, "cell eu-2 is lost")
+	c.fails("lost its data", w.restoreArgs("--replace", "--cell", "eu-2")...)
+	c.until("the lost cell is removed", func() bool {
+		var losses struct {
+			ID string `json:"list_id"`
+		}
+		c.decode(&losses, "cell", "remove-lost", "eu-2", "--dry-run")
+		return c.run("cell", "remove-lost", "eu-2", "--confirm", losses.ID).code == 0
+	})
+	cell.wipe()
+	c.parley("cell", "create", "eu-2", "--region", region)
+	start(cell)
+	c.eventually(w.restoreArgs("--cell", "eu-2", "--dry-run")...)
+	w.restore("--cell", "eu-2")
+	w.requireView(w.client("ann"), view)
+	c.eventually("status")
+}
+
+// TestBackupRestore_Standby checks that the restored workspace gets a new standby, which can take over.
+func TestBackupRestore_Standby(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{cells: 2})
+	w := newBackedUp(c, "eu-1")
+	view := w.settledView(w.client("ann"))
+	c.parley("workspace", "update", "acme", "--standby", "eu-2")
+	w.backUp()
+	w.post(w.client("ann"), w.general, chat.PostRequest{Text: "only in the old standby"})
+	c.fails("has the standby", w.restoreArgs("--replace", "--cell", "eu-2")...)
+	w.restore("--replace")
+	c.eventually("workspace", "failover", "acme")
+	w.requireView(w.client("ann"), view)
+}
+
+func TestBackupRestore_BadInput(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, shape{})
+	w := newBackedUp(c, "eu-1")
+	ann := w.client("ann")
+	view := w.settledView(ann)
+	w.backUp()
+	record := func() string {
+		return c.parley("workspace", "list").stdout + c.parley("audit", "--action", "workspace").stdout
+	}
+	before := record()
+	refused := func(code int, want string, flags ...string) {
+		t.Helper()
+		if r := c.fails(want, w.restoreArgs(flags...)...); r.code != code {
+			t.Errorf("%s: exit code %d, want %d", want, r.code, code)
+		}
+	}
+	refused(4, "--replace")
+	refused(4, "expected 1", "--replace", "--if-version", "1")
+	refused(4, "keeps its settings", "--replace", "--slug", "other")
+	refused(3, "no restore point at or before", "--replace", "--at", "24h")
+	refused(3, "not found", "--replace", "--cell", "eu-9")
+	refused(2, "invalid time", "--replace", "--at", "noonish")
+	c.fails("not being restored", "backup", "restore", "--workspace", "acme", "--abort")
+	c.parley("backup", "keygen", "other.key")
+	c.fails("wrong key", "backup", "restore", "--workspace", "acme", "--from", w.location, "--key", "other.key", "--replace")
+	c.withScope("place", func(o *scopedOperator) { o.cannot(strings.Join(w.restoreArgs("--replace"), " ")) })
+
+	for _, file := range filesIn(c, w.location, "data") {
+		intact, err := os.ReadFile(file)
+		c.must(err)
+		altered := bytes.Clone(intact)
+		altered[len(altered)/2] ^= 1
+		for _, content := range [][]byte{intact[:len(intact)-1], altered, nil} {
+			if c.must(os.Remove(file)); content != nil {
+				c.must(os.WriteFile(file, content, 0o600))
+			}
+			refused(1, "the backup is damaged", "--replace")
+		}
+		c.must(os.WriteFile(file, intact, 0o600))
+	}
+	manifest := filesIn(c, w.location, "points")[0]
+	intact, err := os.ReadFile(manifest)
+	c.must(err)
+	c.must(os.WriteFile(manifest, bytes.Replace(intact, []byte("parley-backup 1"), []byte("parley-backup 99"), 1), 0o600))
+	refused(1, "newer release", "--replace")
+	c.must(os.WriteFile(manifest, intact, 0o600))
+
+	if after := record(); after != before {
+		t.Errorf("the control plane's records changed from\n%s\nto\n%s", before, after)
+	}
+	w.requireView(ann, view) // with the same token
+
+	c.parley("workspace", "delete", "acme", "--yes")
+	c.createWorkspace("acme", "eu-1")
+	refused(4, "belongs to another workspace", "--replace")
+	refused(4, "must stay in", "--slug", "acme-old", "--residency", "us")
+	c.parley(w.restoreArgs("--slug", "acme-old")...)
+	c.eventually("workspace", "review", "acme-old")
+}
+
+// filesIn returns the files below root that are in a directory with the given name.
+func filesIn(c *cluster, root, dir string) (files []string) {
+	c.t.Helper()
+	c.must(filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() && filepath.Base(filepath.Dir(path)) == dir {
+			files = append(files, path)
+		}
+		return err
+	}))
+	if len(files) == 0 {
+		c.t.Fatalf("%s has no files in a directory named %s", root, dir)
+	}
+	return files
+}
