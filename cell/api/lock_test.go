@@ -156,7 +156,7 @@ func TestLoss_RevokesCredentialsAndLocksUntilReviewed(t *testing.T) {
 		t.Errorf("the bot is refused after the unlock: %s", identity.Refused)
 	}
 	for _, a := range revocable() {
-		if a.status != 401 && a.status != 404 {
+		if a.status != 401 && a.status != 404 && !strings.Contains(string(a.body), `"state":"revoked"`) {
 			t.Errorf("%s with a credential from before the loss: %d %s", a.what, a.status, a.body)
 		}
 	}

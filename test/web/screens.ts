@@ -113,6 +113,8 @@ export const screens: readonly Screen[] = [
     },
   },
   { name: 'offline', path: `${general}?state=offline` },
+  { name: 'locked', path: `${general}?state=locked` },
+  { name: 'unlock', phoneOnly: true, path: `${general}?state=locked`, steps: button('Unlock') },
   { name: 'reconnecting', path: `${general}?state=reconnecting` },
   { name: 'thread', path: samples, steps: button(/^2 replies/) },
   { name: 'message-states', phoneOnly: true, path: samples },

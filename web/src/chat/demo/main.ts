@@ -36,6 +36,10 @@ const states: Record<string, () => unknown> = {
   nobody: () => ((app as Changeable<Model>).workspaces = []),
   offline: () => workspace && (workspace.status = 'offline' satisfies Status),
   reconnecting: () => workspace && (workspace.status = 'reconnecting' satisfies Status),
+  locked: () => {
+    const unreviewed = { cause: 'forced_failover', from: Date.now() - 420_000, until: Date.now() - 60_000 }
+    Object.assign(workspace ?? {}, { recovery: { unreviewed, load: async () => {}, unlock: async () => {} } })
+  },
   long: () => workspace?.createChannel({ name: long, topic: `${long.replaceAll('-', ' ')}. `.repeat(3) }),
   archived: () => changeGeneral({ archived: true }),
   removed: () => changeGeneral({ isMember: false, noAccess: true }),

@@ -91,7 +91,7 @@ export interface Workspace {
   readonly commands?: Commands
   readonly notifications: Notifications
   readonly retention: Retention
-  /** Missing in the demo. */
+  /** Missing in the demo, except in its `locked` state. */
   readonly recovery?: Recovery
 
   /** The followed threads, with the latest reply first. */
