@@ -131,7 +131,10 @@ func TestScopes(t *testing.T) {
 		o.can("cell drain eu-2 --dry-run", "cell drain eu-2", "cell undrain eu-2", "region undrain eu")
 		c.parley("region", "create", "ap", "--etcd", spareEtcd.addr(etcdClientPort))
 		c.parley("cell", "create", "ap-1", "--region", "ap")
-		o.can("region drain ap", "region undrain ap")
+		o.can("region drain ap", "region undrain ap", "cell failover ap-1", "region failover ap")
+		c.parley("workspace", "create", "--slug", "spare", "--region", region, "--standby", "auto")
+		o.can("workspace failover spare")
+		o.cannot("workspace failover spare --force --yes", "workspace discard-copy spare --cell eu-1 --yes")
 		o.cannot("cell delete ap-1", "workspace token acme --role admin", "audit", "token list", "console")
 	})
 	c.withScope("place", func(o *scopedOperator) {
@@ -140,6 +143,8 @@ func TestScopes(t *testing.T) {
 		learner := "https://" + c.subnet + ".200:2380" // never started
 		o.can("region etcd add-member ap etcd-ap-2 --no-wait --peer-url "+learner, "region etcd remove-member ap "+learner, "region etcd promote ap etcd-ap-1", "region delete ap")
 		o.can("workspace create --slug initech --region eu", "workspace update initech --name Initech", "workspace delete initech --yes")
+		o.unused = slices.DeleteFunc(o.unused, func(command string) bool { return command == "workspace discard-copy" })
+		c.fails("has no retained copy", "workspace", "discard-copy", "spare", "--cell", "eu-1", "--yes", "--token", o.token) // the scope check comes first
 		o.can("cell create eu-3 --region eu", "cell delete eu-3")
 		o.cannot("workspace move acme --to eu-2", "workspace token acme --role admin", "audit", "key list")
 	})
