@@ -148,9 +148,16 @@ func TestArguments_OfOthersCommands(t *testing.T) {
 // begin starts a control plane and points the CLI's environment variables at it.
 func begin(t *testing.T) *controltest.Cluster {
 	t.Helper()
+	c := controltest.Start(t)
+	connectTo(t, c)
+	return c
+}
+
+// connectTo points the CLI's environment variables at a control plane.
+func connectTo(t *testing.T, c *controltest.Cluster) {
+	t.Helper()
 	t.Setenv("PARLEY_DEV", "")
 	t.Setenv("PARLEY_EDGE", "")
-	c := controltest.Start(t)
 	var urls []string
 	for _, n := range c.Nodes {
 		urls = append(urls, n.URL())
@@ -158,7 +165,6 @@ func begin(t *testing.T) *controltest.Cluster {
 	t.Setenv("PARLEY_CONTROL", strings.Join(urls, ","))
 	t.Setenv("PARLEY_TOKEN", controltest.Secret)
 	t.Setenv("PARLEY_CA", filepath.Join(c.CADir, "ca.pem"))
-	return c
 }
 
 func TestOperatorsCommands(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/controlplane"
 	"parley/controlplane/state"
@@ -147,7 +149,7 @@ func (c *Cluster) Advance(d time.Duration) {
 func (n *Node) Start() {
 	n.c.tb.Helper()
 	var err error
-	n.Node, err = controlplane.New(n.Config, controlplane.Deps{Identity: n.cert, Now: n.c.Now, Log: Log(n.c.tb), Free: n.free})
+	n.Node, err = controlplane.New(n.Config, controlplane.Deps{Identity: n.cert, Now: n.c.Now, Log: Log(n.c.tb), Free: n.free, Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		n.c.tb.Fatal(err)
 	}
@@ -213,6 +215,24 @@ func (n *Node) Ended() error {
 
 // URL returns the base URL of the node's API.
 func (n *Node) URL() string { return "https://" + n.Config.APIAddr }
+
+// Metrics returns the node's metrics in the Prometheus text format.
+func (n *Node) Metrics() string {
+	n.c.tb.Helper()
+	req, err := http.NewRequestWithContext(n.c.ctx(), http.MethodGet, n.URL()+"/metrics", nil)
+	if err != nil {
+		n.c.tb.Fatal(err)
+	}
+	res, err := n.c.transport.RoundTrip(req)
+	if err != nil {
+		n.c.tb.Fatal(err)
+	}
+	text, err := io.ReadAll(res.Body)
+	if err := errors.Join(err, res.Body.Close()); err != nil {
+		n.c.tb.Fatal(err)
+	}
+	return string(text)
+}
 
 // Leader waits until the running nodes agree on a leader that serves requests, and returns it.
 func (c *Cluster) Leader() *Node {

@@ -148,6 +148,8 @@ func background(tb testing.TB, run func(ctx context.Context, ready func()) error
 // Cell is a fake gateway that records the workspace commands it receives.
 type Cell struct {
 	*regions.Registry // registry of the cell's region
+	// Mux is the gateway's handler, to which a test can add routes.
+	Mux *http.ServeMux
 
 	mu      sync.Mutex
 	orders  map[string][]cellapi.Order // by workspace
@@ -159,8 +161,8 @@ type Cell struct {
 func (e *Etcd) Cell(id string) *Cell {
 	e.tb.Helper()
 	who := pki.Identity{Region: topology.RegionID(e.Region), Cell: topology.CellID(id), Role: pki.RoleGateway, Name: id + "-g1"}
-	cell := &Cell{orders: map[string][]cellapi.Order{}}
 	mux := http.NewServeMux()
+	cell := &Cell{Mux: mux, orders: map[string][]cellapi.Order{}}
 	mux.HandleFunc("PUT /internal/v1/workspaces/{id}", cell.handleCommand)
 	mux.HandleFunc("GET "+cellapi.PathInventory, cell.handleInventory)
 	addr := FreeUDP(e.tb)
@@ -213,6 +215,13 @@ func (c *Cell) handleInventory(w http.ResponseWriter, _ *http.Request) {
 		rows = append(rows, cellapi.Holding{Workspace: topology.WorkspaceID(id), Slug: o.Slug, Name: o.Name, State: o.State, Epoch: o.Epoch, Generation: o.Generation})
 	}
 	_ = json.NewEncoder(w).Encode(rows) // fails only if the peer has disconnected
+}
+
+// Hold adds a workspace to the cell's inventory, as if the cell had received o.
+func (c *Cell) Hold(workspace string, o cellapi.Order) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.orders[workspace] = append(c.orders[workspace], o)
 }
 
 // Opened returns the last command received for a workspace.
