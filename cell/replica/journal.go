@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
@@ -25,6 +26,11 @@ func (s *Source) startJournal(ctx context.Context, row grant, r *http.Request) (
 	keep, err := time.ParseDuration(r.URL.Query().Get("keep"))
 	if err != nil || keep < 0 {
 		return nil, problem.Field("keep", "must be a duration")
+	}
+	if cluster, ok := s.Channels.(*channel.Cluster); ok { // an older process would clear the journal when a move is aborted
+		if err := cluster.CheckLevel(channel.LevelStandby); err != nil {
+			return nil, err
+		}
 	}
 	at, err := s.Directory.StartJournal(ctx, row.Place(), keep)
 	if err != nil {
