@@ -173,6 +173,9 @@ func (a *attempt) isFor(row directory.Workspace) bool {
 // try makes one attempt, and reports whether the current standby confirmed it. It gives up early if
 // the assignment changes.
 func (s *Sender) try(ctx context.Context, w *wait, cell topology.CellID, a *attempt) bool {
+	if w.attempt != nil { // otherwise rechecks of the previous attempt would keep ending this one
+		s.slow.update(w, a, result{outcome: failed})
+	}
 	s.batcher(cell).enqueue(a)
 	slow := time.NewTimer(recheckInterval)
 	defer slow.Stop()

@@ -1,0 +1,251 @@
+package standby
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"parley/cell/change"
+	"parley/cell/directory"
+	"parley/cell/router"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+const roundTrip = 80 * time.Millisecond
+
+// primary is a Sender on a real directory, whose standby is a function behind a simulated network.
+type primary struct {
+	*Sender
+	t        *testing.T
+	rows     *directory.Directory
+	bus      router.Bus
+	version  uint64
+	requests atomic.Int32
+	// store handles an item in the gateway at addr.
+	store func(ctx context.Context, addr string, it item) error
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newPrimary returns a primary of workspaces W0 and W1, each with the ready standby 5.
+func newPrimary(t *testing.T, store func(ctx context.Context, addr string, it item) error) *primary {
+	t.Helper()
+	rows, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, slog.New(slog.DiscardHandler))
+	must(t, err)
+	t.Cleanup(func() { must(t, rows.Close()) })
+	p := &primary{t: t, rows: rows, bus: router.NewLocal(router.LocalConfig{}), version: 10, store: store}
+	p.Sender = p.newSender()
+	for _, ws := range []topology.WorkspaceID{"W0", "W1"} {
+		must(t, rows.PutWorkspace(t.Context(), directory.Workspace{ID: ws, Epoch: 1, Generation: 1, State: directory.StateOpen}))
+		p.assign(ws, func(*cellapi.Assignment) {})
+	}
+	return p
+}
+
+// newSender starts the Sender of another process of the cell.
+func (p *primary) newSender() *Sender {
+	s := NewSender(SenderDeps{
+		Directory: directory.NewCache(p.rows, directory.CacheConfig{}), Web: p, Bus: p.bus, Log: slog.New(slog.DiscardHandler),
+		Gateways: func(topology.CellID) []string { return []string{"gw-1", "gw-2"} },
+	})
+	var work sync.WaitGroup
+	work.Go(func() { _ = s.Run(p.t.Context(), func() {}) })
+	p.t.Cleanup(work.Wait)
+	return s
+}
+
+// assign stores an assignment as another process would, without updating the Sender's cache.
+func (p *primary) assign(ws topology.WorkspaceID, alter func(*cellapi.Assignment)) {
+	p.t.Helper()
+	p.version++
+	a := cellapi.Assignment{
+		Workspace: ws, Version: p.version, Primary: "eu-1", Epoch: 1, Generation: 1,
+		Standby: cellapi.Standby{ID: 5, Cell: "us-1", Generation: 5, Status: cellapi.StandbyReady},
+	}
+	alter(&a)
+	results, err := p.rows.Assign(p.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
+	must(p.t, err)
+	must(p.t, results[0].Err)
+}
+
+var errHung = problem.New(problem.Unavailable, "the gateway hangs")
+
+// RoundTrip delays the request by a whole round trip. A gateway whose store returns errHung for a
+// directory item sends nothing at all.
+func (p *primary) RoundTrip(r *http.Request) (*http.Response, error) {
+	p.requests.Add(1)
+	ctx := r.Context()
+	items, err := readItems(nil, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := sleep.For(ctx, roundTrip); err != nil {
+		return nil, err
+	}
+	if p.store(ctx, r.URL.Host, item{kind: kindDirectory}) == errHung { //nolint:errorlint // it is not wrapped
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	results := make(chan result, len(items))
+	for i, it := range items {
+		go func() { results <- resultOf(i, p.store(ctx, r.URL.Host, it)) }()
+	}
+	body, pipe := io.Pipe()
+	context.AfterFunc(ctx, func() { _ = body.CloseWithError(ctx.Err()) })
+	go func() {
+		streamResults(pipeWriter{httptest.NewRecorder(), pipe}, results, len(items))
+		_ = pipe.Close()
+	}()
+	return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
+}
+
+type pipeWriter struct {
+	*httptest.ResponseRecorder
+	pipe io.Writer
+}
+
+func (w pipeWriter) Write(b []byte) (int, error) { return w.pipe.Write(b) }
+
+// confirmation is the outcome of a call to Confirm.
+type confirmation struct {
+	err  error
+	took time.Duration
+}
+
+func (p *primary) confirmAsync(ws topology.WorkspaceID) <-chan confirmation {
+	done, began := make(chan confirmation, 1), time.Now()
+	go func() {
+		ch := topology.ChannelRef{Place: topology.Place{Workspace: ws, Generation: 1}, Channel: "C1"}
+		err := p.Confirm(p.t.Context(), ch, []change.Change{{Rev: 1, Kind: change.Forgotten}})
+		done <- confirmation{err, time.Since(began)}
+	}()
+	return done
+}
+
+func (p *primary) wait(d time.Duration) {
+	p.t.Helper()
+	must(p.t, sleep.For(p.t.Context(), d))
+}
+
+// stall never finishes the items of W0.
+func stall(ctx context.Context, _ string, it item) error {
+	if it.workspace == "W0" {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+func TestSender_PostsWaitOneRoundTripBesideAStalledWorkspace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPrimary(t, stall)
+		var waits []<-chan confirmation
+		for range 500 {
+			p.confirmAsync("W0")
+			waits = append(waits, p.confirmAsync("W1"))
+			p.wait(time.Millisecond)
+		}
+		for _, w := range waits {
+			if c := <-w; c.err != nil || c.took > roundTrip+maxLinger+flushDelay {
+				t.Fatalf("a confirmation took %s with a round trip of %s: %v", c.took, roundTrip, c.err)
+			}
+		}
+		if n := p.requests.Load(); n > 200 {
+			t.Errorf("1,000 changes took %d requests", n)
+		}
+	})
+}
+
+func TestSender_FailsOverToAnotherGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPrimary(t, func(_ context.Context, addr string, _ item) error {
+			if addr == "gw-1" {
+				return errHung
+			}
+			return nil
+		})
+		for _, limit := range []time.Duration{time.Second, roundTrip} {
+			if c := <-p.confirmAsync("W1"); c.err != nil || c.took > limit {
+				t.Errorf("a confirmation took %s, want at most %s: %v", c.took, limit, c.err)
+			}
+		}
+	})
+}
+
+func TestSender_S1_OnlyAnAssignmentEndsTheWait(t *testing.T) {
+	for name, tc := range map[string]struct {
+		alter func(*cellapi.Assignment)
+		moved bool
+	}{
+		"degraded": {alter: func(a *cellapi.Assignment) { a.Standby.Status = cellapi.StandbyDegraded }},
+		"removed":  {alter: func(a *cellapi.Assignment) { a.Standby = cellapi.Standby{} }},
+		"failover": {moved: true, alter: func(a *cellapi.Assignment) {
+			a.Primary, a.Epoch, a.Generation, a.Promoted, a.Standby = "us-1", 2, 5, true, cellapi.Standby{}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPrimary(t, stall)
+				gateway, done := p.newSender(), p.confirmAsync("W0")
+				p.wait(overdueAfter - time.Millisecond)
+				if early := gateway.overdue(); len(early) > 0 {
+					t.Errorf("overdue too early: %+v", early)
+				}
+				p.wait(2 * recheckInterval)
+				if got := gateway.overdue(); !slices.Equal(got, []cellapi.OverdueStandby{{Workspace: "W0", Standby: 5}}) {
+					t.Errorf("another process reports %+v as overdue", got)
+				}
+				p.wait(time.Minute)
+				if len(done) > 0 {
+					t.Fatalf("the wait ended by itself: %+v", <-done)
+				}
+				began := time.Now()
+				p.assign("W0", tc.alter)
+				if c := <-done; problem.Is(c.err, problem.Moved) != tc.moved || !tc.moved && c.err != nil || time.Since(began) > 100*time.Millisecond {
+					t.Errorf("the wait ended %s after the assignment with %v", time.Since(began), c.err)
+				}
+				p.wait(time.Second)
+				if late := gateway.overdue(); len(late) > 0 {
+					t.Errorf("still overdue: %+v", late)
+				}
+			})
+		})
+	}
+}
+
+func TestSender_S1_IgnoresAFormerStandby(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p *primary
+		var asked []string
+		p = newPrimary(t, func(_ context.Context, _ string, it item) error {
+			if it.kind != kindChanges {
+				return nil
+			}
+			if asked = append(asked, fmt.Sprint(it.standby)); it.standby == 5 {
+				p.assign("W0", func(a *cellapi.Assignment) { a.Standby.ID, a.Standby.Generation = 9, 9 })
+				p.deps.Directory.Invalidate(directory.Invalidation{All: true})
+			}
+			return nil
+		})
+		if c := <-p.confirmAsync("W0"); c.err != nil || !slices.Equal(asked, []string{"5", "9"}) {
+			t.Errorf("Confirm returned %v after asking standbys %v", c.err, asked)
+		}
+	})
+}
