@@ -5,6 +5,7 @@ package lost
 import (
 	"context"
 	"slices"
+	"time"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -28,7 +29,7 @@ type Export struct {
 }
 
 // Run emits the lost changes of each channel in order, and then the retained copy's audit entries
-// after Since, newest first.
+// from shortly before Since, newest first.
 func (e *Export) Run(ctx context.Context) error {
 	for after := topology.ChannelID(""); ; {
 		page, err := e.Retained(ctx, cellapi.LostHeads, cellapi.LostRequest{Channel: after})
@@ -161,8 +162,11 @@ func (e *Export) omitDeleted(ctx context.Context, ch topology.ChannelID, changes
 	return err
 }
 
+// clockSkew is how far the retained copy's clock may have been behind the one that measured Since.
+const clockSkew = time.Minute
+
 func (e *Export) exportAudit(ctx context.Context) error {
-	for in := (cellapi.LostRequest{Since: e.Since}); ; {
+	for in := (cellapi.LostRequest{Since: e.Since - clockSkew.Microseconds()}); ; {
 		page, err := e.Retained(ctx, cellapi.LostAudit, in)
 		if err != nil || len(page.Changes) == 0 {
 			return err
