@@ -37,6 +37,10 @@ type stored struct {
 	Out    map[string]topology.UserID               `json:"out"`    // deactivated users
 
 	Addresses map[string]string `json:"addresses"` // email addresses by user
+
+	Roles   map[string]string `json:"roles"`   // by user; members are omitted
+	Invited []string          `json:"invited"` // invited addresses
+	Bots    map[string]string `json:"bots"`    // tokens by name
 }
 
 type storedMessage struct {
@@ -69,6 +73,7 @@ func TestStoredData(t *testing.T) {
 			unpack(t, archive, dir)
 			d := start(t, dir, "--email-delay", "200ms")
 			checkStored(t, d, want)
+			checkStoredAccounts(t, d, want)
 			checkStoredSearch(t, d, dir, want)
 			checkStoredNotifications(t, d, want)
 			checkStoredAmendments(t, d, want)
