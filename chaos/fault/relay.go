@@ -46,6 +46,9 @@ const (
 type Relay struct {
 	mu          sync.Mutex
 	byDirection [2]Conditions
+	blocks      func(client netip.AddrPort) bool // nil = none
+	blocked     map[netip.AddrPort]bool          // cached results of blocks
+	dropped     int64                            // datagrams from or to blocked clients
 	endpoints   []*endpoint
 	close       chan struct{}
 	work        sync.WaitGroup
@@ -109,6 +112,34 @@ func (r *Relay) Set(d Direction, c Conditions) {
 	r.byDirection[d] = c
 }
 
+// Block drops all datagrams from and to the clients that blocks selects, or none if it is nil. The relay
+// calls it once per client. Block returns how many datagrams the previous selection dropped.
+func (r *Relay) Block(blocks func(client netip.AddrPort) bool) (dropped int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	dropped = r.dropped
+	r.blocks, r.blocked, r.dropped = blocks, map[netip.AddrPort]bool{}, 0
+	return dropped
+}
+
+// drops reports whether a datagram from or to a client must be dropped, and counts it if so.
+func (r *Relay) drops(client netip.AddrPort) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.blocks == nil {
+		return false
+	}
+	blocked, known := r.blocked[client]
+	if !known {
+		blocked = r.blocks(client)
+		r.blocked[client] = blocked
+	}
+	if blocked {
+		r.dropped++
+	}
+	return blocked
+}
+
 func (r *Relay) conditions(d Direction) Conditions {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,7 +178,7 @@ func (e *endpoint) forwardRequests() {
 		if err != nil {
 			return // closed
 		}
-		if f := e.flow(from); f != nil {
+		if f := e.flow(from); f != nil && !e.r.drops(from) {
 			f.up.forward(buf[:n])
 		}
 	}
@@ -186,7 +217,9 @@ func (e *endpoint) forwardResponses(from netip.AddrPort, f *flow) {
 		n, err := f.conn.Read(buf)
 		switch {
 		case err == nil:
-			f.down.forward(buf[:n])
+			if !e.r.drops(from) {
+				f.down.forward(buf[:n])
+			}
 			continue
 		case isRefused(err): // the target is down but may restart
 			continue
