@@ -31,7 +31,10 @@ type Options struct {
 	Quiet bool
 	// ControlMax is the latency limit for operations of control-group clients; 0 = 2 s.
 	ControlMax time.Duration
-	Only       []string // names of checks; empty = all
+	// KeepSockets forbids closed sockets and resets, except for sockets at the URLs in LostEdges.
+	KeepSockets bool
+	LostEdges   []string
+	Only        []string // names of checks; empty = all
 }
 
 const (

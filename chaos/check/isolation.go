@@ -22,6 +22,7 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 		copied
 		token topology.Token
 	}
+	checkFormerPrimaries(r, f)
 	servers := map[term]*Line{}
 	confirmed := map[topology.ChannelID]map[topology.Rev]*Line{}
 	newest := map[copied]*Line{}
@@ -56,7 +57,7 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 			continue
 		}
 		f.examined++
-		if l := confirmed[o.begin.Channel][o.end.Rev]; l == nil || l.MessageID != o.end.MessageID {
+		if l := confirmed[o.begin.Channel][storedRev(o.end.Rev)]; l == nil || l.MessageID != o.end.MessageID {
 			f.violate("message %s was acked at rev %d (%s), but no channel server confirmed it", o.end.MessageID, o.end.Rev, o.end.at())
 		}
 	}

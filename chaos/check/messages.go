@@ -38,6 +38,7 @@ func checkDurability(r *Run, _ Options, f *finding) {
 		got := finals[k]
 		c := r.channels[o.begin.Channel]
 		switch {
+		case c == nil && o.afterRestorePoint:
 		case c == nil || c.head == nil:
 			f.inconclusive("the final state of channel %s is missing (%s)", o.begin.Channel, o.begin.at())
 		case len(got) > 1:
@@ -71,6 +72,7 @@ func checkOrder(r *Run, _ Options, f *finding) {
 		checkViews(r, id, c, f)
 	}
 	checkRealTimeOrder(r, f)
+	checkTimelines(r, f)
 }
 
 // checkFinalOrder verifies that seqs are consecutive and IDs increase, in the channel and in each
@@ -233,7 +235,7 @@ func checkReadState(r *Run, _ Options, f *finding) {
 				continue
 			}
 			f.examined++
-			if l.Kind == history.OK {
+			if l.Kind == history.OK && !r.failoverMayLose(p.workspace, l) {
 				if old := highest[readPositionKey{p.user, ch}]; old == nil || old.MessageID < id {
 					highest[readPositionKey{p.user, ch}] = l
 				}

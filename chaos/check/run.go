@@ -20,6 +20,9 @@ type Line struct {
 	File  string
 	No    int
 	Event *event // set for frames only
+
+	// timeline is set on a restored channel's final head, whose Rev is then the stored rev.
+	timeline topology.Timeline
 }
 
 func (l *Line) at() string { return fmt.Sprintf("%s:%d", l.File, l.No) }
@@ -49,6 +52,8 @@ type op struct {
 	client *clientLog
 	begin  *Line
 	end    *Line // nil if the operation never completed
+	// afterRestorePoint means that a restore may have undone the operation, or its channel.
+	afterRestorePoint bool
 }
 
 func (o *op) ok() bool { return o.end != nil && o.end.Kind == history.OK }
@@ -93,6 +98,8 @@ type Run struct {
 	final      map[readPositionKey]*Line
 	appends    []*Line
 	placed     []*Line
+	failovers  []*Line
+	restores   []*Line
 	healed     int64 // 0 if there is no Healed record
 	// committed caches the result of commitTimes.
 	committed map[topology.MessageID]int64
@@ -135,6 +142,10 @@ func (r *Run) add(l *Line) error {
 		r.appends = append(r.appends, l)
 	case history.Placed:
 		r.placed = append(r.placed, l)
+	case history.Failover:
+		r.failovers = append(r.failovers, l)
+	case history.Restored:
+		r.restores = append(r.restores, l)
 	case history.Healed:
 		r.healed = l.AtUS
 	case history.End:
@@ -210,6 +221,9 @@ func (r *Run) addClientRecord(l *Line) error {
 
 // finalize sorts the loaded records and derives the end time if none was recorded.
 func (r *Run) finalize() {
+	for _, l := range r.restores {
+		r.rollBack(l)
+	}
 	r.sent = map[topology.MessageID]*op{}
 	for _, o := range r.posts {
 		if o.ok() {

@@ -14,7 +14,10 @@ const resetAfter = 10_000
 // checkStream verifies that after its first hello each client receives every rev of its channels
 // once and in order, across reconnects. A client that is connected at the end of the run must have
 // reached each channel's head.
-func checkStream(r *Run, _ Options, f *finding) {
+func checkStream(r *Run, o Options, f *finding) {
+	if o.KeepSockets {
+		checkSocketsKept(r, o.LostEdges, f)
+	}
 	r.eachClient(func(p *clientLog) {
 		c := consumer{r: r, p: p, f: f, cursors: map[topology.ChannelID]topology.Rev{}}
 		for _, l := range p.lines {
@@ -83,7 +86,7 @@ func (c *consumer) frame(l *Line) {
 			c.f.violate("%s received a resumed event for channel %s at rev %d (%s), but its last received rev is %d", c.p.name, e.ChannelID, e.Rev, l.at(), seen)
 		}
 	case e.Type == chat.TypeReset:
-		if seen, ok := c.cursors[e.ChannelID]; ok && e.Rev < seen+resetAfter {
+		if seen, ok := c.cursors[e.ChannelID]; ok && e.Rev < seen+resetAfter { // a later timeline is far ahead
 			c.f.violate("%s was reset from rev %d to %d of channel %s (%s), though it was not far behind", c.p.name, seen, e.Rev, e.ChannelID, l.at())
 		}
 		c.cursors[e.ChannelID] = e.Rev

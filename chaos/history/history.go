@@ -60,6 +60,12 @@ const (
 	// Channel, Rev, Token, Server, MessageID, Epoch. Only test builds write it. State is Recovered
 	// if a previous shard owner wrote the change.
 	Append Kind = "append"
+	// Failover records that a standby has been promoted without loss: Workspace, and the Cell and Epoch
+	// under which the former primary wrote its Append records. That cell failed at SinceUS, and clients
+	// could reach it until UntilUS.
+	Failover Kind = "failover"
+	// Restored records that the final state of a Workspace comes from its restore point of SinceUS.
+	Restored Kind = "restored"
 	// Healed records that all faults have ended. From then on every client must make progress.
 	Healed Kind = "healed"
 	// End is the end of the run.
@@ -132,6 +138,9 @@ type Record struct {
 	Epoch topology.Epoch    `json:"epoch,omitempty"`
 	Token topology.Token    `json:"token,omitempty"`
 	By    topology.ServerID `json:"server,omitempty"`
+
+	SinceUS int64 `json:"since_us,omitempty"`
+	UntilUS int64 `json:"until_us,omitempty"`
 }
 
 // Recovered is the State of an Append that a new shard owner found during takeover.
