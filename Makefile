@@ -40,8 +40,8 @@ check-package: ## Install the package on a clean Debian and run every role (need
 ##@ Test (docs/contributing/testing.md)
 
 # One drill per kind of fault: process crash, hang, lost event, control plane outage, network
-# partition, overload, clock step, full disk and live migration, and one for notifications and files.
-SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files
+# partition, overload, clock step, full disk, live migration and failover, and one for notifications and files.
+SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe
 
 .PHONY: test
 test: ## Run all unit and conformance tests, a short simulation, the end-to-end tests and one drill per kind of fault

@@ -1,9 +1,9 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,12 +16,13 @@ import (
 	"parley/internal/topology"
 )
 
-// startCluster starts all processes and creates the test workspaces.
-func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
+// startCluster starts all processes and creates the test workspaces. name is its directory, and sites is
+// nil for the cluster that drills share.
+func startCluster(ctx context.Context, cfg Config, name string, sites *siteOptions) (w *cluster, err error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	dir := filepath.Join(cfg.Dir, "cluster")
+	dir := filepath.Join(cfg.Dir, name)
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, err
 	}
@@ -37,7 +38,12 @@ func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.layout, err = newLayout(ctx, dir, cfg); err != nil {
+	if sites == nil {
+		w.layout, err = newLayout(ctx, dir, cfg)
+	} else {
+		w.layout, err = newSiteLayout(ctx, dir, cfg, *sites)
+	}
+	if err != nil {
 		return nil, errors.Join(err, mail.close())
 	}
 	w.mail = mail
@@ -46,28 +52,30 @@ func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 			err = errors.Join(err, w.stop())
 		}
 	}()
-	if err := w.defineProcesses(); err != nil {
-		return w, err
+	return w, w.boot(ctx)
+}
+
+// boot starts the processes and proxies of the layout.
+func (w *cluster) boot(ctx context.Context) error {
+	if err := errors.Join(w.defineProcesses(), w.startProxies(), w.connectAPI()); err != nil {
+		return err
 	}
-	if err := w.startProxies(); err != nil {
-		return w, err
+	var etcd []string
+	for _, r := range w.regions {
+		etcd = append(etcd, w.etcdNames(r.id)...)
 	}
-	began := time.Now()
 	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error {
-			return w.start(ctx, append(w.etcdNames("eu"), w.etcdNames("us")...)...)
-		},
+		func(ctx context.Context) error { return w.start(ctx, etcd...) },
 		func(ctx context.Context) error { return w.start(ctx, w.controlNames()...) },
 		w.createRegions,
 		func(ctx context.Context) error { return w.start(ctx, w.servingNames()...) },
 		w.createWorkspaces,
 	} {
 		if err := step(ctx); err != nil {
-			return w, err
+			return err
 		}
 	}
-	fmt.Fprintf(cfg.Out, "cluster started in %.1f s\n", time.Since(began).Seconds())
-	return w, nil
+	return nil
 }
 
 // defineProcesses configures every process without starting it.
@@ -124,8 +132,18 @@ func (w *cluster) defineEtcd(r region) error {
 }
 
 // startProxies puts a UDP proxy in front of each gateway and a TCP proxy in front of each engine
-// node of the target cell.
+// node of the target cell and each etcd that needs one.
 func (w *cluster) startProxies() error {
+	for _, r := range w.regions {
+		if r.etcdVia == "" {
+			continue
+		}
+		wire, err := fault.NewWire(r.etcdVia, r.etcd[0].Client)
+		if err != nil {
+			return err
+		}
+		w.proxies[r.etcd[0].Name] = wire
+	}
 	for _, c := range w.cells() {
 		for _, g := range c.gateways {
 			relay, err := fault.NewRelay(map[string]string{g.linkVia: g.link, g.apiVia: g.api})
@@ -148,7 +166,7 @@ func (w *cluster) startProxies() error {
 // createRegions registers each region and its first cell with the control plane.
 func (w *cluster) createRegions(ctx context.Context) error {
 	for _, r := range w.regions {
-		if _, err := w.cli(ctx, "region", "create", string(r.id), "--etcd", strings.Join(r.etcdClients(), ",")); err != nil {
+		if _, err := w.cli(ctx, "region", "create", string(r.id), "--etcd", cmp.Or(r.etcdVia, strings.Join(r.etcdClients(), ","))); err != nil {
 			return err
 		}
 		if _, err := w.cli(ctx, "cell", "create", string(r.cell.id), "--region", string(r.id)); err != nil {
@@ -178,9 +196,12 @@ func (w *cluster) startSpares(ctx context.Context) error {
 }
 
 // createWorkspaces creates the swarm's workspace and its noisy neighbour in the first region, and
-// the control group's workspace in the second.
+// the control group's workspace in the last.
 func (w *cluster) createWorkspaces(ctx context.Context) error {
-	for slug, r := range map[string]region{swarmWorkspace: w.regions[0], controlWorkspace: w.regions[1], noisyWorkspace: w.regions[0]} {
+	for slug, r := range map[string]region{swarmWorkspace: w.regions[0], controlWorkspace: w.controlRegion(), noisyWorkspace: w.regions[0]} {
+		if slug == noisyWorkspace && len(w.regions) == siteCount { // it would be lost with the first cell
+			continue
+		}
 		if _, err := w.cli(ctx, "workspace", "create", "--slug", slug, "--region", string(r.id)); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 
 	"parley/chaos/check"
 	"parley/chaos/fault"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/process"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -34,6 +35,7 @@ type cluster struct {
 
 	procConfigs map[string]process.Config // of the parley processes, for a restart with another binary
 	cliBinary   string
+	api         controlv1connect.ControlServiceClient
 
 	mu            sync.Mutex
 	cancelPosting context.CancelFunc // stops the current drill's scripted posts
@@ -41,6 +43,7 @@ type cluster struct {
 	storm         *stormResult       // the current drill's reconnect times, if measured
 	apiLatency    time.Duration      // highest control plane write latency in the current drill
 	violations    []check.Result     // detected by the current drill itself, outside the history checks
+	notes         []string           // the current drill's own measurements
 }
 
 const (
@@ -77,6 +80,13 @@ func (w *cluster) reportViolation(name string, late bool, format string, args ..
 	w.violations = append(w.violations, check.Result{Name: name, Verdict: check.Violated, Late: late, First: fmt.Sprintf(format, args...)})
 }
 
+// reportNote adds a measurement to the current drill's report.
+func (w *cluster) reportNote(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.notes = append(w.notes, fmt.Sprintf(format, args...))
+}
+
 func (w *cluster) proc(name string) (*process.Process, error) {
 	p := w.procs[name]
 	if p == nil {
@@ -103,7 +113,9 @@ func (w *cluster) kill(names ...string) error {
 func (w *cluster) cells() (out []cell) {
 	for i := range w.regions[0].cells() {
 		for _, r := range w.regions {
-			out = append(out, r.cells()[i])
+			if i < len(r.cells()) {
+				out = append(out, r.cells()[i])
+			}
 		}
 	}
 	return out
@@ -189,12 +201,19 @@ func (w *cluster) etcdNames(region topology.RegionID) (out []string) {
 	return out
 }
 
-// killAndWipe kills a process and deletes its data directory.
+// killAndWipe kills a process and deletes its data directory. It keeps a cell's append log, which only
+// the checker reads.
 func (w *cluster) killAndWipe(name string) error {
 	if err := w.kill(name); err != nil {
 		return err
 	}
-	return os.RemoveAll(filepath.Join(w.Dir, name))
+	entries, err := os.ReadDir(filepath.Join(w.Dir, name))
+	for _, e := range entries {
+		if path := filepath.Join(w.Dir, name, e.Name()); path != w.appendFile(name) {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+	}
+	return err
 }
 
 // adminURL returns the base URL of a process's admin listener.

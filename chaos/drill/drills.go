@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"parley/internal/failpoint"
@@ -33,6 +34,8 @@ type Drill struct {
 	// postsOnly turns off edits, reactions and direct messages, whose events could absorb a fault that
 	// hits only once.
 	postsOnly bool
+	// sites, if set, gives the drill a cluster of its own with three sites.
+	sites *siteOptions
 }
 
 // Components that faults are injected into. The control group uses the other region.
@@ -49,7 +52,7 @@ func Drills() []Drill {
 	for i := range engines {
 		engines[i].Engines = true
 	}
-	return append(coreDrills(), engines...)
+	return slices.Concat(coreDrills(), engines, siteDrills())
 }
 
 func coreDrills() []Drill { //nolint:funlen // table of drills

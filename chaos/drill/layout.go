@@ -1,10 +1,12 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"parley/app/engineset"
 	"parley/app/roles"
@@ -28,6 +30,10 @@ type layout struct {
 	quota   int64 // posts per second, per workspace and channel server
 
 	oldConfigs bool // the old binary must accept the config files
+
+	// These are set only in a cluster with three sites.
+	failoverAfter time.Duration
+	backup        *roles.Backup // of the first cell
 }
 
 type region struct {
@@ -36,6 +42,8 @@ type region struct {
 	cell  cell
 	spare []cell // one on embedded stores, none on engines; see startSpares
 	edge  edge
+	// etcdVia, if set, is the TCP proxy through which the control plane reaches the only etcd member.
+	etcdVia string
 }
 
 // cells returns all cells of the region, running or not.
@@ -85,9 +93,10 @@ type gateway struct {
 type edge struct {
 	id            topology.EdgeID
 	listen, admin string
+	relay         string // "" = it does not relay
 }
 
-type controlNode struct{ id, raft, api, admin string }
+type controlNode struct{ id, raft, api, admin, site string }
 
 const (
 	raftMembers     = 3
@@ -119,7 +128,7 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 		l.regions = append(l.regions, r)
 	}
 	for i := range raftMembers {
-		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP()})
+		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP(), ""})
 	}
 	for i := range l.regions {
 		if engines == "" {
@@ -185,6 +194,7 @@ func (l *layout) controlConfig(n controlNode) (string, error) {
 	c := roles.DefaultControl()
 	c.Process = l.process(n.id, certs, n.admin)
 	c.ID, c.RaftAddr, c.APIAddr, c.BootstrapTokenFile = n.id, n.raft, n.api, tokens
+	c.Site, c.FailoverAfter = n.site, cmp.Or(l.failoverAfter, c.FailoverAfter)
 	for _, p := range l.control {
 		c.Peers = append(c.Peers, roles.Peer{ID: p.id, RaftAddr: p.raft, APIURL: "https://" + p.api})
 	}
@@ -212,6 +222,9 @@ func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
 		c.Stores, c.Files.S3 = in.stores, in.s3
 		l.mail.configure(&c.Notifications, l.regions[0].edge.url())
 	}
+	if l.backup != nil && in.id == l.regions[0].cell.id {
+		c.Backup = *l.backup
+	}
 	for _, g := range u.gateways {
 		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}
@@ -226,7 +239,7 @@ func (l *layout) edgeConfig(r region) (string, error) {
 	c := roles.DefaultEdge()
 	c.Process = l.process(string(r.edge.id), certs, r.edge.admin)
 	c.ID, c.Region, c.Listen, c.URL, c.PlainHTTP, c.Etcd = r.edge.id, r.id, r.edge.listen, r.edge.url(), true, r.etcdClients()
-	c.DrainSpread = drainSpread
+	c.DrainSpread, c.RelayAddr = drainSpread, r.edge.relay
 	for _, other := range l.regions {
 		cold := roles.ColdCell{Cell: other.cell.id}
 		for _, g := range other.cell.gateways {

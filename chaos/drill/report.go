@@ -36,6 +36,9 @@ func (r Result) summary() string {
 	if !r.OK() {
 		state = "FAILED: " + r.failure()
 	}
+	if len(r.Notes) > 0 {
+		state = strings.Join(r.Notes, "; ") + ": " + state
+	}
 	p := r.pause()
 	return fmt.Sprintf("pause p50 %s p99 %s max %s, %d posts, %d unknown, %d rejected, %.0f s: %s",
 		formatDuration(p.P50), formatDuration(p.P99), formatDuration(p.Max), r.Swarm.OK, r.Swarm.Unknown, r.Swarm.Failed, r.Took.Seconds(), state)
@@ -105,6 +108,9 @@ func (r Result) clientImpact() string {
 	}
 	if r.Storm != nil {
 		s += fmt.Sprintf("; %d sockets reconnected in p99 %s, max %s", r.Storm.Sockets, formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
+	}
+	for _, note := range r.Notes {
+		s += "; " + note
 	}
 	if r.Drill.Name == UpgradeDrill { // it has no control group
 		return s

@@ -62,6 +62,7 @@ type Result struct {
 	Swarm   swarm.Progress
 	Storm   *stormResult
 	Stood   time.Duration // longest stall of the whole machine during the drill
+	Notes   []string      // the drill's own measurements
 }
 
 // Durations and timeouts of the phases before and after a fault.
@@ -83,11 +84,34 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := startCluster(ctx, cfg)
+	shared := slices.DeleteFunc(slices.Clone(drills), func(d Drill) bool { return d.sites != nil })
+	if len(shared) > 0 {
+		if results, err = runOnSharedCluster(ctx, cfg, shared); err != nil {
+			return results, err
+		}
+	}
+	for _, d := range drills {
+		if d.sites == nil {
+			continue
+		}
+		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return runOnOwnCluster(ctx, cfg, d, name) })
+		if err != nil {
+			return results, err
+		}
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+// runOnSharedCluster runs drills one after another on one cluster.
+func runOnSharedCluster(ctx context.Context, cfg Config, drills []Drill) (results []Result, err error) {
+	began := time.Now()
+	w, err := startCluster(ctx, cfg, "cluster", nil)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.stop()) }()
+	fmt.Fprintf(cfg.Out, "cluster started in %.1f s\n", time.Since(began).Seconds())
 	if cfg.Engines != "" {
 		fmt.Fprintln(cfg.Out, "warming up the engines")
 		warm := Drill{Name: "warm-up", Do: func(ctx context.Context, w *cluster) error { return sleep.For(ctx, w.scaled(warmUpDuration)) }}
@@ -96,19 +120,17 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 		}
 	}
 	for _, d := range drills {
-		fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
-		r := w.run(ctx, d, d.Name)
-		for try := 2; try <= maxAttempts && r.explainedByStall() && ctx.Err() == nil; try++ {
-			fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), formatDuration(r.Stood))
-			if err := w.waitForRecovery(ctx); err != nil {
-				return results, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
+		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) {
+			if name != d.Name {
+				if err := w.waitForRecovery(ctx); err != nil {
+					return Result{}, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
+				}
 			}
-			r = w.run(ctx, d, fmt.Sprintf("%s-%d", d.Name, try))
+			return w.run(ctx, d, name), nil
+		})
+		if err != nil {
+			return results, err
 		}
-		if ctx.Err() != nil { // the result of a canceled drill is meaningless
-			return results, ctx.Err()
-		}
-		fmt.Fprintln(cfg.Out, r.summary())
 		results = append(results, r)
 		if err := w.waitForRecovery(ctx); err != nil {
 			return results, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
@@ -118,6 +140,31 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 		return results, w.waitForConsistentStores(ctx)
 	}
 	return results, nil
+}
+
+// runOnOwnCluster runs a drill on a new cluster with three sites.
+func runOnOwnCluster(ctx context.Context, cfg Config, d Drill, name string) (Result, error) {
+	w, err := startCluster(ctx, cfg, name+"-cluster", d.sites)
+	if err != nil {
+		return Result{}, err
+	}
+	return w.run(ctx, d, name), w.stop()
+}
+
+// attempt calls run, again if a machine stall explains its failure, and prints the result. Each attempt
+// has its own name.
+func attempt(ctx context.Context, cfg Config, d Drill, run func(name string) (Result, error)) (Result, error) {
+	fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
+	r, err := run(d.Name)
+	for try := 2; try <= maxAttempts && err == nil && r.explainedByStall() && ctx.Err() == nil; try++ {
+		fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), formatDuration(r.Stood))
+		r, err = run(fmt.Sprintf("%s-%d", d.Name, try))
+	}
+	if err := cmp.Or(ctx.Err(), err); err != nil { // the result of a canceled drill is meaningless
+		return r, err
+	}
+	fmt.Fprintln(cfg.Out, r.summary())
+	return r, nil
 }
 
 // engineAckBaseline is the p99 ack latency without faults on a two-core machine that runs a dozen
@@ -139,7 +186,7 @@ func (c Config) applicable() (out []Drill) {
 			if d.API > 0 {
 				d.API = hangThreshold
 			}
-		case c.Engines != "" && !d.Engines:
+		case c.Engines != "" && !d.Engines && d.sites == nil:
 			d.P99, d.Max = d.P99+engineAckBaseline, d.Max+engineAckBaseline
 		}
 		if (d.Name == UpgradeDrill) != (c.OldBinary != "") {
@@ -186,6 +233,9 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	longestStall := monitorStalls()
 	defer func() { r.Took, r.Stood = time.Since(began), longestStall() }()
 	c, err := w.newWorkload(ctx, d, name)
+	if err == nil && d.sites != nil && d.sites.standby {
+		err = w.protect(ctx, swarmWorkspace, w.standbyCell().id)
+	}
 	if err != nil {
 		r.Err = err
 		return r
@@ -194,6 +244,7 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	stopPosting, finish := w.startWorkload(ctx, c)
 	w.mu.Lock()
 	w.swarm, w.cancelPosting, w.apiLatency, w.storm, w.violations = c, stopPosting, 0, nil, nil
+	w.notes = nil
 	w.mu.Unlock()
 	r.Err = w.runPhases(ctx, d, c)
 	r.Err = errors.Join(r.Err, finish())
@@ -204,7 +255,7 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 			w.reportViolation("posts", false, "%d posts were rejected and %d have an unknown outcome", r.Swarm.Failed, r.Swarm.Unknown)
 		}
 	}
-	r.API, r.Storm, r.Report.Checks = w.apiLatency, w.storm, w.violations
+	r.API, r.Storm, r.Notes, r.Report.Checks = w.apiLatency, w.storm, w.notes, w.violations
 	if r.Err != nil {
 		return r
 	}
@@ -213,7 +264,7 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 		r.Err = err
 		return r
 	}
-	r.Report, r.Err = checkHistories(d, c.file, file)
+	r.Report, r.Err = w.checkHistories(d, c.file, file)
 	r.Report.Checks = append(r.Report.Checks, w.violations...)
 	return r
 }
@@ -256,12 +307,15 @@ func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
 }
 
 // checkHistories runs the checker on a drill's history files, using the drill's budgets.
-func checkHistories(d Drill, files ...string) (check.Report, error) {
+func (w *cluster) checkHistories(d Drill, files ...string) (check.Report, error) {
 	run, err := check.Load(files...)
 	if err != nil {
 		return check.Report{}, err
 	}
 	o := check.Options{Key: history.DefaultKey, Quiet: d.Quiet, ControlMax: d.Control, Budgets: map[string]check.Budget{d.Name: {P99: d.P99, Max: d.Max}}}
+	if o.KeepSockets = d.sites != nil; o.KeepSockets && d.sites.losesEdge {
+		o.LostEdges = []string{w.publicURL(targetEdge)}
+	}
 	if d.Quiet {
 		o.MinPosts = 1
 	}

@@ -44,6 +44,8 @@ type workload struct {
 	file   string
 	posted int
 	mu     sync.Mutex
+	// beforeFinalRead, if set, runs after the users have disconnected. It may replace Swarm.
+	beforeFinalRead func() error
 }
 
 func (w *cluster) seed(ctx context.Context, workspace, prefix string, users, channels, members int) (swarm.Seeded, error) {
@@ -74,13 +76,16 @@ func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workl
 	if d.Name == UpgradeDrill { // it restarts every cell and edge, so there is no control group
 		c.users = append(c.users, control.People(history.RoleSwarm, w.edgesForUser)...)
 	} else {
-		c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
+		c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.controlRegion().edge.url()} })...)
 	}
 	if !d.postsOnly {
 		c.mix = activityMix
 	}
 	return c, c.initSwarm(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
 }
+
+// controlRegion returns the region of the control group.
+func (w *cluster) controlRegion() region { return w.regions[len(w.regions)-1] }
 
 // edgesForUser returns both edge URLs in order of preference. Every second user prefers the second
 // region.
@@ -114,6 +119,11 @@ func (w *cluster) startWorkload(ctx context.Context, c *workload) (stopPosting c
 		c.rec.Add(history.Record{Kind: history.End})
 		disconnect()
 		<-done
+		if c.beforeFinalRead != nil {
+			if err := c.beforeFinalRead(); err != nil {
+				return errors.Join(err, c.rec.Close())
+			}
+		}
 		return errors.Join(c.Conclude(ctx), c.rec.Close())
 	}
 }

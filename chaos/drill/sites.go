@@ -1,0 +1,133 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"parley/app/engineset"
+	"parley/internal/rig"
+	"parley/internal/topology"
+)
+
+// siteOptions configures a cluster with three sites, which a drill has to itself because its fault
+// destroys data or changes roles. Each site has a control node, a single etcd member, a cell and an edge.
+// The swarm's workspace starts in eu-1, and the control group uses the third site. All such drills require
+// that sockets stay open and that no client is reset.
+type siteOptions struct {
+	standby   bool // the swarm's workspace has a standby in us-1
+	spare     bool // eu-2 can be started
+	relay     bool // the third site's edge relays
+	backup    bool // eu-1 runs continuous backup
+	losesEdge bool // the drill kills the target edge, whose sockets therefore close
+}
+
+const siteCount = 3
+
+// shortFailoverAfter replaces the default failure detection time in short mode.
+const shortFailoverAfter = 5 * time.Second
+
+// standbyCell returns the cell that first holds the swarm's standby. With engines, only this cell uses them.
+func (w *cluster) standbyCell() cell { return w.regions[1].cell }
+
+// newSiteLayout allocates the ports of a cluster with three sites.
+func newSiteLayout(ctx context.Context, dir string, cfg Config, o siteOptions) (*layout, error) {
+	if cfg.Engines != "" { // first, so that the layout avoids their ports
+		if err := restartEmpty(ctx, cfg.Engines, engineSets[1]); err != nil {
+			return nil, err
+		}
+	}
+	p := ports{rig.NewPorts(ctx)}
+	defer p.Release()
+	place, err := rig.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota()}
+	for i, id := range [siteCount]topology.RegionID{"eu", "us", "ap"} {
+		l.regions = append(l.regions, region{
+			id: id, cell: p.cell(topology.CellID(id + "-1")),
+			etcd: []rig.Member{{Name: fmt.Sprintf("etcd-%s-1", id), Client: p.TCP(), Peer: p.TCP()}},
+			edge: edge{id: topology.EdgeID(id + "-edge-1"), listen: p.TCP(), admin: p.TCP()},
+		})
+		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP(), string(id)})
+	}
+	l.regions[0].etcdVia = p.TCP()
+	if cfg.Short {
+		l.failoverAfter = shortFailoverAfter
+	}
+	if o.spare {
+		l.regions[0].spare = []cell{p.cell("eu-2")}
+	}
+	if o.relay {
+		l.regions[2].edge.relay = p.TCP()
+	}
+	if o.backup {
+		l.backup, err = continuousBackup(l.Place, filepath.Join(dir, "backups"), cfg.Short)
+	}
+	if cfg.Engines != "" {
+		err = errors.Join(err, l.useEngines(ctx, &l.regions[1].cell, engineset.Set{Script: cfg.Engines, Name: engineSets[1]}))
+	}
+	return l, errors.Join(err, p.Err)
+}
+
+// restartEmpty deletes the data of a set of engines and starts them.
+func restartEmpty(ctx context.Context, script, set string) error {
+	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
+	defer cancel()
+	for _, action := range []string{"down", "wipe", "up"} {
+		cmd := exec.CommandContext(ctx, script, action, set)                     //nolint:gosec // the command comes from the drill configuration
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets the script stop what it was starting
+		cmd.WaitDelay = adminTimeout
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s %s: %w: %s", action, set, err, out)
+		}
+	}
+	return nil
+}
+
+// The targets for the longest wait of a client.
+const (
+	cellLossBudget    = 30 * time.Second
+	regionLossBudget  = 60 * time.Second
+	standbyLossBudget = 5 * time.Second
+)
+
+// siteDrills returns the drills that run on three sites.
+func siteDrills() []Drill {
+	standby := &siteOptions{standby: true}
+	return []Drill{
+		{
+			Name: "primary-wipe", Title: "the primary cell is killed and its data deleted; a new standby is seeded and promoted", Short: true,
+			P99: cellLossBudget, Max: cellLossBudget, Do: wipePrimary, sites: standby,
+		}, {
+			Name: "primary-pause", Title: "the primary cell hangs, its standby takes over, and the former primary resumes", Embedded: true,
+			P99: cellLossBudget, Max: cellLossBudget, Do: pausePrimary, sites: standby,
+		}, {
+			Name: "primary-partition", Title: "the primary cell and an edge are cut off from the standby and the control plane, with clients on both sides", Embedded: true,
+			P99: cellLossBudget, Max: cellLossBudget, Do: partitionPrimary, sites: standby,
+		}, {
+			Name: "standby-loss", Title: "the standby's cell is killed; it returns, catches up and is promoted", Embedded: true,
+			P99: standbyLossBudget, Max: standbyLossBudget, Do: loseStandby, sites: standby,
+		}, {
+			Name: "region-loss", Title: "one of three sites is killed: the primary cell, an edge, etcd and the Raft leader", Embedded: true,
+			P99: regionLossBudget, Max: regionLossBudget, Do: loseRegion, sites: &siteOptions{standby: true, losesEdge: true},
+		}, {
+			Name: "move-cell-loss", Title: "a cell is killed while it is the source, target or standby of moves and swaps in every phase", Embedded: true,
+			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: loseCellDuringMoves, sites: &siteOptions{standby: true, spare: true},
+		}, {
+			Name: "edge-relay", Title: "an edge cannot reach the cell's region and relays through a third region", Embedded: true,
+			P99: 10 * time.Second, Max: 10 * time.Second, Do: relayThroughThirdRegion, sites: &siteOptions{relay: true},
+		}, {
+			Name: "failover-1000", Title: "a cell with 1,000 workspaces (50 in short mode) is killed and its data deleted", Embedded: true,
+			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby,
+		}, {
+			Name: "backup-restore", Title: "a busy workspace is backed up continuously and restored into another cell", Short: true,
+			P99: 2 * time.Second, Max: 2 * time.Second, Speed: 0.4, Do: backUpAndRestore, sites: &siteOptions{backup: true},
+		},
+	}
+}
