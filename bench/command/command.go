@@ -45,7 +45,7 @@ func Command() *cobra.Command {
 	cmd.AddCommand(
 		fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
-		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e),
+		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
 	)
 	return cmd

@@ -46,7 +46,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	idleMoves, connect, presence, autocomplete := workload.IdleMovingSize(), workload.ConnectSize(), workload.PresenceSize(), workload.AutocompleteSize()
 	copying, spreading := workload.CopyingSize(), workload.SpreadingSize()
 	push, broadcast, transfer, upload := workload.PushSize(), workload.BroadcastSize(), workload.TransferSize(), workload.UploadMemorySize()
-	signIns := workload.SignInsSize()
+	signIns, standby := workload.SignInsSize(), workload.StandbySize()
 	if quick {
 		few, signIns.Users = 1, 50
 		sockets, many, idle, members = 200, 500, workload.Idle{Sockets: 500, Channels: 10}, workload.Bytes{Members: 500}
@@ -55,6 +55,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		beside.Typical, beside.Messages, indexing.Messages = typical, 5000, 5000
 		quiet, moving = workload.Quiet{Settle: 5 * time.Second, For: 5 * time.Second}, workload.Moving{Sockets: 500, PerS: 20, Moves: 4, Every: 4}
 		reactions.Typical, reactions.Readers, reactions.Within = typical, 100, 2*time.Second
+		standby.Typical = typical
 		idleMoves = workload.IdleMoving{Channels: 2000, Moves: 1}
 		connect.Many, presence.Users, presence.BaselineUsers, autocomplete.Users = 100, 500, 100, 2000
 		far.Moves, copying.Messages = 4, 5000
@@ -79,6 +80,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"moves", 0, moving.Run},
 		{"far moves", 0, far.Run},
 		{"idle channel moves", 0, idleMoves.Run},
+		{"standby", few, standby.Run},
 		{"copying", few, copying.Run},
 		{"push", few, push.Run},
 		{"broadcast", 1, broadcast.Run}, // one run has 40,000 pushes

@@ -28,11 +28,18 @@ func TypicalSize() Typical { return Typical{Channels: 1000, Members: 50, Online:
 // typicalP99Limit is the highest latency that users still perceive as instant.
 const typicalP99Limit = 200 * time.Millisecond
 
+func (t Typical) validate() error {
+	if t.Channels < 1 || t.Online < 1 || t.Online > t.Members || t.Sockets < t.Online || t.Sockets*t.Members%t.Online != 0 {
+		return problem.Field("sockets", "must be at least the number of online members per channel, and sockets × members must be divisible by that number")
+	}
+	return nil
+}
+
 // Run measures the highest throughput, in posts per second, at which the p99 delivery latency stays
 // below 200 ms.
 func (t Typical) Run(ctx context.Context, e *Env) ([]Row, error) {
-	if t.Channels < 1 || t.Online < 1 || t.Online > t.Members || t.Sockets < t.Online || t.Sockets*t.Members%t.Online != 0 {
-		return nil, problem.Field("sockets", "must be at least the number of online members per channel, and sockets × members must be divisible by that number")
+	if err := t.validate(); err != nil {
+		return nil, err
 	}
 	dir, remove, err := e.tempDir("typical")
 	if err != nil {
@@ -136,13 +143,18 @@ func (t Typical) concurrencyNote(subjects []*subject, best map[*subject]int, run
 	return strings.Join(notes, "; ")
 }
 
-// startParley starts a cluster with n = Members ÷ Online users per socket, spread evenly over the
-// channels. It connects every nth user, so each channel has Online connected members.
-func (t Typical) startParley(ctx context.Context, e *Env, dir string) (*subject, error) {
+// population returns n = Members ÷ Online users per socket, spread evenly over the channels. Every nth
+// user is online, so each channel has Online connected members.
+func (t Typical) population() (_ cluster.Seed, online func(user int) bool) {
 	users := t.Sockets * t.Members / t.Online
 	every := t.Members / t.Online
-	seed := cluster.Seed{Prefix: "typical", Users: users, Channels: t.Channels, Members: t.Members}
-	return e.parleySubject(ctx, dir, seed, 1, func(user int) bool { return user%every == 0 })
+	return cluster.Seed{Prefix: "typical", Users: users, Channels: t.Channels, Members: t.Members}, func(user int) bool { return user%every == 0 }
+}
+
+// startParley starts a cluster and connects the online users.
+func (t Typical) startParley(ctx context.Context, e *Env, dir string) (*subject, error) {
+	seed, online := t.population()
+	return e.parleySubject(ctx, dir, seed, 1, online)
 }
 
 // subscriptions returns the equivalent channel list for each baseline socket. Channel c has Online
