@@ -79,7 +79,7 @@ func newSiteLayout(ctx context.Context, dir string, cfg Config, o siteOptions) (
 func restartEmpty(ctx context.Context, script, set string) error {
 	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
 	defer cancel()
-	for _, action := range []string{"down", "wipe", "up"} {
+	for _, action := range []string{"wipe", "up"} {
 		cmd := exec.CommandContext(ctx, script, action, set)                     //nolint:gosec // the command comes from the drill configuration
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets the script stop what it was starting
 		cmd.WaitDelay = adminTimeout

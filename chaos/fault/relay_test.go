@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"testing"
 	"time"
@@ -95,6 +96,28 @@ func receive(t *testing.T, c *net.UDPConn, within time.Duration) (n uint32, ok b
 }
 
 const patience = 10 * time.Second
+
+func TestRelay_BlocksOnlyTheSelectedClient(t *testing.T) {
+	r, blocked := through(t)
+	other, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(blocked.RemoteAddr().String())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = other.Close() }()
+	r.Block(func(client netip.AddrPort) bool { return client.String() == blocked.LocalAddr().String() })
+	send(t, blocked, 1)
+	send(t, other, 2)
+	if n, _ := receive(t, other, patience); n != 2 {
+		t.Fatalf("the other client received %d, want 2", n)
+	}
+	if dropped := r.Block(nil); dropped != 1 {
+		t.Errorf("dropped %d datagrams, want 1", dropped)
+	}
+	send(t, blocked, 3)
+	if n, _ := receive(t, blocked, patience); n != 3 {
+		t.Errorf("the unblocked client received %d, want 3", n)
+	}
+}
 
 func TestRelay_DelaysInOrder(t *testing.T) {
 	r, c := through(t)
