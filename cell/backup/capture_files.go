@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -83,7 +83,7 @@ func (c *capture) fetchBlob(ctx context.Context, chunk directory.Chunk) (*Blob, 
 	switch {
 	case problem.Is(err, problem.NotFound):
 		return nil, nil
-	case err == nil && !matches(chunk, data), problem.Is(err, problem.Internal) && strings.Contains(problem.Show(err), "missing from the file store"):
+	case err == nil && !matches(chunk, data), files.IsContentLost(err):
 		return &Blob{Chunk: chunk, Lost: true}, nil
 	}
 	return &Blob{Chunk: chunk, Data: data}, err

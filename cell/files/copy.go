@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/crc32"
 	"io"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -28,12 +29,27 @@ func (s *Service) ReadChunk(ctx context.Context, p topology.Place, id topology.F
 		return nil, err
 	}
 	defer func() { _ = body.Close() }() // it was only read
-	data := make([]byte, c.Size)
-	if _, err := io.ReadFull(body, data); err != nil {
+	// io.ReadFull would return the same error for a short blob and for a broken connection.
+	data := bytes.NewBuffer(make([]byte, 0, c.Size+bytes.MinRead))
+	n, err := data.ReadFrom(io.LimitReader(body, c.Size))
+	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "failed to read file %s from the file store", id)
 	}
+	if n < c.Size {
+		s.log.Error("blob is truncated in the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
+		return nil, problem.New(problem.Internal, "file %s is corrupt: part of its content is %s; restore it from a backup or delete its message", id, contentLost)
+	}
 	s.metrics.bytes.WithLabelValues("read").Add(float64(c.Size))
-	return data, nil
+	return data.Bytes(), nil
+}
+
+// contentLost is part of every error for a missing or truncated blob. Do not reword it: IsContentLost
+// looks for it in errors from other processes.
+const contentLost = "missing from the file store"
+
+// IsContentLost reports whether an error of ReadChunk means that the blob is missing or truncated.
+func IsContentLost(err error) bool {
+	return problem.Is(err, problem.Internal) && strings.Contains(problem.Show(err), contentLost)
 }
 
 // HasStorage reports whether the cell can store files.

@@ -164,7 +164,7 @@ func (s *Service) openChunk(ctx context.Context, p topology.Place, c directory.C
 		return nil, errNoFile()
 	}
 	s.log.Error("blob is missing from the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
-	return nil, problem.Wrap(s.metrics.countStoreError(ctx, err), problem.Internal, "the content of file %s is missing from the file store; ask the operator to restore it", c.File)
+	return nil, problem.Wrap(s.metrics.countStoreError(ctx, err), problem.Internal, "the content of file %s is %s; ask the operator to restore it", c.File, contentLost)
 }
 
 // Read implements io.Reader.

@@ -1,0 +1,57 @@
+package backup_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"parley/cell/blob"
+	"parley/cell/files"
+)
+
+// replaceBlob overwrites the stored content of a file that has one chunk.
+func (c *cell) replaceBlob(r files.Ref, content string) {
+	c.t.Helper()
+	for b, err := range c.blobs.List(c.t.Context(), string(c.place.Workspace)+"/1/"+string(r.ID)+"/") {
+		must(c.t, err)
+		must(c.t, c.blobs.Put(c.t.Context(), b.Key, strings.NewReader(content), int64(len(content))))
+	}
+}
+
+func TestTruncatedBlobsAreRecordedAsLost(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	c.upload("kept")
+	c.replaceBlob(c.upload("truncated"), "trunc")
+	c.replaceBlob(c.upload("emptied"), "")
+	want(t, "lost chunks", c.backup().Totals.LostChunks, 2)
+	want(t, "files", slices.Sorted(slices.Values(c.latest().blobs)), []string{"", "", "kept"})
+}
+
+// droppingStore ends its first download as a broken connection does.
+type droppingStore struct {
+	blob.Store
+	dropped atomic.Bool
+}
+
+func (s *droppingStore) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if !s.dropped.Swap(true) {
+		return io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF)), nil
+	}
+	return s.Store.Get(ctx, key, offset, length)
+}
+
+func TestInterruptedBlobDownloadIsRetried(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	c.upload("content")
+	c.source.Files = files.New(files.Config{}, files.Deps{Directory: c.rows, Blobs: &droppingStore{Store: c.blobs}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	c.backup()
+	want(t, "files", c.latest().blobs, []string{"content"})
+}
