@@ -55,3 +55,43 @@ func TestInterruptedBlobDownloadIsRetried(t *testing.T) {
 	c.backup()
 	want(t, "files", c.latest().blobs, []string{"content"})
 }
+
+func TestNextBaseReadsLostChunksAgain(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	file := c.upload("content")
+	c.replaceBlob(file, "corrupt")
+	s, _ := c.startService("", c.activity)
+	c.awaitQuiet(s)
+	c.skew.Store(int64(8 * day))
+	until(t, "a second base has begun", func() bool { return len(c.chains()) > 1 })
+	c.awaitQuiet(s)
+	want(t, "chains while the chunk stays lost", len(c.chains()), 2)
+	want(t, "lost chunks", s.Report().Workspaces[0].LostChunks, 1)
+
+	c.replaceBlob(file, "content")
+	c.skew.Store(int64(16 * day))
+	c.await("the repaired file", func(got contents) bool { return slices.Contains(got.blobs, "content") })
+	c.skew.Store(int64(24 * day))
+	c.awaitQuiet(s)
+	want(t, "chains after the repair", len(c.chains()), 3)
+}
+
+func TestCompleteChainOutlivesIncompleteBasesForTheRetention(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	file := c.upload("content")
+	complete := c.backup().Point
+	c.post("hello")
+	c.backup()
+	c.replaceBlob(file, "corrupt")
+	c.skew.Store(int64(8 * day))
+	s, _ := c.startService("", c.activity)
+	until(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
+	c.skew.Store(int64(37 * day))
+	until(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
+	c.awaitQuiet(s)
+	got, err := c.read(complete.Time)
+	must(t, err)
+	want(t, "files of the complete chain", got.blobs, []string{"content"})
+}

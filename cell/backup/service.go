@@ -17,7 +17,7 @@ import (
 // Policy says how often a cell backs up its workspaces, and how long it keeps the backups.
 type Policy struct {
 	Interval     time.Duration // between the restore points of a workspace that keeps changing
-	BaseInterval time.Duration // age at which a chain is replaced, if the workspace has changed
+	BaseInterval time.Duration // age at which a chain is replaced, if the workspace has changed or the chain lacks chunks
 	Retention    time.Duration
 }
 

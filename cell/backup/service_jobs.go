@@ -47,7 +47,9 @@ func (s *Service) schedule(t *term, w *tracked, now time.Time) {
 	if w.row.Open() && !w.needsBase && w.increment.ready(soon) && (age >= recheckInterval || age >= s.policy.Interval && !w.changedAt.IsZero()) {
 		s.startJob(t, w, &w.increment, s.increments, s.runIncrement)
 	}
-	if w.row.Open() && w.base.ready(soon) && (w.needsBase || w.amended && now.Sub(w.chain.Started) >= s.policy.BaseInterval) {
+	// Only a base drops erased content and reads lost chunks again.
+	outdated := w.amended || w.lostChunks > 0
+	if w.row.Open() && w.base.ready(soon) && (w.needsBase || outdated && now.Sub(w.chain.Started) >= s.policy.BaseInterval) {
 		s.startJob(t, w, &w.base, s.bases, s.runBase)
 	}
 	// A primary must know which chain it continues before it deletes any.
