@@ -18,6 +18,7 @@ type expiry struct {
 	retention time.Duration
 	below     topology.Epoch // chains of this and later epochs belong to another cell
 	keep      []string       // chains that the cell is writing
+	current   string         // the chain that the cell keeps up to date, if any
 	deleted   bool           // the workspace was deleted at epoch below
 }
 
@@ -71,11 +72,23 @@ func (e expiry) due(c Chain, later []Chain, deletedAt time.Time) (due time.Time)
 	}
 	last := c.Points[len(c.Points)-1].Time
 	for _, other := range later {
-		if len(other.Points) > 0 && other.Points[0].Seq == 0 && !other.Points[0].Missing {
+		if e.supersedes(other, c.Epoch, last) {
 			due = earliest(due, slices.MaxFunc([]time.Time{last, other.Points[0].Time}, time.Time.Compare).Add(e.retention))
 		}
 	}
 	return due
+}
+
+// supersedes reports whether c can replace an earlier chain with the given epoch and last point. A chain
+// that began later can end sooner, because a cell continues its own after `backup create --full`.
+//
+// The current chain gets no point while the workspace is idle, so it is up to date even if its
+// predecessor's last increment ran during the end of its base.
+func (e expiry) supersedes(c Chain, epoch topology.Epoch, last time.Time) bool {
+	if len(c.Points) == 0 || c.Points[0].Seq != 0 || c.Points[0].Missing {
+		return false
+	}
+	return c.Epoch > epoch || c.ID == e.current || !c.Points[len(c.Points)-1].Time.Before(last)
 }
 
 // earliest returns the earlier time. A zero time means never.

@@ -227,6 +227,9 @@ func (s *Service) runExpiry(ctx context.Context, w *tracked) error {
 		if served(w.row.Workspace) {
 			e.below++
 		}
+		if w.increment.err == nil && !w.needsBase {
+			e.current = w.chain.ID
+		}
 		if w.baseWriter != nil && !w.base.running {
 			e.keep = append(e.keep, w.baseWriter.chain.ID)
 		}
