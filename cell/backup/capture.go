@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"parley/cell/change"
@@ -34,6 +35,7 @@ type capture struct {
 	asOf        time.Time
 	records     int
 	chunks      map[chunkID]bool // those that this point has
+	unlisted    map[chunkID]bool // those of a base's first pass that no table page has listed
 	fileDeleted bool             // in this round, a file was deleted after its row was read
 	manifestKey string           // set before the manifest is written
 
@@ -60,7 +62,7 @@ func (c *capture) base(ctx context.Context) error {
 	if err := c.retry(ctx, func() (err error) { c.start, err = c.client.StartJournal(ctx, journalKeep); return err }); err != nil {
 		return err
 	}
-	c.next.Position = c.start
+	c.next.Position, c.unlisted = c.start, maps.Clone(c.chunks)
 	for _, table := range c.state.JournalTables {
 		// A retry repeats pages, which is harmless because each replaces a range of keys.
 		if err := c.retry(ctx, func() error {
@@ -69,6 +71,8 @@ func (c *capture) base(ctx context.Context) error {
 			return err
 		}
 	}
+	// The journal does not show a file that was deleted between the first pass and its start.
+	c.next.Amended = len(c.unlisted) > 0
 	if err := c.addJournal(ctx, true); err != nil {
 		return err
 	}

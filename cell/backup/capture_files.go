@@ -40,6 +40,9 @@ func (c *capture) addBlobs(ctx context.Context, page directory.TablePage) error 
 		return nil
 	}
 	chunks, err := chunksOf(page)
+	for _, chunk := range chunks {
+		delete(c.unlisted, idOf(chunk))
+	}
 	chunks = slices.DeleteFunc(chunks, func(chunk directory.Chunk) bool { return c.chunks[idOf(chunk)] })
 	for err == nil && len(chunks) > 0 {
 		n, bytes := 0, int64(0)

@@ -95,3 +95,15 @@ func TestCompleteChainOutlivesIncompleteBasesForTheRetention(t *testing.T) {
 	must(t, err)
 	want(t, "files of the complete chain", got.blobs, []string{"content"})
 }
+
+func TestFileDeletedDuringABaseLeavesTheBackups(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	file := c.upload("deleted")
+	c.blobs.intercept(func(string, string) error { return c.source.Files.Delete(t.Context(), file) }) // the blob stays until a sweep
+	c.backup()
+	want(t, "files of the first base", c.latest().blobs, []string{"deleted"})
+	c.skew.Store(int64(8 * day))
+	c.startService("", c.activity)
+	c.await("no file", func(got contents) bool { return len(got.blobs) == 0 })
+}

@@ -16,7 +16,7 @@ type chainState struct {
 	Recipients string `json:"recipients"` // fingerprint; one key must decrypt the whole chain
 	DataFormat int    `json:"data_format"`
 	// Amended means that the chain has changes from after the base's first pass, so it may hold text
-	// that has been erased since.
+	// or files that have been erased since.
 	Amended bool `json:"amended,omitempty"`
 
 	Position   directory.Position                  `json:"position"`
