@@ -119,13 +119,13 @@ func (s *Service) deleteChannelFiles(ctx context.Context, ch topology.ChannelRef
 }
 
 // PurgeChannel deletes the files of a deleted channel. It returns false if that must wait until a
-// move has ended.
+// move or a restore has ended.
 func (s *Service) PurgeChannel(ctx context.Context, ch topology.ChannelRef) (done bool, err error) {
 	for _, state := range []directory.FileState{directory.FileClaimed, directory.FilePosted} {
 		_, _, err := s.deleteChannelFiles(ctx, ch, state, math.MaxInt64)
-		if problem.Is(err, problem.Moved) { // unless the move is undecided, the whole generation will be purged
+		if problem.Is(err, problem.Moved) { // unless a move or restore is undecided, the whole generation will be purged
 			w, err := s.dir.Directory.Workspace(ctx, ch.Workspace)
-			return err == nil && (w.Place() != ch.Place || w.State == directory.StateMoved || w.State == directory.StateDeleted), err
+			return err == nil && !w.Restoring() && (w.Place() != ch.Place || w.State == directory.StateMoved || w.State == directory.StateDeleted), err
 		}
 		if err != nil {
 			return false, err
