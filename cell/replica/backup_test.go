@@ -103,11 +103,15 @@ func TestPromotion_RewindsAnUploadWithoutContent(t *testing.T) {
 	from.appendPart(file, 2, "cd")
 	writes, err := from.rows.Writes(ctx, "W1")
 	from.must(err)
-	to.must(replica.NewPuller(target, target.Web, row, func() []string { return []string{from.addr} }).PullDirectory(ctx, writes))
+	puller := replica.NewPuller(target, target.Web, row, func() []string { return []string{from.addr} })
+	to.must(puller.PullDirectory(ctx, writes))
 
 	a.Version, a.Primary, a.Epoch, a.Generation, a.Promoted, a.Standby = 8, "eu-2", 2, 7, true, cellapi.Standby{}
 	row = assign(to)
 	to.must(to.rows.DiscardMissingChunks(ctx, there))
+	if err := puller.PullFiles(ctx, writes); !problem.Is(err, problem.Unavailable) {
+		t.Errorf("confirming the discarded chunk returned %v, want Unavailable", err)
+	}
 	_, err = to.rows.OpenPromoted(ctx, []directory.Workspace{row})
 	to.must(err)
 	file.Place = there

@@ -104,7 +104,15 @@ func (p *Puller) PullFiles(ctx context.Context, writes uint64) error {
 	return p.files.reach(ctx, writes, func() (uint64, error) {
 		reached := p.rows.next.Load() - 1
 		p.blobs.setAddrs(p.from())
-		return reached, p.putBlobs(ctx, blobSource{fetch: p.blobs.Blob, skipDeleted: true})
+		if err := p.putBlobs(ctx, blobSource{fetch: p.blobs.Blob, skipDeleted: true}); err != nil {
+			return 0, err
+		}
+		// A promotion deletes the rows of missing chunks, so finding none proves nothing after it.
+		row, err := p.Directory.Directory.Workspace(ctx, p.place.Workspace)
+		if err == nil && (!row.IsStandby() || row.Place() != p.place || row.Standby.ID != p.remote.standby || row.Epoch != p.epoch) {
+			err = problem.New(problem.Unavailable, "this cell is no longer the workspace's standby at epoch %d", p.epoch)
+		}
+		return reached, err
 	})
 }
 
