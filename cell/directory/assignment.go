@@ -118,7 +118,7 @@ func afterStandbyOrder(w Workspace, o cellapi.AssignmentOrder) (Workspace, error
 		// A move commits as ready only if the standby has the source's final directory. The source of
 		// a swap has it too.
 		final := same && w.Copied != Position{} || w.Generation == s.Generation && (w.State == StateFenced || w.State == StateMoved)
-		if final && s.Status == cellapi.StandbyReady {
+		if final && (s.Status == cellapi.StandbyReady || swappedAt(w, o.Epoch)) {
 			next.Copied, next.Seeded = Position{Epoch: o.Epoch}, w.Seeded || !same
 		}
 	}
@@ -128,6 +128,12 @@ func afterStandbyOrder(w Workspace, o cellapi.AssignmentOrder) (Workspace, error
 	// but not of one that is running. Reading must not stay above Move, or triggers record the copy.
 	next.Move = max(w.Move, topology.Move(s.ID), w.Reading)
 	return next, nil
+}
+
+// swappedAt reports whether the row is the source of the swap that began an epoch. It then has exactly
+// the data that the target opened with, whatever the standby's status was.
+func swappedAt(w Workspace, epoch topology.Epoch) bool {
+	return w.Swapping && (w.State == StateFenced && epoch == w.Epoch+1 || w.State == StateMoved && epoch == w.Epoch)
 }
 
 // afterRemoval applies an order to a cell that is neither the primary nor the standby.
