@@ -70,6 +70,8 @@ func checkAssignment(a cellapi.Assignment) error {
 func AfterAssignment(w Workspace, self topology.CellID, o cellapi.AssignmentOrder) (Workspace, error) {
 	late := o.Version < w.Assigned && failpoint.Mutant(failpoint.LateAssignment)
 	switch {
+	case o.Version == w.Assigned && w.Retained() && !o.Retain && o.Primary != self && o.Standby.Cell != self:
+		return afterRemoval(w, o), nil // the copy was retained only while the primary was down
 	case o.Version <= w.Assigned && !late:
 		return w, nil
 	case w.Restoring() && (o.Primary != self || !o.Promoted || o.Generation != w.Generation):

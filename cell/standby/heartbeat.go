@@ -30,10 +30,7 @@ func (m *Manager) Report() cellapi.ReplicationReport {
 	m.mu.Lock()
 	cells := slices.Sorted(maps.Keys(m.partners))
 	m.mu.Unlock()
-	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue()}
-	if len(cells) > 0 {
-		out.Unwritable = m.checkWritable()
-	}
+	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue(), Unwritable: m.checkWritable()}
 	for _, cell := range cells {
 		p := m.deps.Sender.batcher(cell).partner
 		out.Partners = append(out.Partners, cellapi.PartnerLag{Cell: cell, FailingUS: p.failingFor().Microseconds(), LagUS: time.Duration(p.lag.Load()).Microseconds()})

@@ -15,7 +15,7 @@ const (
 )
 
 // probe holds the state of the write probe. It runs only when a partner or the control plane asks,
-// so a cell without standbys never writes one.
+// so a cell that is not being watched never writes one.
 type probe struct {
 	mu      sync.Mutex
 	began   time.Time

@@ -62,12 +62,19 @@ func (d *Driver) Health() map[string]Health {
 	return maps.Clone(d.health)
 }
 
-// watchedCells returns the primaries and standbys of workspaces with a standby, and the targets of
-// their moves.
+// watchedCells returns the primaries and standbys of workspaces with a standby, the targets of
+// their moves, and the primaries of workspaces with a former copy to delete.
 func watchedCells(s *state.State) map[string]bool {
 	cells := map[string]bool{}
 	for id, r := range s.Replication {
-		if r.Standby.Cell == "" || s.Reconciling() {
+		if s.Reconciling() {
+			break
+		}
+		toDelete := slices.ContainsFunc(r.Former, func(f state.FormerCopy) bool { return !f.Retained })
+		if w := s.Workspaces[id]; toDelete && w.State == state.WorkspaceActive {
+			cells[w.Cell] = true
+		}
+		if r.Standby.Cell == "" {
 			continue
 		}
 		cells[s.Workspaces[id].Cell], cells[r.Standby.Cell] = true, true

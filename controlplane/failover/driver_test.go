@@ -63,6 +63,32 @@ func TestFailoverOfManyWorkspaces(t *testing.T) {
 	})
 }
 
+func TestOldPrimaryKeepsItsCopyWhileTheNewOneIsDown(t *testing.T) {
+	scenario(t, 1, failover.Config{}, func(k *cluster, id string) {
+		k.setDown("a", true)
+		k.await("the failover", time.Minute, k.servedBy("b"))
+		k.pause(time.Second)
+		k.setDown("b", true)
+		k.pause(time.Second)
+		k.setDown("a", false)
+		k.await("the old primary to stop serving", 5*time.Second, func() bool { return !serves(k.cells["a"].replica(id).row) })
+		k.with(func() { k.cells["a"].batches = 0 })
+		k.elect()
+		k.pause(time.Minute)
+		k.with(func() {
+			if a := k.cells["a"]; len(a.replica(id).log) == 0 || a.batches > 1 {
+				k.t.Errorf("after %d requests, the old primary has %+v", a.batches, a.replica(id))
+			}
+			err := k.apply(state.RemoveLostCell, state.RemoveLostCellBody{ID: "b", Losses: k.state.LossesOf("b").ID()})
+			if err == nil || !strings.Contains(err.Error(), "--delete-copies") {
+				k.t.Errorf("removing the new primary's cell returned %v, want a refusal", err)
+			}
+		})
+		k.setDown("b", false)
+		k.verify()
+	})
+}
+
 func TestNewLeaderDoesNotRestartTheTimeout(t *testing.T) {
 	scenario(t, 1, failover.Config{}, func(k *cluster, _ string) {
 		k.setDown("a", true)

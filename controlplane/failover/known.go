@@ -24,10 +24,11 @@ const (
 
 // Known is what the current leader has learned about one workspace. None of it is needed for safety.
 type Known struct {
-	Version uint64 // the assignment that Pass, Retries and Proposals belong to
+	Version uint64 // the assignment that Pass, Retries, Retaining and Proposals belong to
 	Pass    uint64 // the value for cellapi.AssignmentOrder.Pass
 
 	Retries   map[string]Retry         // by cell
+	Retaining map[string]bool          // the cells that have stored a provisional order
 	Proposals map[state.Type]time.Time // when a step that did not apply may be proposed again
 	Refused   string                   // why no standby could be attached
 
@@ -58,7 +59,7 @@ type Retry struct {
 func (k Known) For(version uint64) Known {
 	if k.Pass == 0 || k.Version != version {
 		k.Version, k.Pass, k.Refused = version, newPass(), ""
-		k.Retries, k.Proposals = map[string]Retry{}, map[state.Type]time.Time{}
+		k.Retries, k.Retaining, k.Proposals = map[string]Retry{}, map[string]bool{}, map[state.Type]time.Time{}
 	}
 	return k
 }
@@ -76,8 +77,8 @@ func (k Known) Current(r state.Replication) cellapi.AssignmentState {
 	return k.State
 }
 
-// Learn records the outcome of an order, and reports whether the cell has stored it. It ignores an
-// order for another version than k's.
+// Learn records the outcome of an order, and reports whether Raft should record that the cell has
+// stored it. It ignores an order for another version than k's.
 func (k *Known) Learn(a Action, res cellapi.AssignmentState, err error, now time.Time) (stored bool) {
 	if a.Order.Version != k.Version {
 		return false
@@ -90,6 +91,10 @@ func (k *Known) Learn(a Action, res cellapi.AssignmentState, err error, now time
 	}
 	k.Retries[a.Cell] = retry
 	if retry.Error != "" {
+		return false
+	}
+	if a.Provisional && res.Role == cellapi.RoleRetained {
+		k.Retaining[a.Cell] = true
 		return false
 	}
 	if res.Role == cellapi.RoleStandby {

@@ -53,6 +53,8 @@ type Action struct {
 	Cell  string
 	Class Class
 	Order cellapi.AssignmentOrder
+	// Provisional marks an order to retain a copy only until the primary is up. Raft does not record it.
+	Provisional bool
 
 	Entry state.Type
 	Step  state.Step
@@ -144,12 +146,27 @@ func (p *planner) primary() {
 }
 
 // formerCopies lets a cell drop its copy only after the primary has stored the assignment that ended
-// the cell's role. Until then the primary may be waiting for that copy, or may not have opened.
+// the cell's role. Until then the primary may be waiting for that copy, or may not have opened. The
+// primary must also be up, because the copy may otherwise be the last one.
 func (p *planner) formerCopies() {
 	for _, f := range p.v.Former {
-		if !f.Told && (f.Retained || p.v.Applied >= f.Version || p.v.State == "") {
-			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: f.Retained})
+		switch {
+		case f.Told:
+		case f.Retained:
+			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true})
+		case p.v.State == state.WorkspaceActive && !f.Discarded() && !p.healthy(p.v.PrimaryUp):
+			p.retainProvisionally(f)
+		case p.v.Applied >= f.Version || p.v.State == "":
+			p.send(f.Cell, Former, cellapi.AssignmentOrder{})
 		}
+	}
+}
+
+// retainProvisionally makes the primary of an earlier epoch stop serving stale reads, but keep its data.
+func (p *planner) retainProvisionally(f state.FormerCopy) {
+	if f.Epoch < uint64(p.v.Assignment.Epoch) && !p.k.Retaining[f.Cell] && p.due(p.k.Retries[f.Cell].At) {
+		order := cellapi.AssignmentOrder{Assignment: p.v.Assignment, Retain: true}
+		p.do = append(p.do, Action{Cell: f.Cell, Class: Former, Order: order, Provisional: true})
 	}
 }
 

@@ -63,6 +63,9 @@ type FormerCopy struct {
 	Loss       cellapi.Loss `json:"loss,omitzero"` // why it is retained
 }
 
+// Discarded reports whether the copy was retained after a loss, and an operator has since given it up.
+func (f FormerCopy) Discarded() bool { return !f.Retained && f.Loss != cellapi.Loss{} }
+
 // Replication records a workspace's standby, timeline and former copies. It outlives a deleted
 // workspace until all former copies are deleted too.
 type Replication struct {
@@ -187,7 +190,7 @@ func (s *State) CheckNoFormerCopy(w Workspace, cell string) error {
 		return problem.New(problem.Conflict, "cell %s retains a copy of workspace %s that may have changes which were lost; export them, then run: parley workspace discard-copy %s --cell %s",
 			cell, w.Slug, w.Slug, cell)
 	default:
-		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell is running", cell, w.Slug)
+		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell and the workspace's cell are running", cell, w.Slug)
 	}
 }
 

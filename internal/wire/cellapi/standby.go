@@ -75,7 +75,8 @@ type Assignment struct {
 // standby stops serving the workspace and deletes its copy, unless Retain is set.
 type AssignmentOrder struct {
 	Assignment
-	// Retain makes a former primary keep its data until it gets an order without Retain.
+	// Retain makes a former primary or standby keep its data until it gets an order without Retain,
+	// which may have the same version.
 	Retain bool `json:"retain,omitempty"`
 	// Pass, if not 0, asks the standby for a copy pass that begins after the first order with this
 	// value arrived. The control plane picks a new random value for each pass that it needs.
