@@ -165,7 +165,11 @@ func (s *State) promote(w Workspace, p Promotion, index uint64, at int64) {
 	if !failpoint.Mutant(failpoint.MoveSurvives) {
 		s.endMovesOf(&r, w.ID, old)
 	}
+	standby := r.Standby.Cell
 	s.detach(&r, w, index, at)
+	if old.Retained && p.Loss.Cause == cellapi.LossRestore && p.Cell != w.Cell {
+		r.retainSurvivors(standby, w.Epoch, p.Loss)
+	}
 	r.putFormer(old)
 	r.removeFormer(p.Cell)
 	r.followPrimary(w.Cell, p.Cell)
@@ -181,6 +185,18 @@ func (s *State) promote(w Workspace, p Promotion, index uint64, at int64) {
 	}
 	s.Workspaces[w.ID] = w
 	s.putReplication(w.ID, r, at)
+}
+
+// retainSurvivors retains the copies that may be the newest data left when a restore replaces a lost
+// primary: its standby, and a copy that the failover to that primary has not deleted yet.
+func (r *Replication) retainSurvivors(standby string, epoch uint64, loss cellapi.Loss) {
+	for _, f := range r.Former {
+		failedOver := r.Promoted && f.Epoch < epoch && f.Generation != 0 && !f.Retained && !f.Discarded()
+		if f.Cell == standby || failedOver {
+			f.Retained, f.Loss = true, loss
+			r.putFormer(f)
+		}
+	}
 }
 
 // endMovesOf ends the active moves of a workspace whose primary is being replaced, and turns their

@@ -212,6 +212,35 @@ func TestForcedFailoverRetainsTheOldPrimary(t *testing.T) {
 	}
 }
 
+func TestRestoreIntoAThirdCellRetainsTheOtherCopies(t *testing.T) {
+	t.Parallel()
+	for name, failedOver := range map[string]bool{"standby": false, "old primary": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProtected(t)
+			p.ready(w1, "u")
+			generations := map[string]uint64{"a": 1, "u": p.Replication[w1].Standby.Generation}
+			if failedOver {
+				p.do(state.Failover, state.FailoverBody{From: "a", To: "u", Automatic: true})
+				p.do(state.CellTold, p.step(w1, "u"))
+			}
+			p.do(state.BeginWorkspaceRestore, restoreRequest(w1, "one", "c"))
+			p.do(state.FinishWorkspaceRestore, state.RestoreStep{ID: w1, Number: p.Index})
+			for cell, generation := range generations {
+				p.do(state.CellTold, p.step(w1, cell))
+				if f, _ := p.Replication[w1].FormerIn(cell); !f.Retained || f.Generation != generation || f.Loss.Cause != cellapi.LossRestore {
+					t.Errorf("the copy in cell %s is %+v, want it retained", cell, f)
+				}
+				p.do(state.DiscardCopy, state.DiscardBody{Workspaces: []string{w1}, Cell: cell})
+				p.do(state.CellTold, p.step(w1, cell))
+			}
+			if left := p.Replication[w1].Former; len(left) != 0 {
+				t.Errorf("copies after discarding both: %+v", left)
+			}
+		})
+	}
+}
+
 func TestMoveKeepsReadyOnlyAfterAPass(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
