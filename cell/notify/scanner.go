@@ -68,6 +68,7 @@ type snapshot struct {
 }
 
 func (s *scanner) run(ctx context.Context) {
+	ctx = directory.WithoutWaiting(ctx) // one stalled standby must not delay the other workspaces
 	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
 	for {
