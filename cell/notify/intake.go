@@ -55,6 +55,8 @@ type channelState struct {
 
 	// Owned by the scanner.
 	scanned      topology.Rev
+	held         []heldSpan // of a standby: the parts of unscanned, oldest first
+	latest       span       // the part of unscanned that follows held
 	arrivedAt    time.Time
 	savedAt      time.Time
 	copied       bool              // a move copied the unscanned posts
@@ -122,7 +124,7 @@ func (in *intake) collect(stateOf func(topology.ChannelRef) *channelState) {
 		part := &in.partitions[id]
 		for ref, s := range part.arrived {
 			ch := stateOf(ref)
-			ch.partition, ch.unscanned = id, ch.unscanned.with(s)
+			ch.partition, ch.unscanned, ch.latest = id, ch.unscanned.with(s), ch.latest.with(s)
 			if s.joined {
 				ch.watchedBy = nil
 			}
@@ -142,7 +144,7 @@ func (in *intake) advance(ch *channelState, rev topology.Rev, jobs ...*job) {
 	for _, j := range jobs {
 		j.after, j.element = ch.unscanned.after, ch.jobs.PushBack(j)
 	}
-	ch.scanned = max(ch.scanned, rev)
+	ch.scanned, ch.held = max(ch.scanned, rev), nil
 	ch.unscanned.first = max(ch.unscanned.first, ch.scanned+1)
 }
 

@@ -57,6 +57,9 @@ type workspace struct {
 	saveAt   time.Time
 	snapshot *snapshot                           // nil until the workspace is open and has recipients
 	cursors  map[topology.ChannelID]topology.Rev // as stored
+
+	// For a standby: when to read its status even without new posts, and when to release old posts.
+	checkAt, releaseAt time.Time
 }
 
 // snapshot holds the settings that the scanner needs for every post. It is immutable.
@@ -131,7 +134,7 @@ func (s *scanner) arrive(ref topology.ChannelRef, now time.Time) *channelState {
 		ws.channels[ref.Channel] = ch
 	}
 	ch.arrivedAt, ch.copied, ws.activeAt = now, ws.copying, now
-	ws.pending[ch] = struct{}{}
+	ws.pending[ch], ws.checkAt = struct{}{}, time.Time{}
 	return ch
 }
 
@@ -141,7 +144,7 @@ func (s *scanner) due(now time.Time) (due []*workspace, saving *workspace) {
 		if saving == nil && now.After(ws.saveAt) {
 			saving, ws.saveAt = ws, now.Add(s.saveInterval)
 		}
-		if ws == saving || len(ws.pending) > 0 {
+		if ws == saving || len(ws.pending) > 0 && !now.Before(ws.checkAt) {
 			due = append(due, ws)
 		}
 	}
@@ -167,6 +170,9 @@ func (s *scanner) prepare(ctx context.Context, ws *workspace, status directory.W
 	switch {
 	case isGone(status.Workspace, ws.place), status.Open() && !reachable:
 		s.discard(ws)
+		return false, nil
+	case status.IsStandby():
+		s.followStandby(ws, time.Now())
 		return false, nil
 	case status.State != directory.StateOpen, time.Now().Before(ws.resumeAt):
 		return false, nil

@@ -1,0 +1,65 @@
+package notify_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"parley/cell/directory"
+	"parley/cell/notify"
+	"parley/cell/worker"
+	"parley/internal/wire/cellapi"
+)
+
+// becomeStandby makes the cell the standby of its workspace, with the data that it has.
+func (c *cell) becomeStandby() {
+	c.t.Helper()
+	done, err := c.dir.Assign(c.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
+		Workspace: "W1", Version: 5, Primary: "eu-2", Epoch: 2, Generation: 3,
+		Standby: cellapi.Standby{ID: 3, Cell: "eu-1", Generation: 1, Status: cellapi.StandbyReady},
+	}}})
+	c.must(errors.Join(err, done[0].Err))
+}
+
+func TestStandby_ReleasesOldPosts(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "bob")
+	c.subscribe("bob")
+	c.post(c.channel("general", "bob"), "@bob old")
+	waiting := func() bool {
+		n, err := worker.Waiting(t.Context(), c.db.Events(), notify.Group)
+		c.must(err)
+		return n > 0
+	}
+	c.eventually("the events", waiting)
+	c.pause(500 * time.Millisecond)
+	c.becomeStandby()
+	c.saveEvery = time.Millisecond
+	c.startWorker()
+	c.eventually("the worker to commit everything", func() bool { return !waiting() })
+	c.wantPushes("bob")
+}
+
+func TestStandby_NotifiesRecentPostsAfterPromotion(t *testing.T) {
+	t.Parallel()
+	c, ctx := newCell(t, "bob"), t.Context()
+	c.subscribe("bob")
+	m := c.post(c.channel("general", "bob"), "@bob recent")
+	c.pause(500 * time.Millisecond)
+	c.becomeStandby()
+	c.cfg.EmailDelay, c.saveEvery = 30*time.Minute, time.Millisecond
+	c.startWorker()
+	c.pause(time.Second)
+	c.stopWorker()
+	c.startWorker()
+	c.pause(time.Second)
+	c.wantPushes("bob")
+
+	a := cellapi.Assignment{Workspace: "W1", Version: 6, Primary: "eu-1", Epoch: 3, Generation: 1, Promoted: true}
+	done, err := c.dir.Assign(ctx, "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
+	c.must(errors.Join(err, done[0].Err))
+	_, err = c.dir.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
+	c.must(err)
+	c.eventually("the push", func() bool { return len(c.pushes("bob")) > 0 })
+	c.wantPushes("bob", m)
+}
