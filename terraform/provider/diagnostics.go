@@ -74,6 +74,8 @@ func errorAttribute(err error) string {
 	switch field {
 	case "pause_max_us":
 		return "pause_max_ms"
+	case "standby", "standby_policy":
+		return "standby"
 	case "ends_us":
 		return "ends"
 	case "id", "region", "etcd_endpoints", "capacity", "labels", "slug", "name", "home_region", "residency", "pin", "anti_affinity",

@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
@@ -177,6 +178,15 @@ type workspaceRow struct {
 	Cell         string   `tfsdk:"cell"`
 	State        string   `tfsdk:"state"`
 	Connections  int64    `tfsdk:"connections"`
+
+	Standby        string   `tfsdk:"standby"`
+	StandbyCell    string   `tfsdk:"standby_cell"`
+	StandbyStatus  string   `tfsdk:"standby_status"`
+	ReplicationLag *float64 `tfsdk:"replication_lag_seconds"`
+	Timeline       int64    `tfsdk:"timeline"`
+	RetainedCopies []string `tfsdk:"retained_copies"`
+	BackupState    string   `tfsdk:"backup_state"`
+	BackupAge      *float64 `tfsdk:"backup_age_seconds"`
 }
 
 // Metadata implements datasource.DataSource.
@@ -190,7 +200,7 @@ func (*workspaces) Schema(_ context.Context, _ datasource.SchemaRequest, r *data
 		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Lists workspaces and their placement.",
+		MarkdownDescription: "Lists workspaces with their placement, standbys and backups.",
 		Attributes: map[string]schema.Attribute{
 			"home_region": schema.StringAttribute{Optional: true, MarkdownDescription: "Return only workspaces with this home region."},
 			"cell":        schema.StringAttribute{Optional: true, MarkdownDescription: "Return only workspaces in this cell."},
@@ -201,6 +211,15 @@ func (*workspaces) Schema(_ context.Context, _ datasource.SchemaRequest, r *data
 				"protected": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether deletion protection is enabled."},
 				"cell":      stringAttr("Cell that hosts the workspace."), "state": stringAttr("`creating`, `active` or `deleting`."),
 				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Current number of connections. Reported only for each cell's busiest workspaces; 0 for the others."},
+
+				"standby_cell":            stringAttr(standbyCellDescription),
+				"standby_status":          stringAttr(standbyStatusDescription),
+				"timeline":                schema.Int64Attribute{Computed: true, MarkdownDescription: timelineDescription},
+				"retained_copies":         schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Cells that retain a copy from before a forced failover or a restore."},
+				"standby":                 stringAttr("Standby policy: `none`, `auto` or a cell ID."),
+				"replication_lag_seconds": schema.Float64Attribute{Computed: true, MarkdownDescription: "For a ready standby, the time that it takes to confirm a change. For any other, the age of its data. Null if unknown."},
+				"backup_state":            stringAttr("State of the continuous backup: `off`, `ok`, `pending` (the first full backup is unfinished), `late`, `failing` or `unknown`."),
+				"backup_age_seconds":      schema.Float64Attribute{Computed: true, MarkdownDescription: "Age of the oldest change that is not in a backup, or 0 if there is none. Null if the workspace's cell reports no restore point."},
 			}),
 		},
 	}
@@ -218,14 +237,24 @@ func (s *workspaces) Read(ctx context.Context, q datasource.ReadRequest, r *data
 		addError(&r.Diagnostics, "Cannot list workspaces", err)
 		return
 	}
+	backups, err := s.control.listBackups(ctx)
+	if err != nil { // the other attributes are still valid
+		r.Diagnostics.AddWarning("Cannot read the status of backups", errorDetail(err))
+	}
 	m.Workspaces = []workspaceRow{}
 	for _, w := range all {
 		if !matches(m.HomeRegion, w.GetHomeRegion()) || !matches(m.Cell, w.GetCell()) {
 			continue
 		}
+		retained, backup := []string{}, backups[w.GetId()]
+		for _, c := range w.GetRetainedCopies() {
+			retained = append(retained, c.GetCell())
+		}
 		m.Workspaces = append(m.Workspaces, workspaceRow{
 			ID: w.GetId(), Slug: w.GetSlug(), Name: w.GetName(), HomeRegion: w.GetHomeRegion(), Residency: append([]string{}, w.GetResidency()...), Pin: w.GetPin(),
 			AntiAffinity: w.GetAntiAffinity(), Protected: w.GetProtected(), Cell: w.GetCell(), State: w.GetState(), Connections: w.GetConnections(),
+			Standby: standbyPolicy(w), StandbyCell: w.GetStandby().GetCell(), StandbyStatus: standbyStatus(w), ReplicationLag: replicationLag(w),
+			Timeline: toInt64(w.GetTimeline()), RetainedCopies: retained, BackupState: cmp.Or(backup.GetState(), "unknown"), BackupAge: backupAge(backup),
 		})
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, m)...)

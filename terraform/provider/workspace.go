@@ -43,6 +43,13 @@ type workspaceModel struct {
 	Cell         types.String   `tfsdk:"cell"`
 	State        types.String   `tfsdk:"state"`
 	Timeouts     timeouts.Value `tfsdk:"timeouts"`
+
+	Standby         types.String `tfsdk:"standby"`
+	AllowQuorumLoss types.Bool   `tfsdk:"allow_quorum_loss"`
+	Region          types.String `tfsdk:"region"`
+	StandbyCell     types.String `tfsdk:"standby_cell"`
+	StandbyStatus   types.String `tfsdk:"standby_status"`
+	Timeline        types.Int64  `tfsdk:"timeline"`
 }
 
 // Metadata implements resource.Resource.
@@ -76,7 +83,9 @@ func (s *workspace) Create(ctx context.Context, q resource.CreateRequest, r *res
 		addError(&r.Diagnostics, "Cannot create workspace "+want.GetSlug(), s.withImportHint(ctx, err, want.GetSlug()))
 		return
 	}
+	planned := plan
 	s.updateModel(ctx, &r.Diagnostics, &plan, created)
+	plan.keepPlanned(planned)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // save the state now, so that a later failure does not create a duplicate
 	// Only warn if the cell is slow: it activates the workspace eventually, and an error would make
 	// Terraform taint and replace it.
@@ -85,7 +94,11 @@ func (s *workspace) Create(ctx context.Context, q resource.CreateRequest, r *res
 		r.Diagnostics.AddWarning("Workspace "+created.GetSlug()+" is not active yet", "The workspace is assigned to cell "+created.GetCell()+", which will activate it as soon as possible. The next apply will wait for it again.\n"+errorDetail(err))
 		return
 	}
+	if planned.hasStandby() {
+		current = s.awaitStandby(ctx, &r.Diagnostics, current)
+	}
 	s.updateModel(ctx, &r.Diagnostics, &plan, current)
+	plan.keepPlanned(planned)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
@@ -148,17 +161,18 @@ func (s *workspace) Update(ctx context.Context, q resource.UpdateRequest, r *res
 	}
 	current, err := s.awaitActive(ctx, want.GetId())
 	if err == nil {
-		current, err = s.reconcile(ctx, current, before, want)
+		current, err = s.reconcile(ctx, current, before, want, !staysInPlace(prior, plan))
 	}
 	if err != nil {
 		addError(&r.Diagnostics, "Cannot update workspace "+want.GetSlug(), err)
 		return
 	}
-	cell, planned := plan.Cell, !plan.Cell.IsUnknown()
-	s.updateModel(ctx, &r.Diagnostics, &plan, current)
-	if planned { // keep the planned cell; the next refresh picks up any concurrent move
-		plan.Cell = cell
+	planned := plan
+	if plan.hasStandby() && (!plan.Standby.Equal(prior.Standby) || plan.Cell.IsUnknown()) { // other changes must not wait for a cell that is down
+		current = s.awaitStandby(ctx, &r.Diagnostics, current)
 	}
+	s.updateModel(ctx, &r.Diagnostics, &plan, current)
+	plan.keepPlanned(planned)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
@@ -215,15 +229,17 @@ func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceMod
 	return &controlv1.Workspace{
 		Id: m.ID.ValueString(), Slug: m.Slug.ValueString(), Name: m.Name.ValueString(), HomeRegion: m.HomeRegion.ValueString(),
 		Residency: toStrings(ctx, d, m.Residency), Pin: m.Pin.ValueString(), AntiAffinity: m.AntiAffinity.ValueString(), Protected: m.Protected.ValueBool(),
+		StandbyPolicy: m.Standby.ValueString(), AllowQuorumLoss: m.AllowQuorumLoss.ValueBool(),
 	}
 }
 
 // updateModel copies an API workspace into the Terraform model.
 func (*workspace) updateModel(ctx context.Context, d *diag.Diagnostics, m *workspaceModel, w *controlv1.Workspace) {
 	m.ID, m.Slug, m.Name = types.StringValue(w.GetId()), types.StringValue(w.GetSlug()), types.StringValue(w.GetName())
-	m.HomeRegion, m.Residency = types.StringValue(w.GetHomeRegion()), toSet(ctx, d, w.GetResidency())
+	m.Residency = toSet(ctx, d, w.GetResidency())
 	m.Pin, m.AntiAffinity, m.Protected = types.StringValue(w.GetPin()), types.StringValue(w.GetAntiAffinity()), types.BoolValue(w.GetProtected())
 	m.Cell, m.State = types.StringValue(w.GetCell()), types.StringValue(w.GetState())
+	m.setStandbyFields(w)
 }
 
 // sameWorkspaceSettings reports whether two workspaces have the same name, placement constraints

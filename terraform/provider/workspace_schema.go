@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/booldefault"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/boolplanmodifier"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/setdefault"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringdefault"
@@ -36,7 +37,7 @@ func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 			},
 			"home_region": schema.StringAttribute{
 				Required:            true,
-				MarkdownDescription: "Region that hosts the workspace. Changing it moves the workspace while users stay connected.",
+				MarkdownDescription: "Region that hosts the workspace. Changing it moves the workspace while users stay connected. If a workspace with a standby fails over or is moved outside Terraform, this attribute keeps its value, and Terraform does not move the workspace back; see `region`.",
 			},
 			"residency": schema.SetAttribute{
 				Optional: true, Computed: true, ElementType: types.StringType, Default: setdefault.StaticValue(types.SetValueMust(types.StringType, []attr.Value{})),
@@ -54,9 +55,21 @@ func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 				Optional: true, Computed: true, Default: booldefault.StaticBool(true),
 				MarkdownDescription: "Prevents deletion of the workspace, including outside Terraform. Default: `true`.",
 			},
-			"cell":     schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Cell that hosts the workspace."},
-			"state":    schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "`creating` or `active`."},
-			"timeouts": timeouts.Attributes(ctx, timeoutOptions(provisionTimeout, moveTimeout, provisionTimeout)),
+			"standby": schema.StringAttribute{
+				Optional: true, Computed: true, PlanModifiers: kept,
+				MarkdownDescription: "Where to keep a synchronous standby: `auto`, a cell ID, or `none`. The apply waits until a new standby is ready, and warns if that exceeds the timeout. If omitted, Terraform leaves the standby as it is; a new workspace has none.",
+			},
+			"allow_quorum_loss": schema.BoolAttribute{
+				Optional: true, Computed: true, PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()},
+				MarkdownDescription: "Allows a standby in another region even if losing the workspace's region would also lose the control plane's quorum. If omitted, Terraform leaves the setting as it is; it is `false` for a new workspace.",
+			},
+			"region":         schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the cell that hosts the workspace. It differs from `home_region` after a failover to another region."},
+			"standby_cell":   schema.StringAttribute{Computed: true, MarkdownDescription: standbyCellDescription},
+			"standby_status": schema.StringAttribute{Computed: true, MarkdownDescription: standbyStatusDescription},
+			"timeline":       schema.Int64Attribute{Computed: true, MarkdownDescription: timelineDescription},
+			"cell":           schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Cell that hosts the workspace."},
+			"state":          schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "`creating` or `active`."},
+			"timeouts":       timeouts.Attributes(ctx, timeoutOptions(provisionTimeout, moveTimeout, provisionTimeout)),
 		},
 	}
 }
@@ -85,6 +98,7 @@ func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest
 		r.Diagnostics.AddWarning("Permanently deletes a workspace", "All users, channels and messages of "+slug+" will be deleted.") // Terraform collapses warnings with the same summary
 	default:
 		s.previewUpdate(ctx, prior, plan, r)
+		previewStandby(ctx, q, prior, plan, &r.Diagnostics)
 	}
 }
 
@@ -93,11 +107,12 @@ func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest
 func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceModel, r *resource.ModifyPlanResponse) {
 	to, cell, region := "", "", ""
 	switch pin := plan.Pin.ValueString(); {
+	case staysInPlace(prior, plan):
 	case plan.Pin.IsUnknown() || plan.HomeRegion.IsUnknown():
 		to = "a target determined during apply"
 	case pin != "" && pin != prior.Cell.ValueString():
 		to, cell = "cell "+pin, pin
-	case !plan.HomeRegion.Equal(prior.HomeRegion):
+	case plan.HomeRegion.ValueString() != prior.currentRegion():
 		region = plan.HomeRegion.ValueString()
 		to = "region " + region
 	}
@@ -113,5 +128,11 @@ func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceMode
 	}
 	if prior.State.ValueString() == creating { // the previous apply timed out waiting for activation
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("state"), types.StringUnknown())...)
+	}
+	if to != "" || prior.State.ValueString() == creating { // the framework marks these only if the configuration has changed
+		for _, name := range []string{"region", "standby_cell", "standby_status"} {
+			r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root(name), types.StringUnknown())...)
+		}
+		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("timeline"), types.Int64Unknown())...)
 	}
 }

@@ -14,14 +14,18 @@ import (
 )
 
 // reconcile brings a workspace to the desired state. If that requires a move, it relaxes the pin
-// and residency constraints, moves the workspace, and then applies the new constraints.
-func (s *workspace) reconcile(ctx context.Context, current, before, want *controlv1.Workspace) (*controlv1.Workspace, error) {
+// and residency constraints, moves the workspace, and then applies the new constraints. Unless
+// mayMove is set, the workspace stays in its cell.
+func (s *workspace) reconcile(ctx context.Context, current, before, want *controlv1.Workspace, mayMove bool) (*controlv1.Workspace, error) {
 	if !sameWorkspaceSettings(current, want) && !sameWorkspaceSettings(current, before) {
 		return nil, stalePlanError("", formatWorkspaceSettings(before), formatWorkspaceSettings(current), formatWorkspaceSettings(want))
 	}
-	cell, region, err := s.destination(ctx, current, want)
-	if err != nil {
-		return nil, err
+	var cell, region string
+	var err error
+	if mayMove {
+		if cell, region, err = s.destination(ctx, current, want); err != nil {
+			return nil, err
+		}
 	}
 	if cell != "" || region != "" {
 		relaxed := proto.CloneOf(current)
@@ -29,14 +33,14 @@ func (s *workspace) reconcile(ctx context.Context, current, before, want *contro
 		if len(current.GetResidency()) > 0 {
 			relaxed.Residency = union(current.GetResidency(), want.GetResidency(), want.GetHomeRegion())
 		}
-		if current, err = s.updateSettings(ctx, relaxed); err != nil {
+		if current, err = s.updateSettings(ctx, relaxed, relaxed); err != nil {
 			return nil, err
 		}
 		if err := s.move(ctx, current, cell, region); err != nil {
 			return nil, err
 		}
 	}
-	return s.updateSettings(ctx, want)
+	return s.updateSettings(ctx, before, want)
 }
 
 // destination returns the cell or region that the workspace must move to. Both are empty if no move
@@ -79,12 +83,18 @@ func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell
 	}, idempotent)
 }
 
-// updateSettings updates a workspace's name, placement constraints and deletion protection.
-func (s *workspace) updateSettings(ctx context.Context, want *controlv1.Workspace) (current *controlv1.Workspace, err error) {
+// updateSettings updates a workspace's name, placement constraints, deletion protection and standby.
+// It sends the standby settings only if they differ from before, because a failover may have changed
+// the policy.
+func (s *workspace) updateSettings(ctx context.Context, before, want *controlv1.Workspace) (current *controlv1.Workspace, err error) {
 	err = retry(ctx, func() error {
 		var err error
-		if current, err = s.get(ctx, want.GetId()); err != nil || sameWorkspaceSettings(current, want) {
+		if current, err = s.get(ctx, want.GetId()); err != nil {
 			return err
+		}
+		keepStandby := sameStandbySettings(before, want) || sameStandbySettings(current, want)
+		if keepStandby && sameWorkspaceSettings(current, want) {
+			return nil
 		}
 		change := &controlv1.UpdateWorkspaceRequest{Workspace: want.GetId(), Mutation: &controlv1.Mutation{ExpectedVersion: current.GetVersion()}}
 		for _, f := range []struct {
@@ -105,6 +115,9 @@ func (s *workspace) updateSettings(ctx context.Context, want *controlv1.Workspac
 		if current.GetProtected() != want.GetProtected() {
 			change.Protected = new(want.GetProtected())
 		}
+		if !keepStandby {
+			setStandbyChange(change, before, want)
+		}
 		r, err := s.control.UpdateWorkspace(ctx, connect.NewRequest(change))
 		if err == nil {
 			current = r.Msg.GetWorkspace()
@@ -112,6 +125,13 @@ func (s *workspace) updateSettings(ctx context.Context, want *controlv1.Workspac
 		return err
 	}, idempotent)
 	return current, err
+}
+
+func setStandbyChange(change *controlv1.UpdateWorkspaceRequest, before, want *controlv1.Workspace) {
+	change.AllowQuorumLoss = new(want.GetAllowQuorumLoss())
+	if standbyPolicy(before) != standbyPolicy(want) {
+		change.StandbyPolicy = new(standbyPolicy(want))
+	}
 }
 
 func union(a, b []string, c string) []string {
