@@ -36,3 +36,13 @@ gateways:
 #     prefix: eu-1
 #     access_key_file: /etc/parley/s3-access-key
 #     secret_key_file: /etc/parley/s3-secret-key
+
+# Continuous backup, encrypted to the public key that `parley backup keygen` prints. See
+# /usr/share/doc/parley/operations/backups.md.
+# backup:
+#   to: s3://example-backups/parley
+#   recipients: [age1...]
+#   s3:
+#     region: eu-west-1
+#     access_key_file: /etc/parley/backup-access-key
+#     secret_key_file: /etc/parley/backup-secret-key

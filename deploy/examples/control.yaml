@@ -16,3 +16,9 @@ peers:
 
 # Initial operator token, used only on the cluster's first start.
 bootstrap_token_file: /etc/parley/operator-token
+
+# The region that this node runs in, or another name for a site outside all regions. Parley checks that
+# the quorum survives the loss of a region. See /usr/share/doc/parley/operations/failover.md.
+# site: eu
+# How long a cell must be failing before its workspaces fail over to their standbys.
+# failover_after: 10s

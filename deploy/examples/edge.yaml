@@ -17,3 +17,6 @@ public_cert_dir: /etc/parley/certs/public
 # /usr/share/doc/parley/operations/processes.md.
 # proxy_protocol_from: [10.0.4.1, 10.0.4.2]
 # trusted_proxies: [10.0.4.1, 10.0.4.2]
+
+# TCP address at which edges of other regions relay through this one when they cannot reach a cell.
+# relay_addr: 10.0.3.1:8444

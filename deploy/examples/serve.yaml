@@ -20,5 +20,10 @@ url: https://chat.example.com
 # smtp_password_file: /etc/parley/smtp-password
 # mail_from: Parley <parley@example.com>
 
+# To back up continuously, with the public key that `parley backup keygen` prints. A directory also
+# needs ReadWritePaths= in a systemd drop-in.
+# backup_to: /mnt/backups/parley
+# backup_key: [age1...]
+
 # Health checks and metrics.
 metrics_listen: 127.0.0.1:9431

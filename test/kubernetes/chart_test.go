@@ -26,6 +26,7 @@ networkPolicy:
   metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]
   clusterFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]
 pod: {zoneSpread: DoNotSchedule, storageClass: fast, nodeSelector: {pool: chat}, tolerations: [{operator: Exists}], env: [{name: GOGC, value: "200"}]}
+control: {settings: {failover_after: 30s}}
 edge:
   tlsSecret: public
   service: {externalTrafficPolicy: Cluster, annotations: {example.com/proxy-protocol: "true"}}
@@ -36,6 +37,7 @@ cells:
     secret: passwords
     pod: {startupSeconds: 7200}
     settings:
+      backup: {to: "s3://backups/parley", recipients: [age1fpg5tzjnnnwt3jspw7kqrggk7kxvfhv7usthtj78yxrs9l8jjv7q5ketwt], s3: {region: eu-west-1}}
       files: {dir: /tmp/files, quota_bytes: 107374182400}
       stores:
         cassandra: {hosts: ["cassandra:9042"], datacenter: dc1}
@@ -92,6 +94,28 @@ func TestChartOptions(t *testing.T) {
 	n.run("kubectl", "create", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "objects.yaml")
 }
 
+// TestChartFailoverSettings checks the control nodes' site and the edges' relay.
+func TestChartFailoverSettings(t *testing.T) {
+	n := newNamespace(t, "failover")
+	n.write("values.yaml", fmt.Sprintf(values, n.name))
+	const address = `{name: PARLEY_RELAY_ADDR, value: "$(POD_NAME).parley-edge.failover.svc.cluster.local:8444"}`
+	for set, c := range map[string]struct{ has, lacks []string }{
+		"region=us":                     {has: []string{`{name: PARLEY_SITE, value: "us"}`, address, "{name: relay, containerPort: 8444, protocol: TCP}"}},
+		"control.settings.site=witness": {has: []string{"site: witness"}, lacks: []string{"PARLEY_SITE"}},
+		"edge.relay=false":              {lacks: []string{"RELAY", "8444"}},
+		"networkPolicy.clusterFrom[0].ipBlock.cidr=10.0.0.0/8": {
+			has: []string{"[{port: 8444, protocol: TCP}]\n      from:"}, lacks: []string{"[{port: 8443, protocol: TCP}]\n      from:"},
+		},
+	} {
+		out := n.run("helm", "template", "parley", chart(), "--values", "values.yaml", "--set", set)
+		for _, text := range slices.Concat(c.has, c.lacks) {
+			if got, want := strings.Contains(out, text), slices.Contains(c.has, text); got != want {
+				t.Errorf("with %s, the manifests contain %q: %v, want %v", set, text, got, want)
+			}
+		}
+	}
+}
+
 // checkRendered checks the values of a role's config file outside a pod.
 func (n *namespace) checkRendered(file, config string) {
 	n.t.Helper()
@@ -109,11 +133,12 @@ func TestChartRefusals(t *testing.T) {
 	n := newNamespace(t, "refusals")
 	n.write("values.yaml", fmt.Sprintf(values, n.name))
 	for set, words := range map[string]string{
-		"image=":                "image is required",
-		"control.replicas=2":    "replicas",
-		"etcd.replica=3":        "replica",
-		"cells.eu-1.replicas=2": "embedded stores runs as one pod",
-		"edge.replicas=4":       "exceeds edge.maxReplicas",
+		"image=":                                         "image is required",
+		"control.replicas=2":                             "replicas",
+		"etcd.replica=3":                                 "replica",
+		"cells.eu-1.replicas=2":                          "embedded stores runs as one pod",
+		"edge.settings.relay_addr=edge:1":                "the chart sets relay_addr",
+		"edge.replicas=4":                                "exceeds edge.maxReplicas",
 		"edge.service.externalTrafficPolicy=Cluster":     "see all clients at one address",
 		"control.settings.admin=0.0.0.0:9400":            "the chart sets admin",
 		"control.enabled=false,control.urls={https://a}": "the control plane's CA",

@@ -191,8 +191,10 @@ func (p *pod) command(c container, args ...string) *exec.Cmd {
 	for key, value := range p.Metadata.Labels {
 		downward["metadata.labels['"+key+"']"] = value
 	}
+	var earlier []string // a value can refer to an earlier variable as $(NAME)
 	for _, e := range c.Env {
-		cmd.Env = append(cmd.Env, e.Name+"="+cmp.Or(e.Value, downward[e.ValueFrom.FieldRef.FieldPath]))
+		value := cmp.Or(strings.NewReplacer(earlier...).Replace(e.Value), downward[e.ValueFrom.FieldRef.FieldPath])
+		cmd.Env, earlier = append(cmd.Env, e.Name+"="+value), append(earlier, "$("+e.Name+")", value)
 	}
 	return cmd
 }

@@ -33,8 +33,8 @@ func (c *cluster) regionModule(t *testing.T, id string) string {
 	t.Helper()
 	edge := c.ports.TCP()
 	c.edges[id] = "http://" + edge
-	return c.module(t, id, "region/local", fmt.Sprintf("  name   = %q\n  etcd   = %q\n  ports  = { etcd = %s, etcd_peer = %s, edge = %s, admin = %s }",
-		id, filepath.Join(c.binaries, "etcd"), portOf(c.ports.TCP()), portOf(c.ports.TCP()), portOf(edge), portOf(c.ports.TCP())))
+	return c.module(t, id, "region/local", fmt.Sprintf("  name   = %q\n  etcd   = %q\n  ports  = { etcd = %s, etcd_peer = %s, edge = %s, admin = %s, relay = %s }",
+		id, filepath.Join(c.binaries, "etcd"), portOf(c.ports.TCP()), portOf(c.ports.TCP()), portOf(edge), portOf(c.ports.TCP()), portOf(c.ports.TCP())))
 }
 
 func (c *cluster) cellModule(t *testing.T, region, id string) string {
@@ -94,7 +94,7 @@ func TestModules(t *testing.T) {
 
 	base := c.newModule(t)
 	c.api = c.ports.TCP()
-	base.write(t, "main", c.module(t, "control", "controlplane/local", fmt.Sprintf("  nodes  = { control-1 = { raft = %s, api = %s, admin = %s } }",
+	base.write(t, "main", c.module(t, "control", "controlplane/local", fmt.Sprintf("  nodes  = { control-1 = { raft = %s, api = %s, admin = %s } }\n  sites  = { control-1 = \"witness\" }\n  failover_after = \"30s\"\n  manual_failover = false",
 		portOf(c.ports.TCP()), portOf(c.api), portOf(c.ports.TCP())))+"output \"token_file\" { value = module.control.token_file }\n")
 	places := c.regionModule(t, "eu") + c.regionModule(t, "us") + c.cellModule(t, "eu", "eu-1") + c.cellModule(t, "us", "us-1")
 	third := c.cellModule(t, "eu", "eu-2")
@@ -106,6 +106,9 @@ func TestModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.token = strings.TrimSpace(string(token))
+	if peers := c.parley(t, nil, "raft", "list-peers"); !strings.Contains(string(peers), `"witness"`) {
+		t.Errorf("the control node lacks its site: %s", peers)
+	}
 
 	m := c.newModule(t)
 	m.examples(t, "provider")

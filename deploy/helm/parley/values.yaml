@@ -29,8 +29,9 @@ networkPolicy:
   enabled: true
   # NetworkPolicy peers that may read metrics. If empty, all sources may.
   metricsFrom: []
-  # Peers that may reach the control API, etcd and the cells, in addition to this release's pods. If
-  # empty, all sources may. These ports require a certificate or an operator token.
+  # Peers that may reach the control API, etcd, the cells and the edges' relay port, in addition to
+  # this release's pods. If empty, all sources may. These ports require a certificate or an operator
+  # token.
   clusterFrom: []
 
 monitoring:
@@ -70,7 +71,8 @@ control:
   urls: []
   # Further DNS names for the API's certificate.
   hosts: [localhost]
-  # Further keys of the config file, and an existing Secret to mount at /etc/parley-secrets.
+  # Further keys of the config file, and an existing Secret to mount at /etc/parley-secrets. The key
+  # site defaults to the release's region. Example: {failover_after: 30s}.
   settings: {}
   secret: ""
   pod: {}
@@ -96,6 +98,8 @@ edge:
   # Existing kubernetes.io/tls Secret with the public certificate. If empty, the edges serve plain
   # HTTP to a proxy that terminates TLS, which you list in settings.trusted_proxies.
   tlsSecret: ""
+  # Relay, on TCP port 8444, for edges of other regions that cannot reach a cell directly.
+  relay: true
   # Time between a pod's removal from the Service and the start of its shutdown.
   preStopSeconds: 10
   service:
@@ -116,7 +120,7 @@ edge:
 #     storage: 200Gi
 #     capacity: {workspaces: 0, connections: 0, postsPerSecond: 0}
 #     labels: {}
-#     settings: {}
+#     settings: {}       # further keys of the config file, such as backup
 #     secret: ""
 #     pod: {}
 cells: {}

@@ -50,7 +50,7 @@ largest count, highest first.
 {{/*
 In the definitions below, "config" has the keys that the chart sets, and "defaults" those that
 settings may override. "seeds" depend on the replica count and matter only to a pod that is starting,
-so a change to them restarts no pod.
+so a change to them restarts no pod. "env" has keys that older images would reject in the config file.
 */}}
 
 {{- define "parley.control" -}}
@@ -66,6 +66,10 @@ certificates:
   - name: {{ .Release.Name }}-control
     identity: region/-/cell/-/role/control
     hosts: {{ concat (list (printf "*.%s" $domain) $domain (include "parley.domain" (list . "api"))) .Values.control.hosts | toJson }}
+{{- if and .Values.region (not (hasKey (default dict .Values.control.settings) "site")) }}
+env:
+  PARLEY_SITE: {{ quote .Values.region }}
+{{- end }}
 config:
   id: ${POD_NAME}
   cert_dir: /etc/parley-certs
@@ -137,6 +141,12 @@ values: {{ toJson $edge }}
 replicas: {{ $edge.replicas }}
 ports:
   - {name: clients, port: 8443, protocol: TCP}
+{{- if $edge.relay }}
+  - {name: relay, port: 8444, protocol: TCP}
+env:
+  PARLEY_RELAY_ADDR: $(POD_NAME).{{ include "parley.domain" (list . "edge") }}:8444
+  PARLEY_RELAY_LISTEN: ":8444"
+{{- end }}
 # etcd's access control lets an edge register only under the name in its certificate.
 certificates:
   {{- range $i := until (int $edge.maxReplicas) }}

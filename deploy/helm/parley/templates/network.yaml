@@ -26,17 +26,16 @@ spec:
       {{- with $.Values.networkPolicy.metricsFrom }}
       from: {{ toJson . }}
       {{- end }}
-    - ports:
-        {{- range .ports }}
-        - {port: {{ .port }}, protocol: {{ .protocol }}}
-        {{- end }}
-      {{- if and $.Values.networkPolicy.clusterFrom (ne .role "edge") }}
+    {{- range .ports }}
+    - ports: [{port: {{ .port }}, protocol: {{ .protocol }}}]
+      {{- if and $.Values.networkPolicy.clusterFrom (not (and (eq $w.role "edge") (eq .name "clients"))) }}
       from:
         - podSelector:
             matchLabels:
               {{- include "parley.releaseLabels" $ | nindent 14 }}
         {{- toYaml $.Values.networkPolicy.clusterFrom | nindent 8 }}
       {{- end }}
+    {{- end }}
 {{- end }}
 {{- if eq .role "control" }}
 ---

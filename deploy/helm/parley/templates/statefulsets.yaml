@@ -73,6 +73,9 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+            {{- range $name, $value := .env }}
+            - {name: {{ $name }}, value: {{ quote $value }}}
+            {{- end }}
             {{- range .pod.env }}
             - {{ toJson . }}
             {{- end }}

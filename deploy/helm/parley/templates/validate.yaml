@@ -12,6 +12,9 @@
   {{- if not $v.etcd.image }}{{ fail "etcd.image is required for a region" }}{{ end -}}
   {{- if not $v.edge.url }}{{ fail "edge.url is required for a region" }}{{ end -}}
   {{- if gt (int $v.edge.replicas) (int $v.edge.maxReplicas) }}{{ fail "edge.replicas exceeds edge.maxReplicas; raise it" }}{{ end -}}
+  {{- if and $v.edge.relay (or $v.edge.settings.relay_addr $v.edge.settings.relay_listen) -}}
+    {{- fail "the chart sets relay_addr and relay_listen; remove them from edge.settings, or set edge.relay=false" -}}
+  {{- end -}}
   {{- $local := and (ne $v.edge.service.type "ClusterIP") (eq $v.edge.service.externalTrafficPolicy "Local") -}}
   {{- if not (or $local $v.edge.settings.proxy_protocol_from $v.edge.settings.trusted_proxies) -}}
     {{- fail "the edges would see all clients at one address and rate-limit them together; use a LoadBalancer with externalTrafficPolicy=Local, or set edge.settings.proxy_protocol_from or edge.settings.trusted_proxies" -}}

@@ -70,7 +70,7 @@ variable "storage" {
 }
 
 variable "settings" {
-  description = "Additional keys of the cell's config file, such as files and notifications. They cannot override the keys that this module sets."
+  description = "Additional keys of the cell's config file, such as backup, files and notifications. They cannot override the keys that this module sets."
   type        = any
   default     = {}
 }

@@ -9,6 +9,10 @@ locals {
   domain = coalesce(var.domain, "${var.namespace}.svc")
   ports  = [{ name = "raft", port = 8402, protocol = "TCP" }, { name = "api", port = 8403, protocol = "TCP" }]
   peers  = [for n in sort(var.nodes) : { id = n, raft_addr = "${n}.${local.domain}:8402", api_url = "https://${n}.${local.domain}:8403" }]
+  # Unset options are omitted, because older releases reject their keys.
+  options = { for name in var.nodes : name => {
+    for key, value in { site = lookup(var.sites, name, null), failover_after = var.failover_after, manual_failover = var.manual_failover } : key => value if value != null
+  } }
 }
 
 # Generate the bootstrap operator token in a file, so that it is never stored in the state.
@@ -39,7 +43,7 @@ module "node" {
   storage    = var.storage
   requests   = var.requests
   standalone = false
-  config = yamlencode({
+  config = yamlencode(merge(local.options[each.key], {
     id                   = each.key
     dir                  = "/var/lib/parley/control"
     cert_dir             = "/etc/parley-certs"
@@ -48,7 +52,7 @@ module "node" {
     admin                = "0.0.0.0:9400"
     peers                = local.peers
     bootstrap_token_file = "/etc/parley-certs/operator-token"
-  })
+  }))
 }
 
 module "nodes" {

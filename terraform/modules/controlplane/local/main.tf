@@ -10,7 +10,11 @@ locals {
   peers = [for name, at in var.nodes : {
     id = name, raft_addr = "${var.address}:${at.raft}", api_url = "https://${var.address}:${at.api}"
   }]
-  configs = { for name, at in var.nodes : name => yamlencode({
+  # Unset options are omitted, because older releases reject their keys.
+  options = { for name in keys(var.nodes) : name => {
+    for key, value in { site = lookup(var.sites, name, null), failover_after = var.failover_after, manual_failover = var.manual_failover } : key => value if value != null
+  } }
+  configs = { for name, at in var.nodes : name => yamlencode(merge(local.options[name], {
     id                   = name
     dir                  = "${local.dir}/${name}/data"
     cert_dir             = "${local.dir}/${name}/certs"
@@ -19,7 +23,7 @@ locals {
     admin                = "127.0.0.1:${at.admin}"
     peers                = local.peers
     bootstrap_token_file = "${local.dir}/operator-token"
-  }) }
+  })) }
 
   # A node that is not running or has lost its data shows as a change in the plan. apply.sh stores
   # the text, so the plan after the repair is empty.

@@ -40,3 +40,27 @@ variable "parley" {
   type        = string
   default     = "parley"
 }
+
+variable "sites" {
+  description = "Site of each node by name: the ID of the region that it runs in, or another name for a site outside all regions. Parley uses the sites to check that the quorum survives the loss of a region."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for name in keys(var.sites) : contains(keys(var.nodes), name)])
+    error_message = "Each key of sites must be the name of a node."
+  }
+}
+
+variable "failover_after" {
+  description = "How long a cell must be failing before its workspaces fail over to their standbys, such as 30s. Defaults to 10s."
+  type        = string
+  default     = null
+}
+
+variable "manual_failover" {
+  description = "Whether to turn automatic failover off. Defaults to false."
+  type        = bool
+  default     = null
+}

@@ -18,6 +18,9 @@ locals {
   edge_options = {
     for key, value in { proxy_protocol_from = var.proxy_protocol_from, trusted_proxies = var.trusted_proxies } : key => value if length(value) > 0
   }
+  relay = {
+    for name in local.edges : name => var.relay ? { relay_addr = "${name}.${local.domain}:8444", relay_listen = "0.0.0.0:8444" } : {}
+  }
   tls = {
     cert-file        = "/etc/parley-certs/cert.pem"
     key-file         = "/etc/parley-certs/key.pem"
@@ -98,7 +101,7 @@ module "edge" {
   name       = each.key
   group      = "${var.name}-edges"
   role       = "edge"
-  ports      = [{ name = "clients", port = 8443, protocol = "TCP" }]
+  ports      = concat([{ name = "clients", port = 8443, protocol = "TCP" }], var.relay ? [{ name = "relay", port = 8444, protocol = "TCP" }] : [])
   issue      = "--role edge --name ${each.key} --region ${var.name}"
   host       = "${each.key}.${local.domain}"
   ca         = var.ca
@@ -121,7 +124,7 @@ module "edge" {
     admin    = "0.0.0.0:9400"
     listen   = "0.0.0.0:8443"
     url      = var.url
-  }, local.edge_options, var.tls_secret == "" ? { plain_http = true } : {}, var.tls_secret == "" ? {} : { public_cert_dir = "/etc/parley-public" }))
+  }, local.edge_options, local.relay[each.key], var.tls_secret == "" ? { plain_http = true } : {}, var.tls_secret == "" ? {} : { public_cert_dir = "/etc/parley-public" }))
 }
 
 module "edges" {

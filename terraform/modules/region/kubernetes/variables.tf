@@ -104,3 +104,9 @@ variable "service_annotations" {
   type        = map(string)
   default     = {}
 }
+
+variable "relay" {
+  description = "Whether the edges relay, on TCP port 8444, for edges of other regions that cannot reach a cell directly."
+  type        = bool
+  default     = false
+}

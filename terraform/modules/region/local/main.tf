@@ -15,6 +15,7 @@ locals {
   client = "${var.address}:${var.ports.etcd}"
   peer   = "${var.address}:${var.ports.etcd_peer}"
   url    = "http://${var.address}:${var.ports.edge}"
+  relay  = var.ports.relay == null ? {} : { relay_addr = "${var.address}:${var.ports.relay}" }
   member = "etcd-${var.name}"
   # The first member is always present. The others join and leave through etcd-members.sh.
   others = { for name, ports in var.etcd_members : "${local.member}-${name}" => {
@@ -105,7 +106,7 @@ module "edge" {
   dir    = "${local.dir}/edge"
   parley = var.parley
   ready  = "\"msg\":\"ready\""
-  config = yamlencode({
+  config = yamlencode(merge(local.relay, {
     id           = "${var.name}-edge-1"
     region       = parley_region.this.id
     dir          = "${local.dir}/edge/data"
@@ -117,7 +118,7 @@ module "edge" {
     plain_http   = true
     drain_spread = "1s"
     drain_max    = "10s"
-  })
+  }))
 
   depends_on = [terraform_data.etcd_members]
 }

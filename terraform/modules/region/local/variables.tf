@@ -20,8 +20,8 @@ variable "address" {
 }
 
 variable "ports" {
-  description = "Unused TCP ports: etcd and etcd_peer for etcd, edge for chat clients, admin for the edge's health checks and metrics."
-  type        = object({ etcd = number, etcd_peer = number, edge = number, admin = number })
+  description = "Unused TCP ports: etcd and etcd_peer for etcd, edge for chat clients, admin for the edge's health checks and metrics. With relay, the edge relays for the edges of other regions."
+  type        = object({ etcd = number, etcd_peer = number, edge = number, admin = number, relay = optional(number) })
 }
 
 variable "etcd_members" {
