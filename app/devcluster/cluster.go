@@ -191,7 +191,7 @@ func (w *cluster) edgeParts() []oneprocess.Runner {
 					return err
 				}
 				return roles.RunEdge(ctx, ready, roles.Edge{
-					Process: w.process(string(e.id), dir, r.id), ID: e.id, Region: r.id, Listen: e.addr,
+					Process: w.process(string(e.id), dir, r.id), ID: e.id, Region: r.id, Listen: e.addr, RelayAddr: e.relay,
 					URL: scheme + "://" + e.addr, PlainHTTP: !w.TLS, Etcd: []string{r.etcdClient}, ColdCells: w.seeds(), DrainSpread: drainTimeout / 2,
 				}, w.log)
 			})

@@ -110,8 +110,9 @@ type gatewayPlan struct {
 }
 
 type edgePlan struct {
-	id   topology.EdgeID
-	addr string
+	id    topology.EdgeID
+	addr  string
+	relay string // empty if there is only one region
 }
 
 // newPlan assigns names and ports to all components, starting with the user-facing ports.
@@ -126,7 +127,7 @@ func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 		p.regions[i].id = r
 		for n := range c.Edges {
 			id := fmt.Sprintf("%s-edge-%d", r, n+1)
-			p.regions[i].edges = append(p.regions[i].edges, edgePlan{topology.EdgeID(id), ports.tcp(id)})
+			p.regions[i].edges = append(p.regions[i].edges, edgePlan{id: topology.EdgeID(id), addr: ports.tcp(id)})
 		}
 	}
 	for n := range controlNodes {
@@ -149,6 +150,7 @@ func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 			p.admin[name] = ports.tcp(name + "/admin")
 		}
 	}
+	p.assignRelays(ports)
 	if err := ports.save(); err != nil {
 		return plan{}, err
 	}
@@ -156,6 +158,19 @@ func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 		log.Warn("--port-base changed; reassigning all ports except those of Raft and etcd", "port_base", c.PortBase, "file", ports.file())
 	}
 	return p, nil
+}
+
+// assignRelays gives each edge a port at which it relays for other regions. These ports come last, so
+// that the others do not depend on them.
+func (p plan) assignRelays(ports *ports) {
+	if len(p.regions) == 1 {
+		return
+	}
+	for _, r := range p.regions {
+		for i, e := range r.edges {
+			r.edges[i].relay = ports.tcp(string(e.id) + "/relay")
+		}
+	}
 }
 
 // names returns the names of all edges, cells and control nodes.

@@ -2,7 +2,9 @@ package devcluster
 
 import (
 	"bytes"
+	"encoding/json"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"parley/app/oneprocess"
 	"parley/internal/problem"
 )
 
@@ -124,6 +127,36 @@ func TestPorts_MoveWhenAsked(t *testing.T) {
 	defer occupy(t, "tcp", net.JoinHostPort(loopback, strconv.Itoa(base+4)))()
 	if _, err := newPlan(t.Context(), conf, log); !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "use a different --data") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestPorts_AddsRelaysToSavedPorts checks that a data directory without relay ports keeps its other ports.
+func TestPorts_AddsRelaysToSavedPorts(t *testing.T) {
+	conf := small(t, freeBase(t, 2*smallPorts), false)
+	conf.Regions = Default().Regions
+	file := filepath.Join(conf.Data, portsFile)
+	start := func() (saved map[string]int) {
+		t.Helper()
+		if _, err := newPlan(t.Context(), conf, slog.New(slog.DiscardHandler)); err != nil {
+			t.Fatal(err)
+		}
+		b, err := os.ReadFile(file)
+		if err == nil {
+			err = json.Unmarshal(b, &saved)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return saved
+	}
+	want := start()
+	old := maps.Clone(want)
+	maps.DeleteFunc(old, func(name string, _ int) bool { return strings.HasSuffix(name, "/relay") })
+	if err := oneprocess.WriteJSON(file, old, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := start(); len(got) != len(old)+2 || !maps.Equal(got, want) {
+		t.Errorf("got ports %v, want %v with two relays", got, want)
 	}
 }
 
