@@ -169,6 +169,78 @@ groups:
           summary: "A move was aborted and the workspace remains in its source cell. Writes may have paused for a few seconds."
           runbook_url: docs/runbooks/move-stayed.md
 
+  - name: parley-protection
+    rules:
+      - alert: ParleyStandbyNotReady
+        expr: max(parley_control_standby_not_ready_seconds) > 900
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A workspace has had no ready standby for {{ $value | humanizeDuration }}. It cannot fail over automatically."
+          runbook_url: docs/runbooks/standby-not-ready.md
+      - alert: ParleyReplicationSlow
+        expr: |
+          max by (cell, partner) (parley_control_replication_lag_seconds) > 0.5
+          unless max by (cell, partner) (parley_control_replication_failing_seconds) > 30
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cell {{ $labels.partner }} takes {{ $value | humanizeDuration }} to confirm changes from cell {{ $labels.cell }}. Writes with a standby there wait that long."
+          runbook_url: docs/runbooks/replication-slow.md
+      - alert: ParleyReplicationFails
+        expr: max by (cell, partner) (parley_control_replication_failing_seconds) > 30
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Heartbeats from cell {{ $labels.cell }} to cell {{ $labels.partner }} are failing. Standbys between them are out of date."
+          runbook_url: docs/runbooks/replication-fails.md
+      - alert: ParleyFailedOver
+        expr: sum(increase(parley_control_failovers_total{kind="automatic"}[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Workspaces failed over automatically in the last hour. They are unprotected until their new standbys are ready."
+          runbook_url: docs/runbooks/failed-over.md
+      - alert: ParleyQuorumAtRisk
+        # Without standbys, nothing would fail over even with a quorum.
+        expr: |
+          max by (region) (parley_control_quorum_at_risk) == 1
+          and on () sum(parley_control_standby_workspaces{status!="none"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Losing region {{ $labels.region }} would also lose the control plane's quorum, so its workspaces would not fail over."
+          runbook_url: docs/runbooks/quorum-at-risk.md
+      - alert: ParleyCopyRetained
+        expr: max by (cell) (max_over_time(parley_control_retained_copies[5m])) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cell {{ $labels.cell }} retains a copy from before a forced failover or a restore. It may have the only record of some messages."
+          runbook_url: docs/runbooks/copy-retained.md
+      - alert: ParleyBackupStale
+        # Raise the threshold if backup.interval exceeds 30 minutes.
+        expr: max by (cell) (parley_backup_lag_seconds) > 3600
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cell {{ $labels.cell }} has changes from {{ $value | humanizeDuration }} ago that are not backed up."
+          runbook_url: docs/runbooks/backup-stale.md
+      - alert: ParleyBackupFails
+        expr: max by (cell) (parley_backup_failing_workspaces) > 0 or max by (cell) (parley_backup_lost_chunks) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Backups of cell {{ $labels.cell }} are failing or incomplete."
+          runbook_url: docs/runbooks/backup-fails.md
+      - alert: ParleyEdgeRelaying
+        # The gauge also counts dead gateways that the edge is still trying to reach.
+        expr: max by (region) (parley_edge_relayed_gateways) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Edges in region {{ $labels.region }} cannot reach some gateways directly, and are relaying or trying to relay through another region."
+          runbook_url: docs/runbooks/edge-relaying.md
+
   - name: parley-upkeep
     rules:
       - alert: ParleyIndexBehind

@@ -265,3 +265,112 @@ tests:
             exp_annotations:
               summary: "Control node control-1 has not written a scheduled snapshot for three intervals."
               runbook_url: docs/runbooks/snapshot-stale.md
+
+  - name: brief replication and backup problems fire no alert
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_standby_not_ready_seconds', values: '0+60x10 0x80'}
+      - {series: 'parley_control_replication_lag_seconds{cell="eu-1", partner="us-1"}', values: '0.09x10 1.5x2 0.09x80'}
+      - {series: 'parley_control_replication_failing_seconds{cell="eu-1", partner="us-1"}', values: '0x20 20 80 0x70'}
+      - {series: 'parley_control_failovers_total{kind="automatic"}', values: '4x90'}
+      - {series: 'parley_control_failovers_total{kind="manual"}', values: '0x10 7x80'}
+      - {series: 'parley_control_retained_copies{cell="eu-1"}', values: '1x30 0x60'}
+      - {series: 'parley_backup_lag_seconds{cell="eu-1"}', values: '0+60x40 30x50'}
+      - {series: 'parley_backup_failing_workspaces{cell="eu-1"}', values: '0x10 3x5 0x75'}
+      - {series: 'parley_backup_lost_chunks{cell="eu-1"}', values: '0x90'}
+      - {series: 'parley_edge_relayed_gateways{region="us"}', values: '0x10 2x3 0x77'}
+      - {series: 'parley_control_is_leader', values: '1x90'}
+      # The quorum is at risk, but no workspace has a standby.
+      - {series: 'parley_control_quorum_at_risk{region="eu"}', values: '1x90'}
+      - {series: 'parley_control_standby_workspaces{status="none"}', values: '9x90'}
+      - {series: 'parley_control_standby_workspaces{status="ready"}', values: '0x90'}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[90m])', eval_time: 90m}
+
+  - name: standbys and backups stay broken after a failover
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_standby_not_ready_seconds', values: '0+60x90'}
+      - {series: 'parley_control_replication_lag_seconds{cell="eu-1", partner="us-1"}', values: '1.5x90'}
+      - {series: 'parley_control_replication_failing_seconds{cell="eu-1", partner="us-1"}', values: '0x90'}
+      - {series: 'parley_control_replication_lag_seconds{cell="eu-2", partner="us-2"}', values: '2x90'}
+      - {series: 'parley_control_replication_failing_seconds{cell="eu-2", partner="us-2"}', values: '0+60x90'}
+      - {series: 'parley_control_failovers_total{kind="automatic"}', values: '0x30 12x60'}
+      - {series: 'parley_control_quorum_at_risk{region="eu"}', values: '1x90'}
+      - {series: 'parley_control_quorum_at_risk{region="us"}', values: '0x90'}
+      - {series: 'parley_control_standby_workspaces{status="ready"}', values: '3x90'}
+      - {series: 'parley_control_retained_copies{cell="eu-1"}', values: '1x30 stale 1x60'}
+      - {series: 'parley_backup_lag_seconds{cell="eu-1", instance="a"}', values: '0+60x90'}
+      - {series: 'parley_backup_lag_seconds{cell="eu-1", instance="b"}', values: '0x90'}
+      - {series: 'parley_backup_failing_workspaces{cell="eu-1"}', values: '2x90'}
+      - {series: 'parley_backup_failing_workspaces{cell="eu-2"}', values: '0x90'}
+      - {series: 'parley_backup_lost_chunks{cell="eu-2"}', values: '1x90'}
+      - {series: 'parley_edge_relayed_gateways{region="us"}', values: '2x90'}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: ParleyStandbyNotReady
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "A workspace has had no ready standby for 1h 10m 0s. It cannot fail over automatically."
+              runbook_url: docs/runbooks/standby-not-ready.md
+      - eval_time: 70m
+        alertname: ParleyReplicationSlow
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-1, partner: us-1}
+            exp_annotations:
+              summary: "Cell us-1 takes 1.5s to confirm changes from cell eu-1. Writes with a standby there wait that long."
+              runbook_url: docs/runbooks/replication-slow.md
+      - eval_time: 70m
+        alertname: ParleyReplicationFails
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-2, partner: us-2}
+            exp_annotations:
+              summary: "Heartbeats from cell eu-2 to cell us-2 are failing. Standbys between them are out of date."
+              runbook_url: docs/runbooks/replication-fails.md
+      - eval_time: 70m
+        alertname: ParleyFailedOver
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "Workspaces failed over automatically in the last hour. They are unprotected until their new standbys are ready."
+              runbook_url: docs/runbooks/failed-over.md
+      - eval_time: 70m
+        alertname: ParleyQuorumAtRisk
+        exp_alerts:
+          - exp_labels: {severity: ticket, region: eu}
+            exp_annotations:
+              summary: "Losing region eu would also lose the control plane's quorum, so its workspaces would not fail over."
+              runbook_url: docs/runbooks/quorum-at-risk.md
+      - eval_time: 70m
+        alertname: ParleyCopyRetained
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-1}
+            exp_annotations:
+              summary: "Cell eu-1 retains a copy from before a forced failover or a restore. It may have the only record of some messages."
+              runbook_url: docs/runbooks/copy-retained.md
+      - eval_time: 70m
+        alertname: ParleyBackupStale
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-1}
+            exp_annotations:
+              summary: "Cell eu-1 has changes from 1h 10m 0s ago that are not backed up."
+              runbook_url: docs/runbooks/backup-stale.md
+      - eval_time: 70m
+        alertname: ParleyBackupFails
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-1}
+            exp_annotations:
+              summary: "Backups of cell eu-1 are failing or incomplete."
+              runbook_url: docs/runbooks/backup-fails.md
+          - exp_labels: {severity: ticket, cell: eu-2}
+            exp_annotations:
+              summary: "Backups of cell eu-2 are failing or incomplete."
+              runbook_url: docs/runbooks/backup-fails.md
+      - eval_time: 70m
+        alertname: ParleyEdgeRelaying
+        exp_alerts:
+          - exp_labels: {severity: ticket, region: us}
+            exp_annotations:
+              summary: "Edges in region us cannot reach some gateways directly, and are relaying or trying to relay through another region."
+              runbook_url: docs/runbooks/edge-relaying.md

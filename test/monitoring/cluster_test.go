@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,15 +24,15 @@ type cluster struct {
 	file string // its dev.json
 }
 
-func start(t *testing.T) cluster {
+// launch runs parley dev or parley serve until the test ends, and returns when it is up.
+func launch(t *testing.T, args ...string) {
 	t.Helper()
-	dir := t.TempDir()
 	ctx, stop := context.WithCancel(t.Context())
 	out, in := io.Pipe()
 	var log bytes.Buffer // read only after the cluster has stopped
 	ended := make(chan int, 1)
 	go func() {
-		ended <- cli.Run(ctx, []string{"dev", "--admin", "--data", dir, "--port-base", "0", "--regions", "eu"}, strings.NewReader(""), in, &log)
+		ended <- cli.Run(ctx, args, strings.NewReader(""), in, &log)
 		_ = in.Close()
 	}()
 	t.Cleanup(func() {
@@ -44,12 +46,42 @@ func start(t *testing.T) cluster {
 	for lines.Scan() && !strings.Contains(lines.Text(), "Parley is up") {
 	}
 	go func() { _, _ = io.Copy(io.Discard, out) }() // until the cluster stops
+}
+
+func start(t *testing.T) cluster {
+	t.Helper()
+	dir := t.TempDir()
+	launch(t, "dev", "--admin", "--data", dir, "--port-base", "0", "--regions", "eu")
 	c := cluster{file: filepath.Join(dir, devcluster.InfoFile)}
 	var err error
 	if c.Info, err = devcluster.LoadInfo(c.file); err != nil {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// startWithBackups runs parley serve with continuous backups, which a dev cluster lacks, and returns the
+// URL of its metrics server.
+func startWithBackups(t *testing.T) string {
+	t.Helper()
+	var out bytes.Buffer
+	if code := cli.Run(t.Context(), []string{"backup", "keygen", filepath.Join(t.TempDir(), "key")}, strings.NewReader(""), &out, &out); code != cli.ExitOK {
+		t.Fatal(out.String())
+	}
+	key, metrics := regexp.MustCompile(`age1\w{58}`).FindString(out.String()), free(t)
+	launch(t, "serve", "--data", t.TempDir(), "--url", "http://"+free(t), "--metrics-listen", metrics, "--backup-to", t.TempDir(), "--backup-key", key)
+	return "http://" + metrics
+}
+
+// free returns an unused local address.
+func free(t *testing.T) string {
+	t.Helper()
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = ln.Close() }() // release the port for the caller
+	return ln.Addr().String()
 }
 
 // run runs an operator command.

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"parley/app/devcluster"
 )
 
 var (
@@ -27,6 +29,13 @@ func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
 	c.tells(t, 1, `parley_control_etcd_full{region="eu"} 0`)
 	c.tells(t, 3, `parley_workspace_pause_seconds{cause="move",workspace="`+string(c.Workspaces[0].ID)+`"}`)
 
+	if code, said := c.run(t, "workspace", "update", c.Workspaces[0].Slug, "--standby", string(c.Workspaces[0].Cell)); code != 0 {
+		t.Fatal(said)
+	}
+	c.tells(t, 1, `parley_control_standby_workspaces{status="ready"} 1`)
+	c.tells(t, 1, `parley_control_replication_lag_seconds{cell="eu-1",partner="eu-2"}`)
+
+	c.Admin = append(c.Admin, devcluster.AdminInfo{URL: startWithBackups(t)})
 	has := c.metrics(t)
 	for _, r := range rules(t) {
 		if r.Record != "" {

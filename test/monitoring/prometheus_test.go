@@ -5,7 +5,6 @@ package monitoring_test
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -90,17 +89,6 @@ func prometheus(t *testing.T, c cluster) server {
 		return res.StatusCode == http.StatusOK
 	})
 	return server{"http://" + addr}
-}
-
-// free returns an unused local address.
-func free(t *testing.T) string {
-	t.Helper()
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = ln.Close() }() // release the port for the caller
-	return ln.Addr().String()
 }
 
 // ask runs an instant query and returns the labels of each result.
