@@ -189,6 +189,34 @@ describe('a move', () => {
   })
 })
 
+describe('a standby', () => {
+  it('is previewed, becomes ready, and takes over in a failover', async () => {
+    await command('workspace', 'create', 'hooli', '--region', 'us')
+    const primary = await cellOf('hooli')
+    const standby = primary === 'us-1' ? 'us-2' : 'us-1'
+    const page = await enter(await link())
+    await page.getByRole('list', { name: 'Unprotected workspaces' }).getByRole('link', { name: 'hooli' }).click()
+    const card = page.getByRole('region', { name: 'Standby and backup' })
+    await card.getByText('no standby').waitFor()
+    await card.getByText('off', { exact: true }).waitFor()
+
+    const dialog = page.getByRole('dialog')
+    await card.getByRole('button', { name: 'Set standby' }).click()
+    await dialog.getByRole('combobox').selectOption(standby)
+    await dialog.getByText(`Workspace hooli will get a standby in cell ${standby}.`).waitFor()
+    await dialog.getByRole('button', { name: 'Set standby' }).click()
+    await card.getByText('ready', { exact: true }).waitFor({ timeout: timeoutMs / 2 })
+
+    await card.getByRole('button', { name: 'Fail over workspace' }).click()
+    await dialog.getByText(`hooli: ${primary} → ${standby}`).waitFor()
+    expect(await cellOf('hooli')).toBe(primary) // only previewed so far
+    await dialog.getByRole('button', { name: 'Fail over workspace' }).click()
+    await card.getByRole('link', { name: primary }).click({ timeout: timeoutMs / 2 })
+    expect(await cellOf('hooli')).toBe(standby)
+    await card.getByRole('rowheader', { name: standby }).waitFor()
+  })
+})
+
 describe('every screen', () => {
   const screens = ['/', '/cells/eu-1', '/workspaces', '/workspaces/acme', '/moves', '/control', '/audit']
 

@@ -12,6 +12,14 @@ const change = (of: RegExp, entry: string, says: string | RegExp) => async (page
 }
 
 const acme = '/workspaces/W01M8J00000000000000000000'
+const seeding = '/workspaces/W01M8J00000000000000000001'
+const degraded = '/workspaces/W01M8J00000000000000000002'
+
+/** Presses an action's button and waits for the dialog's preview. */
+const preview = (name: string) => async (page: Page) => {
+  await press(name)(page)
+  await page.getByRole('dialog').getByText('Preview of changes').waitFor()
+}
 
 /** Every screen of the console. */
 export const consoleScreens: readonly Screen[] = [
@@ -48,21 +56,23 @@ export const consoleScreens: readonly Screen[] = [
   { name: 'console-workspaces-none', path: '/workspaces', control: { empty: true } },
   { name: 'console-workspace', path: acme, control: {} },
   { name: 'console-workspace-long-names', path: acme, control: { long: true } },
+  { name: 'console-standby-seeding', path: seeding, control: {} },
+  { name: 'console-standby-degraded-german', path: degraded, control: {}, german: true },
+  { name: 'console-set-standby', path: degraded, control: {}, steps: preview('Set standby') },
+  { name: 'console-force-failover', path: degraded, control: {}, steps: preview('Force failover') },
+  {
+    name: 'console-cell-failover',
+    path: '/cells/eu-3',
+    control: {},
+    steps: change(/^Show more: /, 'Fail over cell', /will be skipped/),
+  },
   { name: 'console-moves', path: '/moves', control: {} },
   { name: 'console-moves-german', path: '/moves', control: {}, german: true },
   { name: 'console-moves-none', path: '/moves', control: { empty: true } },
   { name: 'console-control', path: '/control', control: { long: true, outage: true } },
   { name: 'console-audit', path: '/audit', control: { long: true } },
   { name: 'console-viewer', path: '/cells/eu-1', control: { scopes: ['read'] } },
-  {
-    name: 'console-drain',
-    path: '/cells/eu-1',
-    control: {},
-    steps: async (page) => {
-      await press('Drain cell')(page)
-      await page.getByRole('dialog').getByText('Preview of changes').waitFor()
-    },
-  },
+  { name: 'console-drain', path: '/cells/eu-1', control: {}, steps: preview('Drain cell') },
   {
     name: 'console-delete',
     path: acme,

@@ -9,6 +9,7 @@ import type {
   Trend,
   Verdict,
   Workspace,
+  WorkspaceBackup,
 } from '../../web/src/console/api/types'
 
 /** The scenario for the mock control plane. */
@@ -66,6 +67,13 @@ function fixtures(scenario: Control) {
     version: '3',
     labels: { rack: 'b', disk: 'ssd' },
     protected: n === 0,
+    standbys: String(120 * n),
+    reservedConnections: String(3_000 * n),
+    retainedCopies: String(n % 2),
+    partners: [
+      { cell: n === 3 ? 'eu-1' : 'us-1', standbysThere: '310', standbysHere: String(120 * n), lagUs: '84000' },
+      { cell: n === 1 ? 'eu-1' : 'eu-2', standbysThere: '4', failingUs: '42000000' },
+    ],
     ...(scenario.outage && region === 'us'
       ? {}
       : {
@@ -91,6 +99,29 @@ function fixtures(scenario: Control) {
     'مؤسسة الأفق',
     'Wayne & Söhne',
   ]
+  const standby = { cell: 'us-1', region: 'us', status: 'degraded', notReadySinceUs: ago(4) }
+  const standbys: Workspace[] = [
+    { standbyPolicy: 'auto', standby: { cell: 'us-1', region: 'us', status: 'ready', seeded: true, lagUs: '84000' } },
+    {
+      standbyPolicy: 'us-1',
+      standby: { ...standby, changesCopied: '81234', changesBehind: '40100', bytesCopied: '52000000' },
+      timeline: '1',
+      retainedCopies: [{ cell: 'eu-1', sinceUs: ago(5) }],
+    },
+    {
+      standbyPolicy: 'auto',
+      standby: { ...standby, seeded: true, lagUs: '240000000', error: 'cell eu-3 did not respond within 2 s' },
+    },
+    { standbyPolicy: 'none' },
+    { standbyPolicy: 'auto', unplacedReason: 'no cell has capacity for the standby' },
+  ]
+  const backups: WorkspaceBackup[] = [
+    { state: 'ok', lagUs: '31000000', newestPointUs: ago(1) },
+    { state: 'pending' },
+    { state: 'failing', lagUs: '1500000000', newestPointUs: ago(26), error: 'the bucket denied access' },
+    { state: 'ok', newestPointUs: ago(300) },
+    { state: 'off' },
+  ]
   const workspaces: Workspace[] = Array.from({ length: scenario.workspaces ?? 8 }, (_, n) => {
     const name = names[n % names.length] ?? ''
     const [homeRegion, cell] = places[n % places.length] ?? places[0]
@@ -110,6 +141,7 @@ function fixtures(scenario: Control) {
       version: '2',
       createdUs: ago(60 * 24 * (n + 1)),
       connections: String((n * 37) % 900),
+      ...standbys[n % standbys.length],
     }
   })
   const move = (number: number, more: Migration): Migration => {
@@ -172,7 +204,7 @@ function fixtures(scenario: Control) {
     action: ['workspace.create', 'workspace.move', 'cell.cordon', 'console.sign_in'][n % 4],
     object: workspaces[n % Math.max(1, workspaces.length)]?.id,
   }))
-  return { now, ago, regions, sightings, cells, trends, workspaces, moves, convoys, verdicts, audit }
+  return { now, ago, regions, sightings, cells, trends, workspaces, moves, convoys, verdicts, audit, backups }
 }
 
 type Body = {
@@ -181,6 +213,7 @@ type Body = {
   cell?: string
   homeRegion?: string
   workspace?: string
+  force?: boolean
 }
 
 /** Returns the mock response to an RPC. */
@@ -249,6 +282,38 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
     }
     case 'ExplainPlacement':
       return { workspace: all.workspaces.find((w) => w.id === body.workspace), verdicts: all.verdicts }
+    case 'GetHealth':
+      if (scenario.empty) return {}
+      return {
+        protection: {
+          ready: 4210,
+          notReady: 3,
+          withoutStandby: 37,
+          unprotected: ['degraded', 'joining', 'unplaced', 'none', 'none', 'none'].map((status, n) => ({
+            id: all.workspaces[n]?.id,
+            slug: all.workspaces[n]?.slug,
+            status,
+          })),
+        },
+        warnings: ['losing region eu would lose the quorum of the control plane (2 of 3 voters)'],
+      }
+    case 'GetBackupStatus':
+      return {
+        cells: some(all.cells).map((c, n) => ({ ...all.backups[n], cell: c.id, destination: 's3://backups/parley' })),
+        workspaces: some(all.workspaces)
+          .map((w, n) => ({ ...all.backups[n % all.backups.length], workspace: w.id }))
+          .filter((b) => !body.workspace || b.workspace === body.workspace),
+      }
+    case 'UpdateWorkspace':
+      return { workspace: { standby: { cell: 'eu-1' } }, standbyVerdicts: all.verdicts }
+    case 'Failover':
+      return {
+        promoted: [
+          { workspace: 'W1', slug: 'team-3', from: 'eu-3', to: 'us-1', forced: body.force, lossFromUs: all.ago(4) },
+        ],
+        promotedCount: 1,
+        ...(body.cell && { skipped: [{ slug: 'team-4', reason: 'it has no standby' }], skippedCount: 1 }),
+      }
     case 'PlanRebalance':
       return {
         id: 'P1',

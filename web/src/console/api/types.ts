@@ -41,6 +41,9 @@ export interface ControlService {
   UpdateWorkspace: [UpdateWorkspaceRequest, UpdateWorkspaceResponse]
   DeleteWorkspace: [DeleteWorkspaceRequest, DeleteWorkspaceResponse]
   MoveWorkspace: [MoveWorkspaceRequest, MoveWorkspaceResponse]
+  Failover: [FailoverRequest, FailoverResponse]
+  ReplaceStandby: [ReplaceStandbyRequest, ReplaceStandbyResponse]
+  DiscardCopy: [DiscardCopyRequest, DiscardCopyResponse]
   PlanRebalance: [PlanRebalanceRequest, PlanRebalanceResponse]
   GetPlacementPolicy: [GetPlacementPolicyRequest, GetPlacementPolicyResponse]
   SetPlacementPolicy: [SetPlacementPolicyRequest, SetPlacementPolicyResponse]
@@ -67,6 +70,8 @@ export interface ControlService {
   AddPeer: [AddPeerRequest, AddPeerResponse]
   RemovePeer: [RemovePeerRequest, RemovePeerResponse]
   TransferLeader: [TransferLeaderRequest, TransferLeaderResponse]
+  BeginBackup: [BeginBackupRequest, BeginBackupResponse]
+  GetBackupStatus: [GetBackupStatusRequest, GetBackupStatusResponse]
   Reconcile: [ReconcileRequest, ReconcileResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
 }
@@ -113,6 +118,10 @@ export interface Cell {
   peak?: Load
   storeId?: string
   storeFault?: string
+  standbys?: Digits
+  reservedConnections?: Digits
+  retainedCopies?: Digits
+  partners?: Partner[]
 }
 
 export interface Labels {
@@ -141,6 +150,13 @@ export interface Workspace {
   protected?: boolean
   deliveriesPerS?: number
   bytesStored?: Digits
+  standbyPolicy?: string
+  allowQuorumLoss?: boolean
+  standby?: Standby
+  timeline?: Digits
+  retainedCopies?: RetainedCopy[]
+  promoting?: boolean
+  unplacedReason?: string
 }
 
 export interface PlacementPolicy {
@@ -204,6 +220,7 @@ export interface Peer {
   appliedIndex?: Digits
   behind?: Digits
   configDifference?: string
+  site?: string
 }
 
 export interface AuditEntry {
@@ -596,6 +613,7 @@ export interface CreateWorkspaceResponse {
   workspace?: Workspace
   done?: Done
   verdicts?: Verdict[]
+  warnings?: string[]
 }
 
 export interface UpdateWorkspaceRequest {
@@ -606,11 +624,15 @@ export interface UpdateWorkspaceRequest {
   antiAffinity?: string
   protected?: boolean
   mutation?: Mutation
+  standbyPolicy?: string
+  allowQuorumLoss?: boolean
 }
 
 export interface UpdateWorkspaceResponse {
   workspace?: Workspace
   done?: Done
+  standbyVerdicts?: Verdict[]
+  warnings?: string[]
 }
 
 export interface DeleteWorkspaceRequest {
@@ -647,6 +669,7 @@ export interface ExplainPlacementRequest {
 export interface ExplainPlacementResponse {
   workspace?: Workspace
   verdicts?: Verdict[]
+  standbyVerdicts?: Verdict[]
 }
 
 export interface IssueTokenRequest {
@@ -943,6 +966,8 @@ export interface GetHealthResponse {
   unserved?: UnservedWorkspace[]
   unservedCount?: number
   problems?: string[]
+  protection?: Protection
+  warnings?: string[]
 }
 
 export interface CellHealth {

@@ -1,5 +1,6 @@
 <script lang="ts">
   import Progress from '../../ui/Progress.svelte'
+  import { failover } from '../actions/standby'
   import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/topology'
   import { listAll } from '../api/client'
   import type { CellHeat, Workspace } from '../api/types'
@@ -11,6 +12,7 @@
   import Chart from '../parts/Chart.svelte'
   import Batch from '../parts/Batch.svelte'
   import Actions from '../parts/Actions.svelte'
+  import Partners from '../parts/Partners.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The cell details page: utilization, load history and busiest workspaces. */
@@ -31,6 +33,7 @@
                 ...(cell.state === 'cordoned' ? [undrain({ cell: id })] : []),
               ]),
           ...(drain ? [] : [cordon(cell)]),
+          ...(cell.partners?.some((p) => Number(p.standbysThere ?? 0)) ? [failover({ cell: id })] : []),
           updateCell(cell),
           protectCell(cell),
           deleteCell(cell),
@@ -166,6 +169,8 @@
     </Scroll>
     {#if Object.keys(cell.labels ?? {}).length}<p class="quiet">{t.cell.labels}: {formatLabels(cell.labels)}</p>{/if}
   </section>
+
+  <Partners {cell} />
 
   <section class="card" aria-labelledby="hour">
     <h2 id="hour">{t.cell.lastHour}</h2>

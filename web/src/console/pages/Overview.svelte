@@ -1,14 +1,18 @@
 <script lang="ts">
   import { Globe } from 'lucide'
   import Empty from '../../ui/Empty.svelte'
+  import { failover } from '../actions/standby'
   import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/topology'
   import type { Cell, Region } from '../api/types'
   import { drainOf, isReachable, trends, type Fleet } from '../model/fleet.svelte'
+  import { cellBackups } from '../model/protection.svelte'
   import { i18n } from '../strings/i18n.svelte'
+  import Backup from '../parts/Backup.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'
   import Meter from '../parts/Meter.svelte'
+  import Protection from '../parts/Protection.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The overview page: all regions with their cells and edges. */
@@ -16,13 +20,14 @@
   const { t, f } = $derived(i18n)
   const regions = $derived(all.regions.map((r) => r.id ?? ''))
   $effect(trends.watch)
+  $effect(cellBackups.watch)
 
   const cellsOf = (r: Region) => all.cells.filter((c) => c.region === r.id)
   const others = (r: Region) => regions.filter((id) => id !== r.id)
   const actionsOf = (r: Region) => [
     createCell(regions, r.id),
     updateRegion(r),
-    ...(cellsOf(r).length && others(r).length ? [drainRegion(r.id ?? '', others(r))] : []),
+    ...(cellsOf(r).length && others(r).length ? [drainRegion(r.id ?? '', others(r)), failover({ region: r.id })] : []),
     ...(isDrained(r) ? [undrain({ region: r.id })] : []),
     ...(cellsOf(r).length ? [] : [deleteRegion(r)]),
   ]
@@ -48,6 +53,8 @@
 </header>
 
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
+
+<Protection />
 
 {#each all.regions as r (r.id)}
   {const regionStatus = $derived(all.regionStatuses.find((s) => s.region === r.id))}
@@ -75,7 +82,9 @@
             <tr>
               <th scope="col">{t.cell.title}</th>
               <th scope="col">{t.cell.state}</th>
+              <th scope="col">{t.backup.title}</th>
               <th scope="col" class="number">{t.cell.workspaces}</th>
+              <th scope="col" class="number">{t.standby.count}</th>
               <th scope="col" class="number">{t.cell.connections}</th>
               <th scope="col" class="number">{t.cell.posts}</th>
               <th scope="col" class="hour">{t.cell.lastHour}</th>
@@ -88,6 +97,7 @@
               <tr>
                 <th scope="row"><a href="/cells/{c.id}">{c.id}</a></th>
                 <td><Badge text={badge.text} tone={badge.tone} /></td>
+                <td><Backup backup={cellBackups.error ? undefined : cellBackups.value?.[c.id ?? '']} /></td>
                 <td class="number">
                   <Meter
                     now={Number(c.workspaces ?? 0)}
@@ -96,6 +106,7 @@
                     label="{c.id}: {t.cell.workspaces}"
                   />
                 </td>
+                <td class="number">{f.count(c.standbys)}</td>
                 <td class="number">
                   <Meter
                     now={Number(c.load?.connections ?? 0)}

@@ -9,9 +9,10 @@
   import Badge from '../parts/Badge.svelte'
   import Actions from '../parts/Actions.svelte'
   import Move from '../parts/Move.svelte'
+  import Standby from '../parts/Standby.svelte'
   import Verdicts from '../parts/Verdicts.svelte'
 
-  /** The workspace details page: settings, placement and move history. */
+  /** The workspace details page: settings, standby, placement and move history. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
   const { t, f } = $derived(i18n)
   const pollIntervalMs = 3000
@@ -98,6 +99,8 @@
         </div>{/if}
     </dl>
   </section>
+
+  <Standby {w} {cells} done={poller.refresh} />
 
   <section class="card" aria-labelledby="why">
     <h2 id="why">{t.workspace.why}</h2>

@@ -11,8 +11,11 @@
   import type { Workspace } from '../api/types'
   import { type Fleet } from '../model/fleet.svelte'
   import { Poller } from '../model/poller.svelte'
+  import { workspaceBackups } from '../model/protection.svelte'
   import { route } from '../model/route.svelte'
+  import { formatLag, standbyBadge, standbyStatus } from '../model/standby'
   import { i18n } from '../strings/i18n.svelte'
+  import Backup from '../parts/Backup.svelte'
   import Badge from '../parts/Badge.svelte'
   import Choice from '../parts/Choice.svelte'
   import ActionButton from '../parts/ActionButton.svelte'
@@ -38,6 +41,7 @@
   let loading = $state(false)
 
   $effect(() => firstPage.watch())
+  $effect(workspaceBackups.watch)
   $effect(() => {
     void firstPage
     laterPages = []
@@ -121,6 +125,8 @@
           <th scope="col">{t.workspace.cell}</th>
           <th scope="col">{t.workspace.region}</th>
           <th scope="col">{t.workspace.state}</th>
+          <th scope="col">{t.standby.title}</th>
+          <th scope="col">{t.backup.title}</th>
           <th scope="col" class="number">{t.workspace.online}</th>
           <th scope="col">{t.workspace.created}</th>
         </tr>
@@ -134,6 +140,20 @@
             <td><a href="/cells/{w.cell}">{w.cell}</a></td>
             <td>{w.homeRegion}</td>
             <td><Badge text={badge.text} tone={badge.tone} /></td>
+            <td>
+              <Badge {...standbyBadge(standbyStatus(w), t)} />
+              {#if w.standby}
+                <a href="/cells/{w.standby.cell}">{w.standby.cell}</a>
+                {#if Number(w.standby.lagUs ?? 0)}<span class="quiet" title={t.standby.lag}>
+                    {formatLag(w.standby.lagUs, t, f)}
+                  </span>{/if}
+              {/if}
+              {#if Number(w.timeline ?? 0)}<div class="quiet">{t.standby.timeline} {f.count(w.timeline)}</div>{/if}
+              {#if w.retainedCopies?.length}
+                <div class="quiet">{t.standby.retainedIn(w.retainedCopies.map((c) => c.cell).join(', '))}</div>
+              {/if}
+            </td>
+            <td><Backup backup={workspaceBackups.error ? undefined : workspaceBackups.value?.[w.id ?? '']} /></td>
             <td class="number">{f.count(w.connections)}</td>
             <td>{f.when(w.createdUs)}</td>
           </tr>
