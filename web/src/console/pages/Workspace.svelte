@@ -87,7 +87,7 @@
       </div>
       <div>
         <dt>{t.workspace.residency}</dt>
-        <dd>{(w.residency ?? []).join(', ') || t.workspace.homeOnly}</dd>
+        <dd>{(w.residency ?? []).join(', ') || t.workspace.anyRegion}</dd>
       </div>
       {#if w.pin}<div>
           <dt>{t.workspace.pin}</dt>
