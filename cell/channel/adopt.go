@@ -8,6 +8,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/pace"
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -88,6 +89,9 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 		return Head{}, err
 	}
 	defer done()
+	if err := failpoint.Hang(failpoint.ChannelAdopt, string(s.cfg.ID)); err != nil {
+		return Head{}, err
+	}
 	r, err := sh.acquire(ctx, c.Channel)
 	if err != nil {
 		return Head{}, err
@@ -220,6 +224,9 @@ func (c *openChannel) entryAt(rev topology.Rev) *entry {
 // either cell may have redacted, and placeholders, whose timestamps are not the original ones.
 func checkSame(stored, copied *change.Change) error {
 	if stored.Kind == change.Forgotten || copied.Kind == change.Forgotten {
+		return nil
+	}
+	if failpoint.Mutant(failpoint.PromoteNoBarrier) { // this check also stops an Adopt that outlasts a promotion
 		return nil
 	}
 	if stored.TS == copied.TS && stored.Kind == copied.Kind && stored.HeadSeq == copied.HeadSeq && stored.ID == copied.ID {

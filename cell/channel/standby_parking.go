@@ -125,7 +125,7 @@ func errStandbyBehind(cause error) error {
 func (pk *parking) tryRelease(p *parked) bool {
 	pk.mu.Lock()
 	defer pk.mu.Unlock()
-	p.released, p.recheck = !p.recheck, false
+	p.released, p.recheck = !p.recheck || failpoint.Mutant(failpoint.OldConfirmation), false
 	return p.released
 }
 

@@ -19,6 +19,7 @@ const (
 	ChannelShow    = "channel.show"    // after the fencing token check, before any ack or event is sent
 	ChannelParked  = "channel.parked"  // after a local commit or recovery, before the standby is asked to confirm it
 	ChannelRelease = "channel.release" // after the standby's confirmation, before the changes become visible
+	ChannelAdopt   = "channel.adopt"   // after copied changes are admitted, before they are compared and staged
 	ChannelPublish = "channel.publish" // when a change's event is published; supports drop
 	ChannelBeacon  = "channel.beacon"  // when a beacon is published; supports drop
 	ChannelPing    = "channel.ping"    // before a ping response
