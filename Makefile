@@ -72,8 +72,9 @@ test-short: ## Run unit and conformance tests without -race, reusing Go's cached
 	$(GO) test -short -timeout 10m ./...
 
 .PHONY: sim
-sim: ## Simulate hours of cell, Raft and move faults, and check protocol mutants (SEEDS=20; SHORT=1)
+sim: ## Simulate hours of cell, Raft, move and failover faults, and check protocol mutants (SEEDS=20; SHORT=1)
 	$(TEST) -tags failpoints -timeout $(if $(SEEDS),5h,30m) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+	$(if $(SHORT),,$(TEST) -tags failpoints -run Mutant ./controlplane/failover ./controlplane/state)
 
 .PHONY: sim-moves
 sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000), simulation (SEEDS=50), model checking; 20 minutes, 4 GB

@@ -5,8 +5,8 @@ package sim_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"parley/cell/api"
@@ -19,9 +19,11 @@ import (
 	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/readstate"
+	"parley/cell/recovery"
 	"parley/cell/replica"
 	"parley/cell/roster"
 	"parley/cell/router"
+	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/chaos/history"
 	"parley/internal/failpoint"
@@ -29,6 +31,7 @@ import (
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/regions"
 )
 
@@ -43,11 +46,15 @@ type cell struct {
 
 	id     topology.CellID
 	number int
-	joined bool // servers batch several shards into one write
-	store  *weakStore
-	db     *pebbledb.DB
-	marks  readstate.Store
-	rows   *directory.Directory
+	joined bool          // servers batch several shards into one write
+	writes time.Duration // disk write latency
+	// partnerFault alters the requests that this cell sends to its primary or its standby.
+	partnerFault atomic.Pointer[requestFault]
+
+	store *weakStore
+	db    *pebbledb.DB
+	marks readstate.Store
+	rows  *directory.Directory
 	*process
 }
 
@@ -64,21 +71,30 @@ type process struct {
 	source   *replica.Source
 	orders   *replica.Orders
 	requests *link.Requests
+
+	partners  *link.Requests
+	sender    *standby.Sender
+	forwarder *standby.Forwarder
+	standbys  *standby.Manager
 }
 
-func (w *world) newCell(id topology.CellID, number int, dir string, joined bool, writes time.Duration) *cell {
-	c := &cell{world: w, id: id, number: number, joined: joined, store: newWeakStore(writes)}
-	must(w.t, os.Mkdir(dir, 0o700))
-	var err error
-	c.db, err = pebbledb.Open(pebbledb.Config{Dir: filepath.Join(dir, "store")})
-	must(w.t, err)
-	w.t.Cleanup(func() { must(w.t, c.db.Close()) })
-	c.marks = slowMarks{c.db.ReadState(), writes}
-	c.rows, err = directory.Open(w.t.Context(), filepath.Join(dir, "directory.db"), time.Now, w.log)
-	must(w.t, err)
-	w.t.Cleanup(func() { must(w.t, c.rows.Close()) })
+func (w *world) newCell(id topology.CellID, number int, joined bool, writes time.Duration) *cell {
+	c := &cell{world: w, id: id, number: number, joined: joined, writes: writes}
+	c.createStores()
 	c.process = c.newProcess()
 	return c
+}
+
+// createStores gives the cell empty stores. The cell must not be running.
+func (c *cell) createStores() {
+	dir := c.t.TempDir()
+	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(dir, "store")})
+	must(c.t, err)
+	c.t.Cleanup(func() { must(c.t, db.Close()) })
+	rows, err := directory.Open(c.t.Context(), filepath.Join(dir, "directory.db"), time.Now, c.log)
+	must(c.t, err)
+	c.t.Cleanup(func() { must(c.t, rows.Close()) })
+	c.store, c.db, c.marks, c.rows = newWeakStore(c.writes), db, slowMarks{db.ReadState(), c.writes}, rows
 }
 
 func (c *cell) newProcess() *process {
@@ -86,14 +102,27 @@ func (c *cell) newProcess() *process {
 		cached: directory.NewCache(c.rows, directory.CacheConfig{}), bus: router.NewLocal(router.LocalConfig{}), readers: replica.NewReaders(c.marks),
 		cluster: channel.NewCluster(channel.ClusterConfig{Cell: c.id, Logger: c.log}), presence: presence.NewMemory(time.Now),
 	}
-	p.unread = unread.New(p.cached, p.cluster, p.readers, p.bus)
-	p.inbox = &inbox.Service{Directory: p.cached, Channels: p.cluster, Store: p.readers, Unread: p.unread, Bus: p.bus, Now: time.Now}
+	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
+	p.sender = standby.NewSender(standby.SenderDeps{
+		Directory: p.cached, Web: faultyTransport{p.partners, &c.partnerFault}, Gateways: c.leases.apiAddrs, Bus: p.bus, Log: c.log,
+	})
+	p.cached.SetConfirmer(p.sender.ConfirmDirectory)
+	p.forwarder = standby.NewForwarder(p.readers, p.sender)
+	p.unread = unread.New(p.cached, p.cluster, p.forwarder, p.bus)
+	p.inbox = &inbox.Service{Directory: p.cached, Channels: p.cluster, Store: p.forwarder, Unread: p.unread, Bus: p.bus, Now: time.Now}
 	p.roster = roster.New(roster.Config{}, p.cached, p.cluster, p.bus, time.Now, c.log)
 	p.source = &replica.Source{Directory: p.cached, Channels: p.cluster, Log: c.store, History: c.db.History(), Marks: p.readers, Readers: p.readers, Presence: p.presence}
 	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.orders = replica.NewOrders(replica.Target{
 		Directory: p.cached, Channels: p.cluster, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
 	}, p.bus)
+	p.standbys = standby.NewManager(standby.Deps{
+		Cell: c.id, Target: p.orders.Target(), Sender: p.sender, Channels: p.cluster, Bus: p.bus, DrainOutbox: p.roster.Drain, Log: c.log,
+		ProbeLog: func(context.Context) error { return nil }, // a weakStore does not fail
+		AfterLoss: func(ctx context.Context, a cellapi.Assignment) error {
+			return recovery.AfterLoss(ctx, recovery.Deps{Directory: p.cached, Channels: p.cluster, Marks: p.readers, Now: time.Now}, a)
+		},
+	})
 	return p
 }
 
@@ -121,6 +150,7 @@ func (c *cell) certificate(name, host string) *pki.Bundle {
 }
 
 func (c *cell) startAll() {
+	c.start(string(c.id)+"-standbys", c.runSender, c.forwarder.Run, c.standbys.Run)
 	c.start(string(c.id)+"-roster", c.roster.Run)
 	c.start(string(c.id)+"-moves", c.carryMoves)
 	for i := range servers {
@@ -135,8 +165,17 @@ func (c *cell) startAll() {
 func (c *cell) crash(away time.Duration) {
 	c.world.crash(string(c.id))
 	time.Sleep(away)
+	c.restart()
+}
+
+func (c *cell) restart() {
 	c.process = c.newProcess()
 	c.startAll()
+}
+
+func (c *cell) runSender(ctx context.Context, ready func()) error {
+	defer func() { _ = c.partners.Close() }() // the requests in flight have been canceled
+	return c.sender.Run(ctx, ready)
 }
 
 func (c *cell) carryMoves(ctx context.Context, ready func()) error {
@@ -154,7 +193,7 @@ func (c *cell) startServer(id topology.ServerID) {
 	s, err := channel.New(cfg, channel.Deps{
 		Log: msglog.Breakable(store, id), History: c.db.History(), Events: c.db.Events(), Bus: c.bus,
 		Directory: directory.ForChannels(c.cached.Fresh()), Peers: c.cluster, Now: failpoint.Clock(string(id)), Logger: c.log, Tap: c.tap(id),
-		Live: func() []topology.ServerID { return c.leases.servers(c.id) },
+		Live: func() []topology.ServerID { return c.leases.servers(c.id) }, Standby: c.sender,
 	})
 	must(c.t, err)
 	c.cluster.Add(s)
@@ -195,7 +234,7 @@ func (c *cell) startGateway(i int) {
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{
 			Cell: c.id, Directory: c.cached, Roles: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread, Inbox: c.inbox,
-			Marks: c.readers, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Presence: c.presence,
+			Marks: c.forwarder, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Standbys: c.standbys, Presence: c.presence,
 		}),
 	}
 	p := c.start(string(id), g.Run, serve.Run, c.leases.gateway(entry))

@@ -7,19 +7,22 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/chaos/history"
 	"parley/controlplane"
+	"parley/controlplane/failover"
 	"parley/controlplane/state"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
 
-// controller is the part of the control plane that moves need: the real driver, its commands to
+// controller is the part of the control plane that moves and standbys need: the real drivers, their commands to
 // cells and the real state machine. Raft, which the TestControl tests cover, is replaced by its
 // guarantees: an entry is applied durably and exactly once, even if the leader crashes before it
 // learns the result, and a deposed leader commits nothing. A leader's other state is lost with it.
@@ -31,6 +34,10 @@ type controller struct {
 	state *state.State
 	term  int
 	grown chan struct{} // closed and replaced after each entry
+
+	orders      *controlplane.MoveOrders // the newest leader's client for the cells
+	assignFault atomic.Pointer[assignFault]
+	sent        map[string][]cellapi.AssignmentOrder // by cell; the first order of each version
 }
 
 const (
@@ -43,6 +50,7 @@ const (
 
 func newController(w *world, seed uint64) *controller {
 	c := &controller{w: w, rnd: rand.New(rand.NewPCG(seed, 4)), state: state.New(), grown: make(chan struct{})}
+	c.sent = map[string][]cellapi.AssignmentOrder{}
 	c.put(state.CreateRegion, state.Region{ID: "eu", Etcd: []string{"etcd:1"}})
 	for _, cell := range w.cells {
 		c.put(state.CreateCell, state.Cell{ID: string(cell.id), Region: "eu"})
@@ -84,16 +92,22 @@ func (c *controller) start() (name string) {
 	id := c.w.issue(pki.Identity{Role: pki.RoleControl, Name: controllerName}, controllerHost)
 	requests := link.NewRequests(id.Client(pki.RoleGateway), c.w.net.of(controllerHost))
 	l.MoveOrders = controlplane.NewMoveOrders(requests, c.w.leases.gateways)
+	c.mu.Lock()
+	c.orders = l.MoveOrders
+	c.mu.Unlock()
 	c.w.start(name, func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // no requests are in flight
 		ready()
-		migration.NewDriver(l, c.w.log).Run(ctx)
+		var drivers sync.WaitGroup
+		drivers.Go(func() { migration.NewDriver(l, c.w.log).Run(ctx) })
+		drivers.Go(func() { failover.NewDriver(l, failover.Config{}, c.w.log).Run(ctx) })
+		drivers.Wait()
 		return nil
 	}, l.publish)
 	return name
 }
 
-// leader implements migration.World for one term.
+// leader implements migration.StandbyWorld and failover.World for one term.
 type leader struct {
 	*controller
 	*controlplane.MoveOrders
@@ -115,14 +129,19 @@ func (c *controller) Moves(do func(all map[uint64]migration.Move)) (changed <-ch
 	return c.grown
 }
 
-// Record implements migration.World. The entry may be committed even if the leader crashes during
-// the call.
+// Record implements migration.World.
 func (l *leader) Record(ctx context.Context, a migration.Advance) error {
+	return l.Propose(ctx, state.AdvanceMove, a)
+}
+
+// Propose implements failover.World. The entry may be committed even if the leader crashes during
+// the call.
+func (l *leader) Propose(ctx context.Context, t state.Type, body any) error {
 	l.othersTake()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := l.apply(l.term, state.AdvanceMove, a)
+	err := l.apply(l.term, t, body)
 	l.othersTake()
 	return err
 }

@@ -27,6 +27,9 @@ type leases struct {
 	cs   map[seat]time.Time
 	gws  map[topology.GatewayID]regions.Gateway
 	till map[topology.GatewayID]time.Time
+
+	route topology.Route // the latest one
+	stale [edges]bool    // edges that get no routes
 }
 
 // seat identifies a channel server in a cell.
@@ -45,10 +48,30 @@ func newLeases(keys ...token.Key) *leases {
 	return l
 }
 
-// publish sends a route to all edges.
+// publish sends a route to all edges that can receive it.
 func (l *leases) publish(r topology.Route) {
-	for _, t := range l.tables {
-		t.Prefer(r)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.Epoch > l.route.Epoch {
+		l.route = r
+	}
+	for i, t := range l.tables {
+		if !l.stale[i] {
+			t.Prefer(r)
+		}
+	}
+}
+
+// withholdRoutes keeps new routes from an edge until resume is called.
+func (l *leases) withholdRoutes(edge int) (resume func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stale[edge] = true
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.stale[edge] = false
+		l.tables[edge].Prefer(l.route)
 	}
 }
 
@@ -110,6 +133,14 @@ func (l *leases) gateways() map[topology.CellID][]regions.Gateway {
 		out[g.Cell] = append(out[g.Cell], g)
 	}
 	return out
+}
+
+// apiAddrs returns the API addresses of a cell's registered gateways.
+func (l *leases) apiAddrs(cell topology.CellID) (addrs []string) {
+	for _, g := range l.gateways()[cell] {
+		addrs = append(addrs, g.APIAddr)
+	}
+	return addrs
 }
 
 // hold renews a lease until ctx is done, then deregisters unless the holder crashed. A paused

@@ -36,6 +36,7 @@ type scenario struct {
 	rooms   int
 	marks   time.Duration // interval between a user's read position updates; 0 = swarm default
 	writes  time.Duration // disk write latency; 0 = writeTakes
+	skip    []string      // checks that do not apply
 }
 
 const (
@@ -101,10 +102,9 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 		must(t, errors.Join(err, rec.Close()))
 		h, err := check.Load(file)
 		must(t, err)
-		report = h.Check(check.Options{
-			Key: history.DefaultKey, Quiet: true, MinPosts: 100,
-			Only: []string{"kept", "order", "stream", "published", "owner", "retry", "readstate", "leak", "live"},
-		})
+		checks := []string{"kept", "order", "stream", "published", "owner", "retry", "readstate", "leak", "live"}
+		checks = slices.DeleteFunc(checks, func(name string) bool { return slices.Contains(sc.skip, name) })
+		report = h.Check(check.Options{Key: history.DefaultKey, Quiet: true, MinPosts: 100, Only: checks})
 		report.Checks = append(report.Checks, w.found...)
 	})
 	return report

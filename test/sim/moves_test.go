@@ -29,6 +29,8 @@ type moment struct {
 	from, to time.Duration
 }
 
+func (at moment) reached(m migration.Move) bool { return m.Phase == at.phase || m.Over() }
+
 // moments returns windows that cover the copy phase, its end, and the few milliseconds of cutover.
 func moments() []moment {
 	return []moment{
@@ -94,7 +96,7 @@ func (c *controller) move(r *rand.Rand, mishaps []mishap) {
 		return
 	}
 	is, when := mishaps[r.IntN(len(mishaps))], moments()[r.IntN(len(moments()))]
-	c.await(settleMax, func(m migration.Move) bool { return m.Phase == when.phase || m.Over() })
+	c.await(settleMax, when.reached)
 	time.Sleep(while(r, when.from, when.to))
 	c.w.log.Info("a mishap begins", "part", is.name)
 	is.do(&movement{world: c.w, control: c, from: c.w.cell(m.From), to: c.w.cell(m.To)}, r)
@@ -112,7 +114,11 @@ func (c *controller) settle() error {
 	if !over {
 		return fmt.Errorf("move %d is stuck in phase %s", m.Number, m.Phase)
 	}
-	var err error
+	return c.settleCells()
+}
+
+// settleCells waits until only the cell that the control plane assigned serves the workspace.
+func (c *controller) settleCells() (err error) {
 	for began := time.Now(); time.Since(began) < settleMax; time.Sleep(10 * time.Millisecond) {
 		if err = c.served(); err == nil {
 			return nil

@@ -75,7 +75,7 @@ func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topolog
 	w.leases = newLeases(w.key.WithoutPrivate())
 	w.start("leases", w.leases.run)
 	for i, id := range cells {
-		w.cells = append(w.cells, w.newCell(id, i+1, filepath.Join(dir, string(id)), sc.seed%2 == 0, cmp.Or(sc.writes, writeTakes)))
+		w.cells = append(w.cells, w.newCell(id, i+1, sc.seed%2 == 0, cmp.Or(sc.writes, writeTakes)))
 	}
 	must(t, w.cells[0].cached.PutWorkspace(t.Context(), directory.Workspace{
 		ID: acme.Workspace, Epoch: 1, Generation: acme.Generation, State: directory.StateOpen, Slug: "acme", Name: "Acme",
