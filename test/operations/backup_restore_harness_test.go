@@ -21,7 +21,7 @@ import (
 	"parley/test/workload"
 )
 
-const bobsPassword = "correct horse battery staple"
+const bobsPassword = "quartz-lantern-41-meadow"
 
 // backedUp is the workspace acme, which uses every kind of data that a backup must keep, and the
 // place where its backups go. It outlives the cluster, so c can be replaced.
