@@ -80,6 +80,7 @@ func (c *restoreCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "the target is cell %s%s\n", preview.GetCell(), describeReplaced(preview))
 	plan, err := c.plan(cmd, location, keys, snapshot)
 	if err != nil {
 		return err
@@ -88,6 +89,8 @@ func (c *restoreCommand) run(cmd *cobra.Command, _ []string) error {
 	if report.DryRun {
 		return report.print(cmd, preview, &controlv1.Done{})
 	}
+	// Verification can take long. Choosing again could turn a restore elsewhere into one that deletes live data.
+	req.Cell = preview.GetCell()
 	req.Mutation, req.Replace = &controlv1.Mutation{ExpectedVersion: preview.GetReplacesVersion()}, preview.GetReplacesCell() != ""
 	finished, summary, err := client.restore(cmd, req, plan)
 	if err != nil {

@@ -149,7 +149,7 @@ func (p restoreReport) print(cmd *cobra.Command, r *controlv1.WorkspaceRestore, 
 		fmt.Fprintf(out, "warning: %d parts of files were already missing when the backup was taken; those files cannot be downloaded\n", p.LostChunks)
 	}
 	if p.DryRun {
-		printChange(cmd, done, "the backup is intact and nothing was changed"+describeReplaced(r))
+		printChange(cmd, done, "the backup is intact and nothing was changed")
 		return nil
 	}
 	text := fmt.Sprintf("workspace %s restored in cell %s", r.GetSlug(), r.GetCell())
@@ -164,15 +164,15 @@ func (p restoreReport) print(cmd *cobra.Command, r *controlv1.WorkspaceRestore, 
 	return nil
 }
 
-// describeReplaced says what a restore would do to an existing workspace.
+// describeReplaced says what a restore does to an existing workspace.
 func describeReplaced(r *controlv1.WorkspaceRestore) string {
 	switch r.GetReplacesCell() {
 	case "":
 		return ""
 	case r.GetCell():
-		return "; with --replace, the workspace is unavailable during the restore, and its current data is then deleted"
+		return "; the workspace is unavailable during the restore, and its current data is then deleted"
 	default:
-		return "; with --replace, cell " + r.GetReplacesCell() + " stops serving the workspace at the end and retains its current data"
+		return "; cell " + r.GetReplacesCell() + " stops serving the workspace at the end and retains its current data"
 	}
 }
 

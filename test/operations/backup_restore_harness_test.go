@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/client"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -52,9 +53,6 @@ func newBackedUp(c *cluster, cell string) *backedUp {
 	created, err := admin.AdminCreateChannel(ctx, general)
 	c.must(err)
 	w.general = created.ID
-	reset, err := admin.CreatePasswordReset(ctx, w.users["bob"], false)
-	c.must(err)
-	w.ok(admin.ResetPassword(ctx, reset.Token, bobsPassword))
 	w.converse(w.client("ann"), w.client("bob"))
 	w.ok(admin.SetAccountStatus(ctx, w.users["dan"], "deactivate"))
 	return w
@@ -81,6 +79,38 @@ func (w *backedUp) converse(ann, bob *client.Client) {
 	dm, err := bob.OpenDM(ctx, w.users["ann"])
 	w.c.must(err)
 	w.post(bob, dm.ID, chat.PostRequest{Text: "between us"})
+}
+
+// withPassword repeats a request that hashes a password while it times out, and returns its error.
+// Hashing has a low CPU priority, so a loaded machine starves it.
+func (w *backedUp) withPassword(request func() error) (err error) {
+	w.c.t.Helper()
+	w.c.until("a password is hashed", func() bool {
+		err = request()
+		return !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.Unavailable)
+	})
+	return err
+}
+
+func (w *backedUp) setBobsPassword() {
+	w.c.t.Helper()
+	admin := w.client("")
+	w.c.must(w.withPassword(func() error {
+		reset, err := admin.CreatePasswordReset(w.c.t.Context(), w.users["bob"], false)
+		if err == nil {
+			_, err = admin.ResetPassword(w.c.t.Context(), reset.Token, bobsPassword)
+		}
+		return err
+	}))
+}
+
+func (w *backedUp) signInBob() error {
+	w.c.t.Helper()
+	edge := w.client("")
+	return w.withPassword(func() error {
+		_, err := edge.SignInWithPassword(w.c.t.Context(), "acme", "bob@example.com", bobsPassword)
+		return err
+	})
 }
 
 func (w *backedUp) ok(_ any, err error) {

@@ -26,6 +26,7 @@ func TestBackupRestore_NewCluster(t *testing.T) {
 func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *cluster) *backedUp {
 	t.Helper()
 	w := newBackedUp(old, "eu-1")
+	w.setBobsPassword()
 	users := old.startUsers("acme")
 	oldToken := w.token("ann")
 	ann := w.clientWith(oldToken)
@@ -47,7 +48,7 @@ func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *clus
 	w.c.parley(w.restoreArgs("--dry-run")...)
 	w.c.fails("not found", "workspace", "show", "acme")
 	w.c.parley(w.restoreArgs()...)
-	if _, err := w.clientWith(oldToken).SignInWithPassword(t.Context(), "acme", "bob@example.com", bobsPassword); err == nil {
+	if w.signInBob() == nil {
 		t.Error("a member signed in before the review")
 	}
 	w.unlock()
@@ -57,7 +58,7 @@ func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *clus
 	requirePrefixes(t, "before the backup", before, restored)
 	requirePrefixes(t, "after the restore", restored, after)
 	w.awaitSearch(ann, "zeppelin", 3)
-	w.ok(ann.SignInWithPassword(t.Context(), "acme", "bob@example.com", bobsPassword))
+	w.c.must(w.signInBob())
 	if _, err := w.clientWith(oldToken).Me(t.Context()); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("a token of the old cluster got %v", err)
 	}
