@@ -215,7 +215,8 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	c.fails("not being restored", "backup", "restore", "--workspace", "acme", "--abort")
 	c.parley("backup", "keygen", "other.key")
 	c.fails("wrong key", "backup", "restore", "--workspace", "acme", "--from", w.location, "--key", "other.key", "--replace")
-	c.withScope("place", func(o *scopedOperator) { o.cannot(strings.Join(w.restoreArgs("--replace"), " ")) })
+	limited := strings.TrimSpace(c.parley("token", "create", "limited", "--scope", "place").stdout)
+	refused(1, "lacks the required scope", "--replace", "--token", limited)
 
 	for _, file := range filesIn(c, w.location, "data") {
 		intact, err := os.ReadFile(file)
