@@ -163,3 +163,10 @@
   </Scroll>
   {#if token}<div><Button busy={loading} onclick={() => toastOnError(loadMore())}>{t.more}</Button></div>{/if}
 {/if}
+
+<style>
+  /* Narrower than in other tables, so that all columns fit on a laptop. */
+  th.long {
+    min-width: 9rem;
+  }
+</style>
