@@ -191,7 +191,7 @@ describe('a move', () => {
 
 describe('a standby', () => {
   it('is previewed, becomes ready, and takes over in a failover', async () => {
-    await command('workspace', 'create', 'hooli', '--region', 'us')
+    await command('workspace', 'create', '--slug', 'hooli', '--region', 'us')
     const primary = await cellOf('hooli')
     const standby = primary === 'us-1' ? 'us-2' : 'us-1'
     const page = await enter(await link())
