@@ -26,6 +26,7 @@ const failoverListMax = 5000
 type failoverItem struct {
 	w        state.Workspace
 	standby  state.Standby
+	epoch    uint64 // after the failover
 	skip     string // why it cannot fail over; "" if it can
 	lossFrom int64  // for a forced promotion
 }
@@ -85,7 +86,7 @@ func (a *api) failoverItems(in *controlv1.FailoverRequest) (items []*failoverIte
 			if !covers(w, s.Cells[w.Cell].Region) || w.State == state.WorkspaceDeleting {
 				continue
 			}
-			item := &failoverItem{w: w, standby: s.Replication[id].Standby}
+			item := &failoverItem{w: w, standby: s.Replication[id].Standby, epoch: max(w.Epoch, s.Replication[id].EpochFloor) + 1}
 			switch cell := item.standby.Cell; {
 			case cell == "":
 				item.skip = "it has no standby; if its cell is lost, restore it from a backup"
@@ -273,7 +274,7 @@ func (a *api) recordOutcome(items []*failoverItem) {
 func addFailoverItems(out *controlv1.FailoverResponse, items []*failoverItem) {
 	var forced, safe []*controlv1.Promotion
 	for _, item := range items {
-		p := &controlv1.Promotion{Workspace: item.w.ID, Slug: item.w.Slug, From: item.w.Cell, To: item.standby.Cell, Epoch: item.w.Epoch + 1}
+		p := &controlv1.Promotion{Workspace: item.w.ID, Slug: item.w.Slug, From: item.w.Cell, To: item.standby.Cell, Epoch: item.epoch}
 		switch {
 		case item.skip != "":
 			out.Skipped = append(out.Skipped, &controlv1.SkippedWorkspace{Workspace: item.w.ID, Slug: item.w.Slug, Cell: item.w.Cell, Reason: item.skip})

@@ -26,17 +26,22 @@ func (a *api) Reconcile(ctx context.Context, r *connect.Request[controlv1.Reconc
 	}
 	out := &controlv1.ReconcileResponse{}
 	var err error
+	lost := state.DeclareLostBody{Cells: r.Msg.GetLostCells(), Regions: r.Msg.GetLostRegions()}
+	entry, body := state.BeginReconcile, any(state.ReconcileBody{Reason: operatorReconcileReason})
+	if len(lost.Cells)+len(lost.Regions) > 0 {
+		entry, body = state.DeclareLost, lost
+	}
 	switch m := r.Msg.GetMutation(); {
 	case r.Msg.GetStatusOnly():
 		a.n.fsm.read(func(s *state.State) { out.Reconciliation = reconciliationProto(s.Restore) })
 	case m.GetDryRun():
 		out.Done = &controlv1.Done{}
-		out.Reconciliation, err = a.previewReconciliation(ctx)
+		out.Reconciliation, err = a.previewReconciliation(ctx, lost)
 	default:
-		if err := a.checkEntrySupport(ctx, state.Reconcile); err != nil {
+		if err := a.checkEntrySupport(ctx, entry); err != nil {
 			return nil, err
 		}
-		if out.Done, err = a.mutate(ctx, m, state.BeginReconcile, state.ReconcileBody{Reason: operatorReconcileReason}); err == nil {
+		if out.Done, err = a.mutate(ctx, m, entry, body); err == nil {
 			out.Reconciliation = a.awaitReconciliation(ctx)
 		}
 	}
@@ -47,8 +52,13 @@ func (a *api) Reconcile(ctx context.Context, r *connect.Request[controlv1.Reconc
 }
 
 // previewReconciliation reports the first round of a reconciliation without changing anything.
-func (a *api) previewReconciliation(ctx context.Context) (*controlv1.Reconciliation, error) {
+func (a *api) previewReconciliation(ctx context.Context, lost state.DeclareLostBody) (*controlv1.Reconciliation, error) {
 	s := a.n.cloneState()
+	if len(lost.Cells)+len(lost.Regions) > 0 {
+		if _, err := s.DeclareLost(lost); err != nil {
+			return nil, err
+		}
+	}
 	if !s.Reconciling() {
 		s.BeginReconciliation(a.n.deps.Now().UnixMicro(), operatorReconcileReason)
 	}
@@ -58,6 +68,7 @@ func (a *api) previewReconciliation(ctx context.Context) (*controlv1.Reconciliat
 	if err != nil {
 		return nil, err
 	}
+	v.preview = true
 	p := planCorrections(v, true, a.n.deps.Now())
 	return reconciliationProto(s.Restore.Preview(p.Corrections)), nil
 }

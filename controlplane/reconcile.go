@@ -11,6 +11,7 @@ import (
 
 	"parley/controlplane/state"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
 
@@ -91,7 +92,7 @@ func (l *leader) reconcileOnce(ctx context.Context, s *state.State, expired bool
 	if err := l.recordCorrections(s.Restore, p); err != nil {
 		return false, err
 	}
-	if len(p.commands)+len(p.raises) == 0 {
+	if !p.sends() {
 		return false, nil
 	}
 	err = l.sendCorrections(ctx, v, p)
@@ -102,7 +103,7 @@ func (l *leader) reconcileOnce(ctx context.Context, s *state.State, expired bool
 // first, because they free slugs.
 func (l *leader) recordCorrections(r *state.Restore, p *correctionPlan) error {
 	rest := p.Corrections
-	if !rest.Edits() && !rest.Finish && len(rest.Regions)+len(p.commands)+len(p.raises) == 0 && slices.Equal(rest.Waiting, r.Waiting) {
+	if !rest.Edits() && !rest.Finish && len(rest.Regions) == 0 && rest.Fence == 0 && !p.sends() && slices.Equal(rest.Waiting, r.Waiting) {
 		return nil
 	}
 	if len(rest.Waiting) > 0 && !slices.Equal(rest.Waiting, r.Waiting) {
@@ -113,6 +114,7 @@ func (l *leader) recordCorrections(r *state.Restore, p *correctionPlan) error {
 		rest = state.Corrections{Started: c.Started, Waiting: c.Waiting, Finish: c.Finish}
 		c.Deleted, rest.Deleted = takeUpTo(c.Deleted, &room)
 		c.Owners, rest.Owners = takeUpTo(c.Owners, &room)
+		c.Assigned, rest.Assigned = takeUpTo(c.Assigned, &room)
 		c.Moves, rest.Moves = takeUpTo(c.Moves, &room)
 		c.Findings, rest.Findings = takeUpTo(c.Findings, &room)
 		more = rest.Edits() || len(rest.Findings) > 0
@@ -147,6 +149,20 @@ func (l *leader) sendCorrections(ctx context.Context, v *survey, p *correctionPl
 	for _, c := range p.commands {
 		work.Go(func() error {
 			_, err := orders.Order(ctx, migration.Move{Workspace: c.workspace, Number: uint64(c.Order.Move)}, c.Cell, c.Order)
+			return err
+		})
+	}
+	for cell, all := range p.fences {
+		for batch := range slices.Chunk(all, cellapi.MaxAssignments) {
+			work.Go(func() error {
+				_, err := orders.Assign(ctx, cell, batch)
+				return err
+			})
+		}
+	}
+	for _, c := range p.aborts {
+		work.Go(func() error {
+			_, err := l.orderRestore(ctx, c.cell, c.workspace, c.order)
 			return err
 		})
 	}

@@ -21,19 +21,22 @@ type correctionPlan struct {
 	state.Corrections
 	commands []workspaceCommand
 	raises   []cellCommand
+	fences   map[string][]cellapi.AssignmentOrder // by cell
+	aborts   []restoreAbort
 
 	survey  *survey
 	now     int64
+	fence   uint64                      // see migration.AssignedEvidence
 	expired bool                        // see migration.Evidence
 	moves   map[string][]migration.Move // the active moves, by workspace
-	// final holds the move records and the problems, which are certain only in the last round.
+	// final holds the move records, the assignments and the problems, which are certain only in the last round.
 	final state.Corrections
 }
 
 // planCorrections compares the state with a survey. It performs no I/O.
 func planCorrections(v *survey, expired bool, now time.Time) *correctionPlan {
 	s := v.state
-	p := &correctionPlan{survey: v, now: now.UnixMicro(), expired: expired, moves: map[string][]migration.Move{}}
+	p := &correctionPlan{survey: v, now: now.UnixMicro(), expired: expired, moves: map[string][]migration.Move{}, fences: map[string][]cellapi.AssignmentOrder{}}
 	p.Started, p.Waiting = s.Restore.Started, slices.Clone(v.waiting)
 	for _, region := range slices.Sorted(maps.Keys(v.registries)) {
 		if !slices.Contains(s.Restore.Regions, region) {
@@ -42,20 +45,28 @@ func planCorrections(v *survey, expired bool, now time.Time) *correctionPlan {
 	}
 	p.planCells()
 	p.planKeys()
+	p.planFence()
 	for _, m := range state.Sorted(s.Moves, 0, len(s.Moves)) {
 		if m.Active() {
 			p.moves[m.Workspace] = append(p.moves[m.Workspace], m)
 		}
 	}
-	ids := slices.Concat(slices.Collect(maps.Keys(s.Workspaces)), slices.Collect(maps.Keys(v.rows)), slices.Collect(maps.Keys(v.routes)))
+	ids := slices.Concat(slices.Collect(maps.Keys(s.Workspaces)), slices.Collect(maps.Keys(v.rows)), slices.Collect(maps.Keys(v.routes)), slices.Collect(maps.Keys(s.Replication)))
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		p.planWorkspace(id)
 	}
-	if p.Finish = len(p.Waiting)+len(p.commands)+len(p.raises) == 0; p.Finish {
-		p.Moves, p.Findings = p.final.Moves, append(p.final.Findings, p.Findings...)
+	if p.Finish = len(p.Waiting) == 0 && !p.sends(); p.Finish {
+		p.Moves, p.Assigned, p.Findings = p.final.Moves, p.final.Assigned, append(p.final.Findings, p.Findings...)
+	} else if v.preview && len(p.Waiting) == 0 {
+		p.Findings = append(p.Findings, p.final.Findings...)
 	}
 	return p
+}
+
+// sends reports whether the plan has anything to send to cells.
+func (p *correctionPlan) sends() bool {
+	return len(p.commands)+len(p.raises)+len(p.fences)+len(p.aborts) > 0
 }
 
 func (p *correctionPlan) report(object, action, format string, args ...any) {
@@ -64,6 +75,9 @@ func (p *correctionPlan) report(object, action, format string, args ...any) {
 
 func (p *correctionPlan) planCells() {
 	v := p.survey
+	for _, id := range slices.Sorted(maps.Keys(v.lost)) {
+		p.conclude("cell "+id, "when its workspaces have failed over, run: parley cell remove-lost "+id+"; if it returns instead, run: parley raft reconcile", "declared lost, so it was not asked")
+	}
 	for _, id := range v.adopt {
 		p.Cells = append(p.Cells, state.Cell{ID: id, Region: v.regionOf[id]})
 		p.report("cell "+id, "set its capacity and labels with parley cell update, then run: parley cell undrain "+id, "not in the records; adopted as cordoned")
@@ -120,12 +134,12 @@ func (p *correctionPlan) evidence(id string) migration.Evidence {
 	}
 	named := []topology.CellID{v.routes[id].Cell}
 	for _, h := range e.Rows {
-		if named = append(named, h.Owner); h.State == cellapi.StateFenced {
+		if named = append(named, h.Owner, h.Standby.Cell); h.State == cellapi.StateFenced {
 			named = append(named, h.Reader)
 		}
 	}
 	for _, cell := range named {
-		if _, listed := e.Responded[string(cell)]; !listed && cell != "" && cell != regions.Nowhere && !v.removed(string(cell)) {
+		if _, listed := e.Responded[string(cell)]; !listed && cell != "" && cell != regions.Nowhere && !v.removed(string(cell)) && !v.lost[string(cell)] {
 			e.Responded = maps.Clone(e.Responded)
 			e.Responded[string(cell)] = false
 		}
@@ -141,10 +155,14 @@ func (p *correctionPlan) planWorkspace(id string) {
 			highest = max(highest, uint64(rows[cell].Epoch))
 		}
 	}
+	object := "workspace " + cmp.Or(name, id)
+	if e := p.assignedEvidence(id); e.NeedsAssignment(p.survey.lost) {
+		p.planAssigned(object, id, e)
+		return
+	}
 	if d, ok := s.Deleted[id]; ok && d.Epoch > highest { // runCommands delivers the deletion
 		return
 	}
-	object := "workspace " + cmp.Or(name, id)
 	r := migration.Resolve(p.evidence(id))
 	for _, c := range r.Commands {
 		p.commands = append(p.commands, workspaceCommand{id, c})
@@ -169,7 +187,7 @@ func (p *correctionPlan) planWorkspace(id string) {
 	} else if r.Owner == "" {
 		p.reportUnserved(object, id)
 	}
-	p.planMoves(id, r.Owner)
+	p.planMoves(id, r.Owner, nil)
 }
 
 // waitingMax limits the list of what a reconciliation waits for.
@@ -189,6 +207,10 @@ func (p *correctionPlan) reportCommand(object string, c migration.Action) {
 	case "reopen":
 		p.report(object, "start the move again if it is still wanted", "move %d was interrupted and is rolled back; cell %s keeps the workspace", c.Order.Move, c.Cell)
 	case "drop":
+		if c.Order.Swap {
+			p.report(object, "", "cell %s keeps its standby after move %d", c.Cell, c.Order.Move)
+			return
+		}
 		p.report(object, "", "cell %s drops the unused copy from move %d", c.Cell, c.Order.Move)
 	}
 }
@@ -210,6 +232,7 @@ func (p *correctionPlan) planDeletion(object, cell string, row cellapi.Holding) 
 	}
 	p.Deleted = append(p.Deleted, state.Deleted{
 		ID: id, Slug: row.Slug, Name: row.Name, Cell: cell, Epoch: uint64(row.Epoch), Generation: uint64(row.Generation), At: p.now, Told: true,
+		Timeline: uint64(row.Timeline),
 	})
 	if _, listed := s.Workspaces[id]; listed {
 		p.report(object, "", "cell %s has deleted it; it stays deleted", cell)
@@ -259,14 +282,16 @@ func (p *correctionPlan) reportUnserved(object, id string) {
 
 // planMoves replaces a workspace's move records with what the cells show. Each copy that a source
 // retains gets a record in phase Moved, so that the driver compares and drops it in due course. If
-// the workspace has no owner, every record ends and no copy is dropped.
-func (p *correctionPlan) planMoves(id, owner string) {
+// the workspace has no owner, every record ends and no copy is dropped. It skips the former copies,
+// which an assignment ends.
+func (p *correctionPlan) planMoves(id, owner string, former []migration.FormerCopy) {
 	s, rows := p.survey.state, p.survey.rows[id]
 	retained := map[uint64]bool{}
 	for _, cell := range slices.Sorted(maps.Keys(rows)) {
 		h := rows[cell]
 		m, recorded := s.Moves[uint64(h.Move)]
-		if owner == "" || h.State != cellapi.StateMoved || h.Generation == 0 || recorded && m.Workspace != id {
+		assigned := h.Swapping || slices.ContainsFunc(former, func(f migration.FormerCopy) bool { return f.Cell == cell })
+		if owner == "" || assigned || h.State != cellapi.StateMoved || h.Generation == 0 || recorded && m.Workspace != id {
 			continue
 		}
 		retained[uint64(h.Move)] = true

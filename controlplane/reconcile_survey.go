@@ -20,8 +20,9 @@ import (
 
 // survey is what the regions' etcd and the cells report in one round of a reconciliation.
 type survey struct {
-	state *state.State
-	web   *http.Client
+	state   *state.State
+	web     *http.Client
+	preview bool // the plan is only reported
 
 	registries map[string]*registryContents // by region, if it was read
 	routes     map[string]topology.Route    // by workspace: the published route with the highest epoch
@@ -32,6 +33,8 @@ type survey struct {
 	responded map[string]bool                       // see migration.Evidence
 	rows      map[string]map[string]cellapi.Holding // by workspace and cell
 	highest   uint64                                // the highest Raft index or move number in use
+	assigned  uint64                                // the highest assignment version in use
+	lost      map[string]bool                       // the cells that were declared lost and did not respond
 	waiting   []string
 }
 
@@ -67,14 +70,37 @@ func (l *leader) survey(ctx context.Context, s *state.State) (*survey, error) {
 	for i, r := range all {
 		if errs[i] == nil {
 			v.addRegistry(r.ID, contents[i])
-		} else if slices.ContainsFunc(slices.Collect(maps.Values(s.Cells)), func(c state.Cell) bool { return c.Region == r.ID }) {
-			v.waiting = append(v.waiting, fmt.Sprintf("region %s (%s; if its members have changed, run: parley region update %s --etcd ENDPOINTS)", r.ID, causeText(errs[i]), r.ID))
 		}
 	}
 	_, v.gateways, _, _ = l.liveEndpoints()
 	published := v.findGateways()
 	v.readCells(ctx, published)
+	var unread []string
+	for i, r := range all {
+		if errs[i] != nil && v.needsRegion(r.ID) {
+			unread = append(unread, fmt.Sprintf("region %s (%s; if its members have changed, run: parley region update %s --etcd ENDPOINTS)", r.ID, causeText(errs[i]), r.ID))
+		}
+	}
+	v.waiting = append(unread, v.waiting...)
 	return v, nil
+}
+
+// needsRegion reports whether the reconciliation must wait for a region's etcd. It need not if the
+// region has no cells, or if all that ever ran are lost.
+func (v *survey) needsRegion(region string) bool {
+	var cells, lost bool
+	for _, c := range v.state.Cells {
+		switch {
+		case c.Region != region:
+		case v.lost[c.ID]:
+			lost = true
+		case !v.responded[c.ID] || len(v.gateways[topology.CellID(c.ID)]) > 0:
+			return true
+		default:
+			cells = true
+		}
+	}
+	return cells && !lost
 }
 
 // inParallel calls do for each element with bounded concurrency, and returns the results in order.
@@ -191,8 +217,17 @@ func (v *survey) readCells(ctx context.Context, published map[string]bool) {
 	inventories, errs := inParallel(cells, func(cell string) ([]cellapi.Holding, error) {
 		return listHoldings(ctx, v.web, v.gateways[topology.CellID(cell)], cellapi.PathInventory)
 	})
+	v.lost = map[string]bool{}
+	for _, cell := range v.state.Restore.Lost {
+		if i := slices.Index(cells, cell); i < 0 || errs[i] != nil {
+			v.lost[cell] = true
+		}
+	}
 	for i, cell := range cells {
 		_, known := v.state.Cells[cell]
+		if v.lost[cell] {
+			continue
+		}
 		if !known && !published[cell] && !v.hasNewest(cell, inventories[i]) { // running, but never registered
 			continue
 		}
@@ -231,7 +266,7 @@ func (v *survey) neverRan(cell string) bool {
 			return false
 		}
 	}
-	return v.state.Cells[cell].Store == ""
+	return v.state.Cells[cell].Store == "" && !v.state.HasCopiesIn(cell)
 }
 
 func (v *survey) addRows(cell string, rows []cellapi.Holding) {
@@ -241,6 +276,10 @@ func (v *survey) addRows(cell string, rows []cellapi.Holding) {
 			v.rows[id] = map[string]cellapi.Holding{}
 		}
 		v.rows[id][cell] = h
-		v.noteCounter(max(uint64(h.Move), uint64(h.Reading), uint64(h.Generation)))
+		v.noteCounter(max(uint64(h.Move), uint64(h.Reading), uint64(h.Generation), uint64(h.Standby.ID)))
+		if h.Assigned != 0 && h.Assigned < counterMax {
+			v.assigned = max(v.assigned, h.Assigned)
+			v.noteCounter(h.Assigned + 1) // leaves room for the fence
+		}
 	}
 }

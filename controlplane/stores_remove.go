@@ -14,6 +14,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
 
@@ -83,6 +84,9 @@ func (a *api) checkSideEffects(ctx context.Context, c state.Cell, losses state.L
 	if !s.Reconciling() {
 		return "", nil
 	}
+	if slugs := a.n.lead.survivingWorkspaces(ctx, s, c.ID); len(slugs) > 0 {
+		return "", state.ErrSurvivesLoss(c.ID, slugs)
+	}
 	var routes map[topology.WorkspaceID]topology.Route
 	for _, region := range state.Sorted(s.Regions, "", len(s.Regions)) {
 		if contents, err := a.n.lead.readRegion(ctx, region); err == nil { // every region has all routes
@@ -91,6 +95,21 @@ func (a *api) checkSideEffects(ctx context.Context, c state.Cell, losses state.L
 		}
 	}
 	return compareRoutes(s, c.ID, routes)
+}
+
+// survivingWorkspaces returns the slugs of a cell's workspaces for which another cell has a standby or
+// an assigned primary. The records may lack those during a reconciliation.
+func (l *leader) survivingWorkspaces(ctx context.Context, s *state.State, cell string) (slugs []string) {
+	others := slices.DeleteFunc(state.Sorted(s.Cells, "", len(s.Cells)), func(c state.Cell) bool { return c.ID == cell })
+	inventories, _ := inParallel(others, func(c state.Cell) ([]cellapi.Holding, error) { return l.cellInventory(ctx, c.ID) }) // other cells may be lost too
+	for _, h := range slices.Concat(inventories...) {
+		w := s.Workspaces[string(h.Workspace)]
+		if h.IsStandby() && (w.Cell == cell || string(h.Owner) == cell) || w.Cell == cell && h.Owns() && h.Assigned != 0 && uint64(h.Epoch) > w.Epoch {
+			slugs = append(slugs, cmp.Or(w.Slug, h.Slug))
+		}
+	}
+	slices.Sort(slugs)
+	return slices.Compact(slugs)
 }
 
 // compareRoutes checks the records of a cell's workspaces against the published routes, which may be

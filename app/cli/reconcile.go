@@ -18,13 +18,21 @@ func raftReconcile() *cobra.Command {
 			"wins, and unknown workspaces and cells are adopted. Moves in progress are rolled back unless they are\n" +
 			"committed. A snapshot restore does this by itself.\n\n" +
 			"Until every cell has responded, workspaces cannot be created, moved or deleted, and the command exits\n" +
-			"with code 1. The reconciliation continues in the background.",
-		Example: "  parley raft reconcile --dry-run\n  parley raft reconcile\n  parley raft reconcile --status",
+			"with code 1. The reconciliation continues in the background.\n\n" +
+			"If cells are permanently lost, declare them with --lost or --lost-region. The reconciliation then finishes\n" +
+			"without them and keeps their workspaces, so that you can force a failover or restore a backup.",
+		Example: "  parley raft reconcile --dry-run\n  parley raft reconcile\n  parley raft reconcile --status\n  parley raft reconcile --lost-region eu --dry-run",
 	}
 	request := &controlv1.ReconcileRequest{Mutation: &controlv1.Mutation{}}
 	cmd.Flags().BoolVar(&request.Mutation.DryRun, "dry-run", false, "list the corrections without applying them")
 	cmd.Flags().BoolVar(&request.StatusOnly, "status", false, "show the pending or most recent reconciliation without starting one")
+	cmd.Flags().StringSliceVar(&request.LostCells, "lost", nil, "finish the pending reconciliation without these cells")
+	cmd.Flags().StringSliceVar(&request.LostRegions, "lost-region", nil, "finish it without the unresponsive cells of these regions")
+	sure := cmd.Flags().Bool("yes", false, "confirm that the lost cells are stopped and serve no users")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+		if err := checkLostFlags(request, *sure); err != nil {
+			return err
+		}
 		r, err := c.Reconcile(cmd.Context(), connect.NewRequest(request))
 		if connect.CodeOf(err) == connect.CodeUnimplemented {
 			return problem.New(problem.Unsupported, "the control plane leader's version does not support reconciliation; upgrade it first")
@@ -52,6 +60,19 @@ func raftReconcile() *cobra.Command {
 	return cmd
 }
 
+func checkLostFlags(r *controlv1.ReconcileRequest, sure bool) error {
+	switch {
+	case len(r.GetLostCells())+len(r.GetLostRegions()) == 0:
+		return nil
+	case r.GetStatusOnly():
+		return usage("--status cannot be combined with --lost or --lost-region")
+	case !sure && !r.GetMutation().GetDryRun():
+		return usage("changes that only the lost cells have are given up, so make sure that they are stopped; use --dry-run to preview or --yes to confirm")
+	default:
+		return nil
+	}
+}
+
 // printReconciliation prints the report of a finished or pending reconciliation.
 func printReconciliation(cmd *cobra.Command, r *controlv1.Reconciliation) {
 	if r.GetFinishedUs() != 0 {
@@ -72,6 +93,7 @@ func printReconciliationDetails(cmd *cobra.Command, r *controlv1.Reconciliation)
 		fmt.Fprintln(cmd.ErrOrStderr(), "waiting for "+what)
 	}
 	if len(r.GetWaiting()) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "to continue without a lost cell and keep its workspaces for a failover, run: %s\n", withProgramName(cmd, "parley raft reconcile --lost CELL"))
 		fmt.Fprintf(cmd.ErrOrStderr(), "if a cell no longer exists, run: %s\n", withProgramName(cmd, "parley cell remove-lost CELL"))
 	}
 }

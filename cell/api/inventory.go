@@ -24,10 +24,15 @@ func (a *API) listInventory(w http.ResponseWriter, r *http.Request) {
 	}
 	out := make([]cellapi.Holding, len(rows))
 	for i, row := range rows {
-		out[i] = cellapi.Holding{
-			Workspace: row.ID, Slug: row.Slug, Name: row.Name, State: string(row.State), Epoch: row.Epoch, Generation: row.Generation,
-			Move: row.Move, Owner: row.Owner, Reader: row.Reader, Reading: row.Reading,
+		if out[i] = row.Holding(); !row.Promoting {
+			continue
 		}
+		handled, err := a.directory.LastLoss(r.Context(), row.Place())
+		if err != nil {
+			problem.Write(w, err)
+			return
+		}
+		out[i].LossPending = handled.Timeline < row.Timeline
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(out) // fails only if the peer has disconnected

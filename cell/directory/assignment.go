@@ -19,7 +19,17 @@ func (w Workspace) Retained() bool { return w.Role == cellapi.RoleRetained }
 
 // Restoring reports whether the row's generation is being filled from a backup.
 func (w Workspace) Restoring() bool {
-	return w.State == StateCopy && w.Restore != 0 && w.Generation == topology.Generation(w.Restore)
+	return w.State == StateCopy && !w.IsStandby() && w.Restore != 0 && w.Generation == topology.Generation(w.Restore)
+}
+
+// Holding returns the row as the cell's inventory reports it, except for LossPending.
+func (w Workspace) Holding() cellapi.Holding {
+	return cellapi.Holding{
+		Workspace: w.ID, Slug: w.Slug, Name: w.Name, State: string(w.State), Epoch: w.Epoch, Generation: w.Generation,
+		Move: w.Move, Owner: w.Owner, Reader: w.Reader, Reading: w.Reading,
+		Assigned: w.Assigned, Role: w.Role, Standby: w.Standby, Timeline: w.Timeline, Seeded: w.Seeded, Swapping: w.Swapping, Promoting: w.Promoting,
+		Restored: w.Restore != 0 && w.Generation == topology.Generation(w.Restore),
+	}
 }
 
 // Waits reports whether this cell is the primary and needs the standby's confirmation for every

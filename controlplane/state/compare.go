@@ -46,7 +46,52 @@ func (s *State) Compare(then *State) []Difference {
 			}
 			return strconv.FormatUint(m.Number, 10), over
 		}),
+		compare("standby", s.standbyCopies(), then.standbyCopies(), namedCopy.identify),
+		compare("retained_copy", s.retainedCopies(), then.retainedCopies(), namedCopy.identify),
+		compare("backup_restore", s.runningRestores(), then.runningRestores(), namedCopy.identify),
 	}
+}
+
+// namedCopy is a copy of a workspace in a cell.
+type namedCopy struct {
+	slug, cell string
+	generation uint64
+}
+
+func (c namedCopy) identify() (name string, version uint64) {
+	return c.slug + " in " + c.cell, c.generation
+}
+
+func (s *State) standbyCopies() map[string]namedCopy {
+	out := map[string]namedCopy{}
+	for id, r := range s.Replication {
+		if b := r.Standby; b.Cell != "" {
+			out[id] = namedCopy{s.Workspaces[id].Slug, b.Cell, b.Generation}
+		}
+	}
+	return out
+}
+
+func (s *State) retainedCopies() map[[2]string]namedCopy {
+	out := map[[2]string]namedCopy{}
+	for id, r := range s.Replication {
+		for _, f := range r.Former {
+			if f.Retained {
+				out[[2]string{id, f.Cell}] = namedCopy{s.Workspaces[id].Slug, f.Cell, f.Generation}
+			}
+		}
+	}
+	return out
+}
+
+func (s *State) runningRestores() map[uint64]namedCopy {
+	out := map[uint64]namedCopy{}
+	for n, r := range s.Restores {
+		if r.Phase == RestoreCopying {
+			out[n] = namedCopy{r.Slug, r.Cell, n}
+		}
+	}
+	return out
 }
 
 func compare[K comparable, V any](kind string, now, then map[K]V, identify func(V) (name string, version uint64)) Difference {

@@ -32,6 +32,10 @@ type Restore struct {
 	// Cells lists the cells that the state has had since Started. One that an operator has removed
 	// is neither awaited nor adopted again.
 	Cells []string `json:"cells,omitempty"`
+	// Lost lists the cells that an operator has declared lost. They are not awaited, but keep their records.
+	Lost []string `json:"lost,omitempty"`
+	// Fence is the assignment version that the standbys store during the reconciliation.
+	Fence uint64 `json:"fence,omitempty"`
 	// Revoked lists the operator tokens and signing keys that earlier restores kept revoked. A
 	// restore replaces the audit log, which is the only other record of them.
 	Revoked []string `json:"revoked,omitempty"`
@@ -75,7 +79,7 @@ func (s *State) CheckReconciled() error {
 
 // BeginReconciliation marks the state as possibly stale, at a Unix time in microseconds. reason
 // completes the phrase "reconciling after". It ends the records of undecided moves, whose outcome
-// only the cells know.
+// only the cells know, and degrades all standbys.
 func (s *State) BeginReconciliation(at int64, reason string) {
 	r := &Restore{Reason: reason, Started: at, KeysIndex: s.Index}
 	if s.Restore != nil {
@@ -95,6 +99,7 @@ func (s *State) BeginReconciliation(at int64, reason string) {
 		m.Phase, m.Why, m.Decided, m.Ended, m.Paused = migration.Stayed, "interrupted by "+reason, at, at, false
 		s.Moves[m.Number] = m
 	}
+	s.distrustReplication(r, at)
 	s.Restore = r
 	s.buildIndexes()
 }
@@ -118,6 +123,9 @@ type Corrections struct {
 	Deleted []Deleted        `json:"deleted,omitempty"`
 	Moves   []migration.Move `json:"moves,omitempty"` // none is in progress
 
+	Fence    uint64     `json:"fence,omitempty"`
+	Assigned []Assigned `json:"assigned,omitempty"`
+
 	Findings []Finding `json:"findings,omitempty"`
 	Waiting  []string  `json:"waiting,omitempty"` // replaces the previous list
 	Finish   bool      `json:"finish,omitempty"`
@@ -125,7 +133,7 @@ type Corrections struct {
 
 // Edits reports whether the corrections change any object.
 func (c Corrections) Edits() bool {
-	return len(c.Cells)+len(c.Keys)+len(c.DropKeys)+len(c.Owners)+len(c.Deleted)+len(c.Moves) > 0
+	return len(c.Cells)+len(c.Keys)+len(c.DropKeys)+len(c.Owners)+len(c.Deleted)+len(c.Moves)+len(c.Assigned) > 0
 }
 
 // Preview returns the report as it would be after the corrections.
@@ -150,7 +158,7 @@ type Owner struct {
 // must not act on stale placement records.
 func restoreAppliers() map[Type]applier {
 	return map[Type]applier{
-		BeginReconcile: withBody(beginReconcile), Reconcile: withBody(reconcile),
+		BeginReconcile: withBody(beginReconcile), Reconcile: withBody(reconcile), DeclareLost: withBody(declareLost),
 
 		CreateWorkspace: onceReconciled(withBody(createWorkspace)), GuardWorkspace: onceReconciled(withBody(createWorkspace)),
 		DeleteWorkspace: onceReconciled(withBody(deleteWorkspace)), DeleteCell: onceReconciled(withBody(deleteCell)),
@@ -182,7 +190,7 @@ func reconcile(s *State, index uint64, at int64, c Corrections) (string, error) 
 		return "", problem.New(problem.Conflict, "the reconciliation has finished or was replaced by another")
 	}
 	r := s.Restore.Preview(c)
-	r.Regions, r.KeysIndex = union(r.Regions, c.Regions), max(r.KeysIndex, c.KeysIndex)
+	r.Regions, r.KeysIndex, r.Fence = union(r.Regions, c.Regions), max(r.KeysIndex, c.KeysIndex), max(r.Fence, c.Fence)
 	for _, cell := range c.Cells {
 		s.adoptCell(cell, index, at)
 	}
@@ -200,6 +208,10 @@ func reconcile(s *State, index uint64, at int64, c Corrections) (string, error) 
 	for _, o := range c.Owners {
 		r.report(s.setOwner(o, index, at)...)
 	}
+	for _, a := range c.Assigned {
+		r.report(s.setAssigned(a, index, at)...)
+	}
+	s.repairReplication(at)
 	for _, m := range c.Moves {
 		_, from := s.Cells[m.From]
 		_, to := s.Cells[m.To]
@@ -208,11 +220,12 @@ func reconcile(s *State, index uint64, at int64, c Corrections) (string, error) 
 		}
 	}
 	if c.Finish {
+		s.reissueAssignments(index)
 		r.Finished, r.FinishedIndex, r.Regions, r.Cells = at, index, nil, nil
 	}
 	s.Restore = r
 	s.buildIndexes()
-	return fmt.Sprintf("%d cells, %d workspaces, %d deletions, %d moves, %d signing keys", len(c.Cells), len(c.Owners), len(c.Deleted), len(c.Moves), len(c.Keys)+len(c.DropKeys)), nil
+	return fmt.Sprintf("%d cells, %d workspaces, %d deletions, %d moves, %d signing keys", len(c.Cells), len(c.Owners)+len(c.Assigned), len(c.Deleted), len(c.Moves), len(c.Keys)+len(c.DropKeys)), nil
 }
 
 // report adds findings that are not listed yet.

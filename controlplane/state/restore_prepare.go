@@ -30,6 +30,7 @@ func (s *State) PrepareRestore(now *State, caller string, at int64) (known bool,
 		known = s.Index >= carried.CompleteFrom
 		carried.Revoked = union(carried.Revoked, now.revoked())
 		findings = slices.Concat(s.keepRevocations(now, carried.Revoked, caller), s.keepDeletions(now), s.keepWorkspaces(now), s.keepRemovals(now, at))
+		s.keepTimelines(now, at)
 	}
 	if !known {
 		findings = append(findings, s.unknownRevocations()...)
@@ -137,6 +138,9 @@ func (s *State) keepWorkspaces(now *State) (findings []Finding) {
 		_, deleted := s.Deleted[id]
 		if !listed && !deleted && s.slugs[w.Slug] == "" {
 			s.Workspaces[id], s.slugs[w.Slug] = w, id
+			if r, ok := now.Replication[id]; ok {
+				s.Replication[id] = r
+			}
 			kept++
 		}
 	}

@@ -82,6 +82,9 @@ type Replication struct {
 	// the standby is ready or none is wanted.
 	Unready int64        `json:"unready,omitempty"`
 	Former  []FormerCopy `json:"former,omitempty"` // at most one per cell; replaced, never modified in place
+	// A promotion exceeds these, because a cell that a reconciliation could not ask may have used them.
+	EpochFloor    uint64 `json:"epoch_floor,omitempty"`
+	TimelineFloor uint64 `json:"timeline_floor,omitempty"`
 }
 
 // Opening reports whether a promoted cell has yet to confirm that it serves the workspace.
@@ -124,7 +127,7 @@ func (s *State) putReplication(id string, r Replication, at int64) {
 	}
 	w, exists := s.Workspaces[id]
 	gone := !exists || w.State == WorkspaceDeleting
-	if len(r.Former) == 0 && (gone || r.Version == 0 && r.Policy.Mode == StandbyNone) {
+	if len(r.Former) == 0 && (gone || r.Version == 0 && r.Policy.Mode == StandbyNone && r.EpochFloor+r.TimelineFloor == 0) {
 		delete(s.Replication, id)
 		return
 	}
@@ -249,7 +252,7 @@ func (s *State) hasReplication() bool {
 			return true
 		}
 	}
-	return len(s.Replication) > 0
+	return len(s.Replication) > 0 || s.Reconciling() && len(s.Restore.Lost) > 0
 }
 
 // checkReplication verifies the invariants of the replication records.

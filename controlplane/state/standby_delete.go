@@ -44,8 +44,18 @@ func (s *State) checkNoStandbyElsewhere(cell string) error {
 	if len(slugs) == 0 {
 		return nil
 	}
+	if s.Reconciling() {
+		return ErrSurvivesLoss(cell, slugs)
+	}
 	return problem.New(problem.Conflict, "cell %s has %s with a standby in another cell; first run: parley cell failover %s (to give up a standby instead: parley workspace update %s --standby none)",
 		cell, formatNames("workspace", slugs), cell, slugs[0])
+}
+
+// ErrSurvivesLoss returns the error for removing a cell, during a reconciliation, whose workspaces have
+// a standby or a newer primary in another cell.
+func ErrSurvivesLoss(cell string, slugs []string) error {
+	return problem.New(problem.Conflict, "removing cell %s would delete %s, of which another cell has a copy; first run: parley raft reconcile --lost %s, then: parley cell failover %s --force",
+		cell, formatNames("workspace", slugs), cell, cell)
 }
 
 // formerCopiesOf returns the former copies of w. No move made them, so their move number is 0.

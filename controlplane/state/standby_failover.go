@@ -160,7 +160,7 @@ func (s *State) promote(w Workspace, p Promotion, index uint64, at int64) {
 		old.Retained, old.Loss = true, p.Loss
 	}
 	if lossy && !failpoint.Mutant(failpoint.KeepTimeline) {
-		r.Timeline = max(r.Timeline, p.MinTimeline) + 1
+		r.Timeline = max(r.Timeline, r.TimelineFloor, p.MinTimeline) + 1
 	}
 	if !failpoint.Mutant(failpoint.MoveSurvives) {
 		s.endMovesOf(&r, w.ID, old)
@@ -179,7 +179,7 @@ func (s *State) promote(w Workspace, p Promotion, index uint64, at int64) {
 	if p.Cell != w.Cell {
 		w.HomeRegion = s.Cells[p.Cell].Region
 	}
-	w.Cell, w.Epoch, w.Generation, w.Version = p.Cell, w.Epoch+1, p.Generation, index
+	w.Cell, w.Epoch, w.Generation, w.Version = p.Cell, max(w.Epoch, r.EpochFloor)+1, p.Generation, index
 	if _, pending := s.creating[w.ID]; pending {
 		s.creating[w.ID] = w.Cell
 	}

@@ -29,7 +29,26 @@ type Holding struct {
 	Owner      topology.CellID      `json:"owner,omitempty"`   // the owning cell, if it is another one
 	Reader     topology.CellID      `json:"reader,omitempty"`  // the target of the latest move out of this cell
 	Reading    topology.Move        `json:"reading,omitempty"` // that move
+
+	Assigned    uint64            `json:"assigned,omitempty"` // the version of the latest assignment
+	Role        Role              `json:"role,omitempty"`
+	Standby     Standby           `json:"standby,omitzero"`
+	Timeline    topology.Timeline `json:"timeline,omitempty"`
+	Seeded      bool              `json:"seeded,omitempty"`       // see AssignmentState
+	Swapping    bool              `json:"swapping,omitempty"`     // the source or the target of a move to the standby
+	Promoting   bool              `json:"promoting,omitempty"`    // fenced until an assignment completes the promotion
+	LossPending bool              `json:"loss_pending,omitempty"` // that assignment must have a Loss
+	Restored    bool              `json:"restored,omitempty"`     // a restore from a backup fills or has filled Generation
 }
+
+// IsStandby reports whether the row is a standby.
+func (h Holding) IsStandby() bool { return h.State == StateCopy && h.Role == RoleStandby }
+
+// Retained reports whether the row is a former primary that keeps its data.
+func (h Holding) Retained() bool { return h.Role == RoleRetained }
+
+// Restoring reports whether the row is being filled from a backup.
+func (h Holding) Restoring() bool { return h.State == StateCopy && h.Restored && !h.IsStandby() }
 
 // Owns reports whether the cell serves the workspace, or has paused it for a cutover.
 func (h Holding) Owns() bool {

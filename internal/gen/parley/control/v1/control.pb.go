@@ -7294,7 +7294,7 @@ func (x *CompareSnapshotResponse) GetReport() *RestoreReport {
 // object.
 type SnapshotDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// region, cell, workspace, operator_token, signing_key or migration.
+	// region, cell, workspace, operator_token, signing_key, migration, standby, retained_copy or backup_restore.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Number of objects in the current state and in the snapshot.
 	Now  int64 `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`

@@ -364,7 +364,12 @@ type ReconcileRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Mutation *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
 	// Only report the pending or most recent reconciliation.
-	StatusOnly    bool `protobuf:"varint,2,opt,name=status_only,json=statusOnly,proto3" json:"status_only,omitempty"`
+	StatusOnly bool `protobuf:"varint,2,opt,name=status_only,json=statusOnly,proto3" json:"status_only,omitempty"`
+	// Let the pending reconciliation finish without these cells, which must be among those that it waits
+	// for. Their workspaces are kept, so that they can fail over.
+	LostCells []string `protobuf:"bytes,3,rep,name=lost_cells,json=lostCells,proto3" json:"lost_cells,omitempty"`
+	// The same for all awaited cells of these regions.
+	LostRegions   []string `protobuf:"bytes,4,rep,name=lost_regions,json=lostRegions,proto3" json:"lost_regions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -411,6 +416,20 @@ func (x *ReconcileRequest) GetStatusOnly() bool {
 		return x.StatusOnly
 	}
 	return false
+}
+
+func (x *ReconcileRequest) GetLostCells() []string {
+	if x != nil {
+		return x.LostCells
+	}
+	return nil
+}
+
+func (x *ReconcileRequest) GetLostRegions() []string {
+	if x != nil {
+		return x.LostRegions
+	}
+	return nil
 }
 
 type ReconcileResponse struct {
@@ -497,11 +516,14 @@ const file_parley_control_v1_restore_proto_rawDesc = "" +
 	"workspaces\x12\x14\n" +
 	"\x05names\x18\x03 \x03(\tR\x05names\x12\x1a\n" +
 	"\bunlisted\x18\x04 \x01(\x03R\bunlisted\x12%\n" +
-	"\x0eunlisted_names\x18\x05 \x03(\tR\runlistedNames\"l\n" +
+	"\x0eunlisted_names\x18\x05 \x03(\tR\runlistedNames\"\xae\x01\n" +
 	"\x10ReconcileRequest\x127\n" +
 	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x1f\n" +
 	"\vstatus_only\x18\x02 \x01(\bR\n" +
-	"statusOnly\"\x8b\x01\n" +
+	"statusOnly\x12\x1d\n" +
+	"\n" +
+	"lost_cells\x18\x03 \x03(\tR\tlostCells\x12!\n" +
+	"\flost_regions\x18\x04 \x03(\tR\vlostRegions\"\x8b\x01\n" +
 	"\x11ReconcileResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12I\n" +
 	"\x0ereconciliation\x18\x02 \x01(\v2!.parley.control.v1.ReconciliationR\x0ereconciliationB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
