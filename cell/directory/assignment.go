@@ -51,7 +51,7 @@ func (w Workspace) withoutRole() Workspace {
 
 // asPrimary returns the row with an assignment that names this cell as the primary.
 func (w Workspace) asPrimary(a cellapi.Assignment) Workspace {
-	w.Assigned, w.Role, w.Timeline, w.Standby = a.Version, cellapi.RolePrimary, a.Timeline, a.Standby
+	w.Assigned, w.Role, w.Timeline, w.Standby = a.Version, cellapi.RolePrimary, max(w.Timeline, a.Timeline), a.Standby
 	w.Journal = w.Journal || a.Standby.ID != 0
 	return w
 }
@@ -135,7 +135,7 @@ func afterStandbyOrder(w Workspace, o cellapi.AssignmentOrder) (Workspace, error
 		}
 	}
 	next.State, next.Epoch, next.Generation, next.Owner, next.Slug, next.Name = StateCopy, o.Epoch, s.Generation, o.Primary, o.Slug, o.Name
-	next.Assigned, next.Role, next.Timeline, next.Standby = o.Version, cellapi.RoleStandby, o.Timeline, s
+	next.Assigned, next.Role, next.Timeline, next.Standby = o.Version, cellapi.RoleStandby, max(w.Timeline, o.Timeline), s
 	// The ID is the Raft index that attached the standby, so it voids the commands of earlier moves
 	// but not of one that is running. Reading must not stay above Move, or triggers record the copy.
 	next.Move = max(w.Move, topology.Move(s.ID), w.Reading)
