@@ -27,7 +27,7 @@ func (a *API) listInventory(w http.ResponseWriter, r *http.Request) {
 		if out[i] = row.Holding(); !row.Promoting {
 			continue
 		}
-		handled, err := a.directory.LastLoss(r.Context(), row.Place())
+		handled, err := a.roles.LastLoss(r.Context(), row.Place())
 		if err != nil {
 			problem.Write(w, err)
 			return
