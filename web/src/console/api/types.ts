@@ -3,6 +3,163 @@
 /** A 64-bit integer as a decimal string, because a JSON number can lose precision. */
 export type Digits = string
 
+export interface BeginBackupRequest {
+  workspace?: string
+  destination?: string
+  dryRun?: boolean
+}
+
+export interface BeginBackupResponse {
+  done?: Done
+  workspaceId?: string
+  session?: string
+  homeRegion?: string
+  residency?: string[]
+  antiAffinity?: string
+}
+
+export interface ReadBackupRequest {
+  session?: string
+  method?: string
+  part?: string
+  query?: string
+  body?: string
+}
+
+export interface ReadBackupResponse {
+  status?: number
+  contentType?: string
+  digest?: string
+  data?: string
+}
+
+export interface GetBackupStatusRequest {
+  workspace?: string
+  problemsOnly?: boolean
+  pageSize?: number
+  pageToken?: string
+}
+
+export interface GetBackupStatusResponse {
+  cells?: CellBackup[]
+  workspaces?: WorkspaceBackup[]
+  nextPageToken?: string
+}
+
+export interface CellBackup {
+  cell?: string
+  state?: string
+  destination?: string
+  intervalUs?: Digits
+  retentionUs?: Digits
+  workspaces?: Digits
+  behind?: Digits
+  lagUs?: Digits
+  error?: string
+}
+
+export interface WorkspaceBackup {
+  workspace?: string
+  slug?: string
+  cell?: string
+  state?: string
+  newestPointUs?: Digits
+  lagUs?: Digits
+  error?: string
+  lostChunks?: Digits
+}
+
+/** RPCs of parley.control.v1.WorkspaceRestoreService. */
+export interface WorkspaceRestoreService {
+  BeginWorkspaceRestore: [BeginWorkspaceRestoreRequest, BeginWorkspaceRestoreResponse]
+  WriteWorkspaceRestore: [WriteWorkspaceRestoreRequest, WriteWorkspaceRestoreResponse]
+  FinishWorkspaceRestore: [FinishWorkspaceRestoreRequest, FinishWorkspaceRestoreResponse]
+  AbortWorkspaceRestore: [AbortWorkspaceRestoreRequest, AbortWorkspaceRestoreResponse]
+  GetWorkspaceRestore: [GetWorkspaceRestoreRequest, GetWorkspaceRestoreResponse]
+}
+
+export interface WorkspaceRestore {
+  number?: Digits
+  workspace?: string
+  slug?: string
+  cell?: string
+  phase?: string
+  ended?: boolean
+  replacesCell?: string
+  replacesVersion?: Digits
+  epoch?: Digits
+  timeline?: Digits
+  reason?: string
+  actor?: string
+  begunUs?: Digits
+}
+
+export interface BackupContents {
+  workspace?: string
+  slug?: string
+  name?: string
+  region?: string
+  residency?: string[]
+  highestEpoch?: Digits
+  highestTimeline?: Digits
+  timeUs?: Digits
+  dataFormat?: number
+  hasFiles?: boolean
+  antiAffinity?: string
+}
+
+export interface BeginWorkspaceRestoreRequest {
+  mutation?: Mutation
+  key?: string
+  backup?: BackupContents
+  cell?: string
+  replace?: boolean
+  leaseUs?: Digits
+}
+
+export interface BeginWorkspaceRestoreResponse {
+  restore?: WorkspaceRestore
+  done?: Done
+}
+
+export interface WriteWorkspaceRestoreRequest {
+  number?: Digits
+  batch?: string
+}
+
+export interface WriteWorkspaceRestoreResponse {
+  result?: string
+}
+
+export interface FinishWorkspaceRestoreRequest {
+  number?: Digits
+}
+
+export interface FinishWorkspaceRestoreResponse {
+  restore?: WorkspaceRestore
+  done?: Done
+}
+
+export interface AbortWorkspaceRestoreRequest {
+  mutation?: Mutation
+  number?: Digits
+  workspace?: string
+  reason?: string
+}
+
+export interface AbortWorkspaceRestoreResponse {
+  restore?: WorkspaceRestore
+  done?: Done
+}
+
+export interface GetWorkspaceRestoreRequest {
+  number?: Digits
+}
+
+export interface GetWorkspaceRestoreResponse {
+  restore?: WorkspaceRestore
+}
+
 export interface Mutation {
   dryRun?: boolean
   expectedVersion?: Digits
@@ -12,6 +169,56 @@ export interface Done {
   auditId?: string
   index?: Digits
 }
+
+/** RPCs of parley.control.v1.ConsoleService. */
+export interface ConsoleService {
+  LookAtLink: [LookAtLinkRequest, LookAtLinkResponse]
+  SignIn: [SignInRequest, SignInResponse]
+  GetSession: [GetSessionRequest, GetSessionResponse]
+  CreateKey: [CreateKeyRequest, CreateKeyResponse]
+  SignOut: [SignOutRequest, SignOutResponse]
+}
+
+export interface Operator {
+  name?: string
+  scopes?: string[]
+}
+
+export interface LookAtLinkRequest {
+  secret?: string
+}
+
+export interface LookAtLinkResponse {
+  operator?: Operator
+  expiresUs?: Digits
+}
+
+export interface SignInRequest {
+  secret?: string
+}
+
+export interface SignInResponse {
+  operator?: Operator
+  expiresUs?: Digits
+}
+
+export type GetSessionRequest = Record<string, never>
+
+export interface GetSessionResponse {
+  operator?: Operator
+  expiresUs?: Digits
+}
+
+export type CreateKeyRequest = Record<string, never>
+
+export interface CreateKeyResponse {
+  key?: string
+  expiresUs?: Digits
+}
+
+export type SignOutRequest = Record<string, never>
+
+export type SignOutResponse = Record<string, never>
 
 /** RPCs of parley.control.v1.ControlService. */
 export interface ControlService {
@@ -821,56 +1028,6 @@ export interface WatchResponse {
   action?: string
 }
 
-/** RPCs of parley.control.v1.ConsoleService. */
-export interface ConsoleService {
-  LookAtLink: [LookAtLinkRequest, LookAtLinkResponse]
-  SignIn: [SignInRequest, SignInResponse]
-  GetSession: [GetSessionRequest, GetSessionResponse]
-  CreateKey: [CreateKeyRequest, CreateKeyResponse]
-  SignOut: [SignOutRequest, SignOutResponse]
-}
-
-export interface Operator {
-  name?: string
-  scopes?: string[]
-}
-
-export interface LookAtLinkRequest {
-  secret?: string
-}
-
-export interface LookAtLinkResponse {
-  operator?: Operator
-  expiresUs?: Digits
-}
-
-export interface SignInRequest {
-  secret?: string
-}
-
-export interface SignInResponse {
-  operator?: Operator
-  expiresUs?: Digits
-}
-
-export type GetSessionRequest = Record<string, never>
-
-export interface GetSessionResponse {
-  operator?: Operator
-  expiresUs?: Digits
-}
-
-export type CreateKeyRequest = Record<string, never>
-
-export interface CreateKeyResponse {
-  key?: string
-  expiresUs?: Digits
-}
-
-export type SignOutRequest = Record<string, never>
-
-export type SignOutResponse = Record<string, never>
-
 export interface EtcdStatus {
   region?: string
   etcdClusterId?: string
@@ -1035,6 +1192,20 @@ export interface SurvivingCopy {
   completeUs?: Digits
 }
 
+export interface ExportLostChangesRequest {
+  workspace?: string
+  cell?: string
+}
+
+export interface ExportLostChangesResponse {
+  lines?: string
+  cell?: string
+  auditId?: string
+  channels?: Digits
+  messages?: Digits
+  otherChanges?: Digits
+}
+
 export interface RestoreReport {
   revocationsKnown?: boolean
   findings?: ReconcileFinding[]
@@ -1071,9 +1242,114 @@ export interface GetCellContentsResponse {
 export interface ReconcileRequest {
   mutation?: Mutation
   statusOnly?: boolean
+  lostCells?: string[]
+  lostRegions?: string[]
 }
 
 export interface ReconcileResponse {
   done?: Done
   reconciliation?: Reconciliation
+}
+
+export interface Standby {
+  id?: Digits
+  cell?: string
+  region?: string
+  status?: string
+  notReadySinceUs?: Digits
+  seeded?: boolean
+  completeUntilUs?: Digits
+  lagUs?: Digits
+  changesCopied?: Digits
+  changesBehind?: Digits
+  bytesCopied?: Digits
+  error?: string
+}
+
+export interface RetainedCopy {
+  cell?: string
+  sinceUs?: Digits
+}
+
+export interface Partner {
+  cell?: string
+  standbysThere?: Digits
+  standbysHere?: Digits
+  lagUs?: Digits
+  failingUs?: Digits
+}
+
+export interface Protection {
+  ready?: number
+  notReady?: number
+  withoutStandby?: number
+  unprotected?: UnprotectedWorkspace[]
+  retainedCopies?: number
+}
+
+export interface UnprotectedWorkspace {
+  id?: string
+  slug?: string
+  cell?: string
+  status?: string
+  standbyCell?: string
+  sinceUs?: Digits
+}
+
+export interface FailoverRequest {
+  workspace?: string
+  cell?: string
+  region?: string
+  force?: boolean
+  mutation?: Mutation
+  lossId?: string
+}
+
+export interface FailoverResponse {
+  done?: Done
+  promoted?: Promotion[]
+  skipped?: SkippedWorkspace[]
+  promotedCount?: number
+  forcedCount?: number
+  skippedCount?: number
+  lossId?: string
+}
+
+export interface Promotion {
+  workspace?: string
+  slug?: string
+  from?: string
+  to?: string
+  epoch?: Digits
+  forced?: boolean
+  lossFromUs?: Digits
+}
+
+export interface SkippedWorkspace {
+  workspace?: string
+  slug?: string
+  cell?: string
+  reason?: string
+}
+
+export interface ReplaceStandbyRequest {
+  workspace?: string
+  excludeCells?: string[]
+  mutation?: Mutation
+}
+
+export interface ReplaceStandbyResponse {
+  done?: Done
+  cell?: string
+}
+
+export interface DiscardCopyRequest {
+  workspace?: string
+  cell?: string
+  mutation?: Mutation
+}
+
+export interface DiscardCopyResponse {
+  done?: Done
+  copy?: RetainedCopy
 }
