@@ -88,9 +88,13 @@ func (r *Run) commitTimes() map[topology.MessageID]int64 {
 			r.committed[o.end.MessageID] = o.end.AtUS
 		}
 	}
+	appended := map[topology.MessageID]bool{}
 	for _, l := range r.appends {
+		if appended[l.MessageID] && len(r.failovers) > 0 { // a new standby appends the message again, long after its delivery
+			continue
+		}
 		if _, known := r.committed[l.MessageID]; l.MessageID != "" && (l.State != history.Recovered || !known) {
-			r.committed[l.MessageID] = l.AtUS
+			r.committed[l.MessageID], appended[l.MessageID] = l.AtUS, true
 		}
 	}
 	for id, o := range r.sent {

@@ -9,17 +9,22 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// checkSocketsKept verifies that no client was reset, and that sockets closed only at lost edges.
+// checkSocketsKept verifies that no client was reset, and that sockets closed only at lost edges. A
+// client of a lost edge may also abandon new sockets until one gets a hello, which needs a primary.
 func checkSocketsKept(r *Run, lostEdges []string, f *finding) {
 	r.eachClient(func(p *clientLog) {
-		edge := ""
+		edge, reconnecting := "", false
 		for _, l := range p.lines {
 			switch {
 			case l.AtUS >= r.end:
 				return
 			case l.Kind == history.Open:
 				edge = l.Edge
-			case l.Kind == history.Close && !slices.Contains(lostEdges, edge):
+			case l.Kind == history.Close && slices.Contains(lostEdges, edge):
+				reconnecting = true
+			case l.Kind == history.Frame && l.Event.Type == chat.TypeHello:
+				reconnecting = false
+			case l.Kind == history.Close && !reconnecting:
 				f.violate("the socket of %s at %s closed (%s): %s", p.name, edge, l.at(), l.Why)
 			case l.Kind == history.Frame && l.Event.Type == chat.TypeReset:
 				f.violate("%s received a reset for channel %s (%s)", p.name, l.Event.ChannelID, l.at())
@@ -59,12 +64,28 @@ func checkFormerPrimaries(r *Run, f *finding) {
 // readPositionDelay is how long a read position may take to reach a standby.
 const readPositionDelay = 2 * time.Second
 
-// failoverMayLose reports whether a former primary may have acked a read position without replicating it.
-func (r *Run) failoverMayLose(workspace topology.WorkspaceID, ack *Line) bool {
-	sent := r.clients[ack.Client].ops[ack.Op].begin.AtUS
+// failoverMayLose reports whether a former primary may have stored a read position without replicating it.
+func (r *Run) failoverMayLose(mark *op) bool {
 	return slices.ContainsFunc(r.failovers, func(l *Line) bool {
-		return l.Workspace == workspace && ack.AtUS >= l.SinceUS-readPositionDelay.Microseconds() && sent <= l.UntilUS
+		recent := mark.end == nil || mark.end.AtUS >= l.SinceUS-readPositionDelay.Microseconds()
+		return l.Workspace == mark.client.workspace && recent && mark.begin.AtUS <= l.UntilUS
 	})
+}
+
+// failoverMayRevert reports whether a failover explains a frame that moves a read position back from a later
+// one: it may have lost all of the client's marks in between.
+func (r *Run) failoverMayRevert(p *clientLog, frame *Line, from topology.MessageID) (explained bool) {
+	for _, o := range r.marks {
+		if o.client != p || o.begin.Channel != frame.Event.ChannelID || o.begin.MessageID <= *frame.Event.LastRead || o.begin.MessageID > from {
+			continue
+		}
+		mayLose := r.failoverMayLose(o)
+		if o.ok() && !mayLose {
+			return false
+		}
+		explained = explained || mayLose
+	}
+	return explained
 }
 
 // storedRev returns a client's rev without its timeline, as append logs have it.

@@ -79,6 +79,21 @@ func TestCheck_Failover(t *testing.T) {
 	nothing := func(*good) {}
 	post := func(g *good) { g.post(g.people[0], g.channels[0], history.OK) }
 	reconnect := func(g *good) { g.cut(g.people[1]); g.connect(g.people[1]) }
+	switchEdge := func(g *good, hello bool) {
+		c := g.people[1]
+		g.cut(c)
+		g.add(history.Record{Kind: history.Open, Client: c.name, Edge: "other", Resumed: true})
+		if hello {
+			g.frame(c, chat.Hello{Type: chat.TypeHello})
+		}
+		reconnect(g)
+	}
+	moveBack := func(toNthLast int) func(*good) {
+		return func(g *good) {
+			finals := g.channels[0].finals
+			g.frame(g.people[0], map[string]any{"type": chat.TypeReadState, "channel_id": "C1", "last_read_message_id": finals[len(finals)-toNthLast].MessageID})
+		}
+	}
 	for _, s := range []struct {
 		name          string
 		before, after func(*good)
@@ -94,6 +109,8 @@ func TestCheck_Failover(t *testing.T) {
 		{name: "the former primary confirms a new post", before: nothing, after: post, check: "owner", text: "posted after the failover"},
 		{name: "a socket closes", before: nothing, after: reconnect, check: "stream", text: "closed"},
 		{name: "a socket closes with its edge", before: nothing, after: reconnect, lostEdges: []string{"e"}},
+		{name: "a client of a lost edge abandons a socket before its hello", before: nothing, lostEdges: []string{"e"}, after: func(g *good) { switchEdge(g, false) }},
+		{name: "a client of a lost edge loses its next session", before: nothing, lostEdges: []string{"e"}, after: func(g *good) { switchEdge(g, true) }, check: "stream", text: "at other closed"},
 		{name: "a client is reset", before: nothing, check: "stream", text: "received a reset", after: func(g *good) {
 			g.frame(g.people[1], map[string]any{"type": chat.TypeReset, "channel_id": "C1", "rev": topology.Timeline(1).Rev(5)})
 		}},
@@ -101,6 +118,8 @@ func TestCheck_Failover(t *testing.T) {
 			g.markRead(g.people[1], g.channels[0])
 			clear(g.people[1].mark)
 		}},
+		{name: "a recent read position moves back", before: func(g *good) { post(g); g.markRead(g.people[0], g.channels[0]) }, after: moveBack(2)},
+		{name: "an old read position moves back", before: func(g *good) { post(g); g.markRead(g.people[0], g.channels[0]) }, after: moveBack(3), check: "readstate", text: "moved back"},
 		{name: "an old read position is lost", before: nothing, after: func(g *good) { clear(g.people[0].mark) }, check: "readstate", text: "older or missing"},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -157,4 +176,24 @@ func TestCheck_AppendLogMatchesAcksOnALaterTimeline(t *testing.T) {
 	wantViolation(t, violations(t, rs, o), "", "")
 	rs[pick(rs, kind(history.OK, history.DoPost))].Rev++
 	wantViolation(t, violations(t, rs, o), "owner", "no channel server confirmed it")
+}
+
+// A new standby appends all messages again, which must not hide a slow delivery.
+func TestCheck_ReseedingDoesNotHideADeliveryPause(t *testing.T) {
+	var slow history.Record
+	rs := failoverHistory(func(g *good) {
+		g.add(history.Record{Kind: history.Fault, Name: "f", State: history.Begin})
+		g.cut(g.people[1])
+		g.post(g.people[0], g.channels[0], history.OK)
+		slow = g.out[slices.IndexFunc(g.out, func(r history.Record) bool {
+			return r.Kind == history.Append && r.MessageID == g.out[len(g.out)-1].MessageID
+		})]
+	}, func(g *good) {
+		g.at += 9_000_000
+		g.connect(g.people[1])
+		slow.Cell, slow.Epoch = "eu-2", 9
+		g.add(slow)
+		g.add(history.Record{Kind: history.Fault, Name: "f", State: history.Ended})
+	})
+	wantViolation(t, violations(t, rs, options()), "avail", "p1 waited 9")
 }

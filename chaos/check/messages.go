@@ -235,13 +235,13 @@ func checkReadState(r *Run, _ Options, f *finding) {
 				continue
 			}
 			f.examined++
-			if l.Kind == history.OK && !r.failoverMayLose(p.workspace, l) {
+			if l.Kind == history.OK && !r.failoverMayLose(p.ops[l.Op]) {
 				if old := highest[readPositionKey{p.user, ch}]; old == nil || old.MessageID < id {
 					highest[readPositionKey{p.user, ch}] = l
 				}
 			}
 			if l.Kind == history.Frame {
-				if id < seen[ch] {
+				if id < seen[ch] && !r.failoverMayRevert(p, l, seen[ch]) {
 					f.violate("read position of %s in channel %s moved back from %s to %s (%s)", p.name, ch, seen[ch], id, l.at())
 				}
 				seen[ch] = id

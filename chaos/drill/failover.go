@@ -54,14 +54,10 @@ func (f *failover) waitAndNote(ctx context.Context) error {
 
 // record adds the failover to the history. Clients could reach the former primary until the given time.
 func (f *failover) record(reachableUntil time.Time) {
-	f.swarm.rec.Add(failoverRecord(f.before, f.failedAt, f.promoted, reachableUntil))
-}
-
-func failoverRecord(before *controlv1.Workspace, failed, promoted, reachableUntil time.Time) history.Record {
-	return history.Record{
-		Kind: history.Failover, AtUS: promoted.UnixMicro(), Workspace: topology.WorkspaceID(before.GetId()), Cell: topology.CellID(before.GetCell()),
-		Epoch: topology.Epoch(before.GetGeneration()), SinceUS: failed.UnixMicro(), UntilUS: reachableUntil.UnixMicro(),
-	}
+	f.swarm.rec.Add(history.Record{
+		Kind: history.Failover, AtUS: f.promoted.UnixMicro(), Workspace: topology.WorkspaceID(f.before.GetId()), Cell: topology.CellID(f.before.GetCell()),
+		Epoch: topology.Epoch(f.before.GetGeneration()), SinceUS: f.failedAt.UnixMicro(), UntilUS: reachableUntil.UnixMicro(),
+	})
 }
 
 // outageTail is how long a fault lasts after the cluster has reacted to it, so that users work meanwhile.

@@ -267,10 +267,10 @@ func (w *cluster) waitForSurvival(ctx context.Context, m *heldMove, killed time.
 	if ws.GetTimeline() != 0 {
 		w.reportViolation("failover", false, "workspace %s failed over with a loss: {%v}", m.slug, ws)
 	}
-	if now := time.Now(); m.before.GetCell() == lost {
-		load.rec.Add(failoverRecord(m.before, killed, now, now))
-	} else if ws.GetEpoch() > m.before.GetEpoch()+1 { // the move committed after the kill, and the target failed over
-		load.rec.Add(history.Record{Kind: history.Failover, Workspace: m.people[0].Workspace, Cell: w.targetCell().id, SinceUS: killed.UnixMicro(), UntilUS: now.UnixMicro()})
+	// The cell was the primary, or the move made it the primary after the kill. The record has no Epoch,
+	// because the source of a swap returns as the standby under the same one.
+	if m.before.GetCell() == lost || ws.GetEpoch() > m.before.GetEpoch()+1 {
+		load.rec.Add(history.Record{Kind: history.Failover, Workspace: m.people[0].Workspace, Cell: w.targetCell().id, SinceUS: killed.UnixMicro(), UntilUS: time.Now().UnixMicro()})
 	}
 	return postOnce(ctx, m.slug, m.people[0], "while the cell is down")
 }
