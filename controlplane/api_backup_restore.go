@@ -108,7 +108,7 @@ func (a restoreAPI) newRestore(ctx context.Context, in *controlv1.BeginWorkspace
 		r.Replaced, _ = s.LiveWorkspace(r.ID)
 		// Another cluster may also have served the workspace since this one did.
 		if known := max(r.Replaced.Epoch, s.Deleted[r.ID].Epoch); known == 0 || known < r.MinEpoch {
-			skip := minRestoreSkip + rand.Uint64N(maxRestoreSkip-minRestoreSkip) //nolint:gosec // not a secret
+			skip := minRestoreSkip + rand.Uint64N(maxRestoreSkip-minRestoreSkip)
 			r.MinEpoch, r.MinTimeline = r.MinEpoch+skip*maxRestoreSkip, r.MinTimeline+skip
 		}
 		if r.Replaced.ID == "" {

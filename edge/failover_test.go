@@ -91,7 +91,7 @@ func TestRelay_CarriesSocketsAndRequestsUntilTheDirectPathReturns(t *testing.T) 
 			}
 		}
 		session := all[frame.Open](g)[opens-1].Session
-		head := topology.Rev(rev - 1) //nolint:gosec // a small constant
+		head := topology.Rev(rev - 1)
 		g.onC1(frame.GroupOpen{Group: 1, Workspace: "W1", Channel: "C1", Rev: head}, frame.Join{Group: 1, Rev: head, Sessions: []topology.SessionID{session}}, groupFrame(rev))
 		s.message(rev)
 		if r := w.request(t, e, http.MethodGet, "/api/v1/channels", "", "Authorization", "Bearer "+w.token(t, "U1")); r.code != http.StatusNoContent {

@@ -45,7 +45,7 @@ const (
 )
 
 // Known is the latest state that the cells reported to the current leader.
-type Known struct {
+type Known struct { //nolint:recvcheck // it is passed by value, and only the methods that change it take a pointer
 	Lent   time.Time // when the source cell granted the target read access; zero if it has not
 	Closed time.Time // when the source cell's directory was closed to writes
 	Heard  time.Time // when the source cell last reported its state; zero after a failed request

@@ -84,8 +84,8 @@ func (k *Known) PassOrder(now time.Time) cellapi.AssignmentOrder {
 		k.Pass.Asked = now
 	}
 	if k.Pass.ID == 0 || k.Pass.Version != k.Assignment.Version {
-		const limit = 1<<53 - 1                                                                     // exact in every JSON implementation
-		k.Pass.ID, k.Pass.Version, k.Pass.Done = 1+rand.Uint64N(limit), k.Assignment.Version, false //nolint:gosec // the ID must only differ from earlier ones
+		const limit = 1<<53 - 1 // exact in every JSON implementation
+		k.Pass.ID, k.Pass.Version, k.Pass.Done = 1+rand.Uint64N(limit), k.Assignment.Version, false
 	}
 	return cellapi.AssignmentOrder{Assignment: k.Assignment, Pass: k.Pass.ID}
 }

@@ -100,7 +100,7 @@ func (c *backupCreation) run(cmd *cobra.Command, control controlv1connect.Contro
 		return err
 	}
 	location, err := backup.OpenLocation(c.to, !c.dryRun)
-	if err != nil && !(c.dryRun && problem.Is(err, problem.NotFound)) {
+	if err != nil && (!c.dryRun || !problem.Is(err, problem.NotFound)) {
 		return err
 	} else if err == nil {
 		defer location.Close()

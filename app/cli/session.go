@@ -225,8 +225,6 @@ func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 }
 
 // controlService is like session.control for any service of the control plane.
-//
-//nolint:ireturn // the generated Connect client is an interface
 func controlService[T any](s *session, newClient operator.Constructor[T]) (none T, _ error) {
 	if len(s.info.Control) == 0 {
 		return none, usage("no control plane configured: set --control, set --data to the directory of `parley serve` (for the packaged service, use sudo), or start `parley dev`")

@@ -192,7 +192,7 @@ func protectionTables(p *controlv1.Protection) []table {
 	total := int(p.GetNotReady() + p.GetWithoutStandby())
 	counts := table{head: []string{"STANDBY READY", "NOT READY", "NO STANDBY", "RETAINED COPIES"}}
 	if total+int(p.GetReady()) > 0 {
-		counts.add(fmt.Sprint(p.GetReady()), fmt.Sprint(p.GetNotReady()), fmt.Sprint(p.GetWithoutStandby()), fmt.Sprint(p.GetRetainedCopies()))
+		counts.add(strconv.Itoa(int(p.GetReady())), strconv.Itoa(int(p.GetNotReady())), strconv.Itoa(int(p.GetWithoutStandby())), strconv.Itoa(int(p.GetRetainedCopies())))
 	}
 	names := table{head: []string{"UNPROTECTED WORKSPACE", "CELL", "STANDBY", "STATUS", "SINCE"}}
 	for _, w := range p.GetUnprotected()[:min(len(p.GetUnprotected()), statusRowsMax)] {

@@ -127,11 +127,13 @@ func keepReporting(t *testing.T, fake *controltest.Cell, id string) {
 func awaitOutput(t *testing.T, line, first string, more ...string) {
 	t.Helper()
 	controltest.Await(t, fmt.Sprintf("parley %s prints %s %q", line, first, more), func() bool {
-		rest, found := parley(t, strings.Fields(line)...).out, true
+		rest := parley(t, strings.Fields(line)...).out
 		for _, word := range append([]string{first}, more...) {
-			if _, rest, found = strings.Cut(rest, word); !found {
+			_, after, found := strings.Cut(rest, word)
+			if !found {
 				return false
 			}
+			rest = after
 		}
 		return true
 	})

@@ -210,7 +210,7 @@ func (c *testCell) newTenant() *tenant {
 func (w *tenant) try(ctx context.Context, user topology.UserID, method, path string, body, into any) error {
 	header := map[string]string{
 		cellapi.HeaderWorkspace: string(w.Workspace), cellapi.HeaderEpoch: fmt.Sprint(w.Epoch), cellapi.HeaderUser: string(user), cellapi.HeaderRole: "member",
-		cellapi.HeaderIssued: fmt.Sprint(time.Now().UnixMicro()), cellapi.HeaderPlain: "1",
+		cellapi.HeaderIssued: strconv.FormatInt(time.Now().UnixMicro(), 10), cellapi.HeaderPlain: "1",
 	}
 	if user == "" {
 		header[cellapi.HeaderRole] = "admin"

@@ -284,7 +284,7 @@ func TestStandby_ForcedFailoverRevokesCredentials(t *testing.T) {
 		t.Errorf("the old primary has state %+v", s)
 	}
 	header := map[string]string{
-		cellapi.HeaderWorkspace: string(w.Workspace), cellapi.HeaderEpoch: fmt.Sprint(w.Epoch), cellapi.HeaderRole: "admin", cellapi.HeaderIssued: fmt.Sprint(issued.UnixMicro()),
+		cellapi.HeaderWorkspace: string(w.Workspace), cellapi.HeaderEpoch: fmt.Sprint(w.Epoch), cellapi.HeaderRole: "admin", cellapi.HeaderIssued: strconv.FormatInt(issued.UnixMicro(), 10),
 	}
 	if err := w.primary.send(t.Context(), w.edge, header, http.MethodGet, "/api/v1/users", nil, nil); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("a token from before the loss: %v", err)

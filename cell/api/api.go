@@ -195,6 +195,12 @@ func Handler(d Deps) http.Handler {
 		}
 		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
+	a.registerForProcesses(root, d)
+	return a.withTimeoutAndRecovery(withProblemErrors(root))
+}
+
+// registerForProcesses registers the routes that only Parley's own processes call.
+func (a *API) registerForProcesses(root *http.ServeMux, d Deps) {
 	if d.Lost != nil {
 		d.Lost.Register(root)
 	}
@@ -214,7 +220,6 @@ func Handler(d Deps) http.Handler {
 	if d.Standbys != nil {
 		d.Standbys.Register(root)
 	}
-	return a.withTimeoutAndRecovery(withProblemErrors(root))
 }
 
 // withProblemErrors replaces the mux's 404 and 405 responses with problem documents. It also treats

@@ -16,7 +16,7 @@ import (
 
 const (
 	publicKeyPrefix = "age1"
-	secretKeyPrefix = "AGE-SECRET-KEY-"
+	secretKeyPrefix = "AGE-SECRET-KEY-" //nolint:gosec // the prefix of every key, not a secret
 	keyFileBytesMax = 64 << 10
 	recipientsMax   = 16
 )

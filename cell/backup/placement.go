@@ -20,7 +20,7 @@ func placementKey() directory.SettingKey { return directory.SettingKey{Name: "ba
 // placementOf returns a workspace's ID and placement. If the control plane has not sent it, a restore
 // must keep the workspace in the cell's region, which is known to be allowed.
 func placementOf(ctx context.Context, d *directory.Cache, row directory.Workspace, region topology.RegionID) (Workspace, error) {
-	stored, err := d.Directory.Setting(ctx, row.Place(), placementKey())
+	stored, err := d.Setting(ctx, row.Place(), placementKey())
 	var p cellapi.BackupPlacement
 	if json.Unmarshal([]byte(stored), &p) != nil {
 		p = cellapi.BackupPlacement{Region: string(region), Residency: []string{string(region)}}
@@ -38,7 +38,7 @@ func (s *Service) storePlacement(ctx context.Context, p cellapi.BackupPlacement)
 	if err != nil {
 		return err
 	}
-	if stored, err := s.deps.Directory.Directory.Setting(ctx, row.Place(), placementKey()); err != nil || stored == string(value) {
+	if stored, err := s.deps.Directory.Setting(ctx, row.Place(), placementKey()); err != nil || stored == string(value) {
 		return err
 	}
 	return s.deps.Directory.PutSetting(ctx, row.Place(), placementKey(), string(value))

@@ -23,7 +23,7 @@ func TestBucketFaultsAreNamed(t *testing.T) {
 			fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
 		},
 		"did not respond within":             func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
-		"connection to the S3 server failed": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, //nolint:forbidigo // closes the connection
+		"connection to the S3 server failed": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		server := httptest.NewServer(handler)
 		cfg := s3.Config{Endpoint: server.URL, Region: "test", AccessKey: "access", SecretKey: "secret", Timeout: time.Minute}

@@ -3,6 +3,7 @@ package channelnet_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -38,7 +39,7 @@ func TestNet_Barrier(t *testing.T) {
 	eventually(t, "both servers own channels", func() bool { n, m := a.owned(refs), b.owned(refs); return n > 0 && m > 0 && n+m == len(refs) })
 	postAll := func() {
 		for _, ref := range refs {
-			_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "hello", Key: fmt.Sprint(standby.joined.Load())})
+			_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "hello", Key: strconv.FormatBool(standby.joined.Load())})
 			must(t, err)
 		}
 	}

@@ -3,6 +3,7 @@ package directory
 import (
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -44,7 +45,7 @@ func cellIDs() []topology.CellID { return []topology.CellID{"A", "B", "C"} }
 
 func newCluster(seed uint64, seen map[string]int) *cluster {
 	c := &cluster{
-		rand: rand.New(rand.NewPCG(seed, 0)), index: 1, seen: seen, //nolint:gosec // a seeded test
+		rand: rand.New(rand.NewPCG(seed, 0)), index: 1, seen: seen,
 		a:      cellapi.Assignment{Workspace: "W", Primary: "A", Epoch: 1, Generation: 1},
 		rows:   map[topology.CellID]Workspace{"A": {ID: "W", Epoch: 1, Generation: 1, State: StateOpen}},
 		former: map[topology.CellID]bool{}, needed: map[topology.CellID]topology.Generation{"A": 1},
@@ -94,7 +95,7 @@ func (c *cluster) sendStep(cell topology.CellID, step Step, owner topology.CellI
 }
 
 func (c *cluster) sendPut(cell topology.CellID, state State) {
-	put := Workspace{ID: "W", Epoch: c.a.Epoch, Generation: c.a.Generation, State: state, Name: fmt.Sprint(c.index)}
+	put := Workspace{ID: "W", Epoch: c.a.Epoch, Generation: c.a.Generation, State: state, Name: strconv.FormatUint(c.index, 10)}
 	c.sent = append(c.sent, command{cell, fmt.Sprintf("put %s at epoch %d", state, put.Epoch), func(w Workspace) Workspace {
 		if w.ID == "" || checkPut(w, put) != nil {
 			return w

@@ -132,7 +132,7 @@ func (c *Cache) AbortRestore(ctx context.Context, ws topology.WorkspaceID, o cel
 		if err := json.Unmarshal([]byte(encoded), &u); err != nil {
 			return w, err
 		}
-		if err := enqueuePurge(ctx, tx, Purge{Place: w.Place(), Since: c.Directory.now()}); err != nil {
+		if err := enqueuePurge(ctx, tx, Purge{Place: w.Place(), Since: c.now()}); err != nil {
 			return w, err
 		}
 		w.State, w.Generation, w.Owner, w.Role, w.Standby, w.Journal, w.Restore = u.State, u.Generation, u.Owner, u.Role, u.Standby, u.Journal, o.Number

@@ -25,7 +25,7 @@ func eventRevs() *revs.Paths {
 }
 
 // toWire converts the revs in a frame and in its event to timeline t.
-func toWire(f frame.Frame, t topology.Timeline, events *revs.Paths) frame.Frame {
+func toWire(f frame.Frame, t topology.Timeline, events *revs.Paths) frame.Frame { //nolint:ireturn // Frame is a closed sum type
 	unlessNone := func(rev topology.Rev) topology.Rev {
 		if rev == 0 {
 			return 0

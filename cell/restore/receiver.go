@@ -96,20 +96,20 @@ func (r *Receiver) serveBatch(q *http.Request, body []byte) (json.RawMessage, er
 
 // Execute carries out one command.
 func (r *Receiver) Execute(ctx context.Context, ws topology.WorkspaceID, o cellapi.RestoreOrder) (out cellapi.RestoreState, err error) {
-	var row directory.Workspace
 	out = cellapi.RestoreState{Done: true, Format: cellapi.CopyFormat, Files: r.target.Own.Files.HasStorage()}
 	switch dir := r.target.Directory; o.Step {
 	case cellapi.RestoreProbe:
-		if row, err = dir.Directory.Workspace(ctx, ws); err == nil || problem.Is(err, problem.NotFound) {
+		if _, err = dir.Directory.Workspace(ctx, ws); err == nil || problem.Is(err, problem.NotFound) {
 			err = r.channels.CheckLevel(channel.LevelStandby)
 		}
 	case cellapi.RestoreBegin:
-		if row, err = dir.BeginRestore(ctx, ws, o); err == nil && o.Keep != 0 { // stops the writes that were already admitted
+		if _, err = dir.BeginRestore(ctx, ws, o); err == nil && o.Keep != 0 { // stops the writes that were already admitted
 			err = r.channels.Barrier(ctx, []topology.Place{{Workspace: ws, Generation: o.Keep}})
 		}
 	case cellapi.RestoreAbort:
-		row, err = dir.AbortRestore(ctx, ws, o)
+		_, err = dir.AbortRestore(ctx, ws, o)
 	case cellapi.RestoreFinish:
+		var row directory.Workspace
 		row, err = dir.FinishRestore(ctx, ws, o)
 		out.Done = !row.Restoring() && !row.Promoting
 	default:

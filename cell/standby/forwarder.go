@@ -127,7 +127,7 @@ func (f *Forwarder) Run(ctx context.Context, ready func()) error {
 			return nil
 		}
 		if sleep.For(ctx, forwardInterval) != nil {
-			return nil //nolint:nilerr // stopped
+			return nil
 		}
 		for key, u := range f.take() {
 			work.Go(func() { f.send(ctx, key, u) })

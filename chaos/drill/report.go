@@ -109,8 +109,8 @@ func (r Result) clientImpact() string {
 	if r.Storm != nil {
 		s += fmt.Sprintf("; %d sockets reconnected in p99 %s, max %s", r.Storm.Sockets, formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
 	}
-	for _, note := range r.Notes {
-		s += "; " + note
+	if len(r.Notes) > 0 {
+		s += "; " + strings.Join(r.Notes, "; ")
 	}
 	if r.Drill.Name == UpgradeDrill { // it has no control group
 		return s

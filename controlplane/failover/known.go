@@ -23,7 +23,7 @@ const (
 )
 
 // Known is what the current leader has learned about one workspace. None of it is needed for safety.
-type Known struct {
+type Known struct { //nolint:recvcheck // it is passed by value, and only the methods that change it take a pointer
 	Version uint64 // the assignment that Pass, Retries, Retaining and Proposals belong to
 	Pass    uint64 // the value for cellapi.AssignmentOrder.Pass
 
@@ -65,8 +65,8 @@ func (k Known) For(version uint64) Known {
 }
 
 func newPass() uint64 {
-	const limit = 1<<53 - 1        // exact in every JSON implementation
-	return 1 + rand.Uint64N(limit) //nolint:gosec // the value must only differ from earlier ones
+	const limit = 1<<53 - 1 // exact in every JSON implementation
+	return 1 + rand.Uint64N(limit)
 }
 
 // Current returns the standby's latest response if it is for r's version.

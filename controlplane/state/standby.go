@@ -68,7 +68,7 @@ func (f FormerCopy) Discarded() bool { return !f.Retained && f.Loss != cellapi.L
 
 // Replication records a workspace's standby, timeline and former copies. It outlives a deleted
 // workspace until all former copies are deleted too.
-type Replication struct {
+type Replication struct { //nolint:recvcheck // it is passed by value, and only the methods that change it take a pointer
 	Policy StandbyPolicy `json:"policy,omitzero"`
 	// Version is the version of the assignment, or 0 if the workspace has only a policy so far.
 	Version uint64 `json:"version,omitempty"`

@@ -11,7 +11,7 @@ const (
 	DirectoryAlone    = "mutant.directory-alone"    // a directory transaction does not wait for the standby
 	EarlyURev         = "mutant.early-urev"         // a client is sent a urev that the standby has not confirmed
 	JoinNoBarrier     = "mutant.join-no-barrier"    // a primary reports a joining assignment without running the barrier
-	JoinNoPass        = "mutant.join-no-pass"       // a standby becomes ready without a copy pass after the barrier
+	JoinNoPass        = "mutant.join-no-pass"       //nolint:gosec // a standby becomes ready without a copy pass after the barrier
 	StaleReady        = "mutant.stale-ready"        // a pass under an older assignment makes a standby ready
 	DegradeOnTimeout  = "mutant.degrade-on-timeout" // a primary stops waiting after a local timeout
 	PromoteUnready    = "mutant.promote-unready"    // an automatic failover promotes a standby that is not ready

@@ -43,8 +43,6 @@ func New(c Config, o ...connect.ClientOption) (controlv1connect.ControlServiceCl
 type Constructor[T any] = func(connect.HTTPClient, string, ...connect.ClientOption) T
 
 // NewService is like New for any service of the control plane.
-//
-//nolint:ireturn // the generated client is an interface
 func NewService[T any](c Config, newClient Constructor[T], o ...connect.ClientOption) (none T, _ error) {
 	if len(c.URLs) == 0 {
 		return none, problem.Field("control", "no control plane URL is configured")

@@ -4,6 +4,7 @@ package operations_test
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -217,7 +218,7 @@ func (w *backedUp) view(ann *client.Client) (lines []string) {
 			for _, f := range m.Files {
 				sum := sha256.New()
 				w.ok(ann.Download(ctx, f.ID, sum, client.Transfer{}))
-				add(fmt.Sprintf("%x", sum.Sum(nil)), nil)
+				add(hex.EncodeToString(sum.Sum(nil)), nil)
 			}
 		}
 	}

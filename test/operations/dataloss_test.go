@@ -160,7 +160,7 @@ func (c *lossScenario) callWebhook() (status int, body string) {
 	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodPost, c.webhook, strings.NewReader(`{"text":"alert"}`))
 	c.must(err)
 	req.Header.Set("Content-Type", "application/json")
-	res, err := http.DefaultClient.Do(req)
+	res, err := (&http.Client{}).Do(req)
 	c.must(err)
 	defer func() { _ = res.Body.Close() }() // the body is fully read
 	b, err := io.ReadAll(res.Body)

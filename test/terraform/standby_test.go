@@ -54,7 +54,7 @@ func TestStandby(t *testing.T) {
 	m.expectOutput(t, "acme", "eu-1 eu us-1 ready 0")
 	m.write(t, "reader", standbyReader)
 	m.apply(t)
-	m.expectOutput(t, "listed", "us-1 us-1 ready true off true")
+	m.expectOutput(t, "listed", "us-1 us-1 ready true off true") //nolint:dupword // two attributes have the same value
 	m.drop(t, "reader")
 
 	if err := c.procs["eu-1"].Kill(); err != nil {

@@ -25,7 +25,7 @@ type writer struct {
 }
 
 func newWriter(w *fixture, seed uint64) *writer {
-	return &writer{fixture: w, rand: rand.New(rand.NewPCG(seed, 0)), channels: []topology.ChannelID{"C1", "C2"}} //nolint:gosec // a seeded test
+	return &writer{fixture: w, rand: rand.New(rand.NewPCG(seed, 0)), channels: []topology.ChannelID{"C1", "C2"}}
 }
 
 // write makes one change. The directory may reject it.

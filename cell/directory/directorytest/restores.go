@@ -23,6 +23,7 @@ func (w *fixture) purgedGenerations(t *testing.T) (out []topology.Generation) {
 }
 
 func restoreAborts(t *testing.T, w *fixture) {
+	t.Helper()
 	d := directory.NewCache(w.Directory(), directory.CacheConfig{})
 	w.addUsers(t, w.place, "U1")
 	at := succeeds(d.StartJournal(bg(), w.place, directory.AuditRetention))(t)
@@ -58,6 +59,7 @@ func restoreAborts(t *testing.T, w *fixture) {
 }
 
 func restoreFinishes(t *testing.T, w *fixture) {
+	t.Helper()
 	d, restored := directory.NewCache(w.Directory(), directory.CacheConfig{}), topology.Place{Workspace: "W1", Generation: 10}
 	w.addUsers(t, w.place, "U1", "U2")
 	users := succeeds(d.Table(bg(), w.place, "users", nil, 100))(t)

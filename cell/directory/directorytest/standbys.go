@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -191,7 +192,7 @@ func assignmentBatches(t *testing.T, w *fixture) {
 	succeed(t, err)
 	want(t, "standbys", len(orders)-3, len(rows))
 	want(t, "the first standby", out[0].Row, rows[0])
-	_, err = w.Directory().Assign(bg(), "new", append(orders, orders[0]))
+	_, err = w.Directory().Assign(bg(), "new", slices.Concat(orders, orders[:1]))
 	wantKind(t, "too many orders", err, problem.Invalid)
 	succeed(t, w.Directory().ProbeWrite(bg()))
 }
@@ -311,7 +312,7 @@ func outboxIsPromoted(t *testing.T, p pair) {
 	for i, e := range got {
 		want(t, "entry", []any{pending[i].Key(), pending[i].Kind, pending[i].Subjects}, []any{e.Key(), e.Kind, e.Subjects})
 		keys[e.Key()] = true
-		succeed(t, to.Directory().OutboxDone(bg(), e, topology.Rev(10+i), 0)) //nolint:gosec // a small index
+		succeed(t, to.Directory().OutboxDone(bg(), e, topology.Rev(10+i), 0))
 	}
 	want(t, "distinct keys", len(got), len(keys))
 	for u, rev := range map[topology.UserID]topology.Rev{"U3": 10, "U2": 12} {

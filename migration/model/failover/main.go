@@ -84,11 +84,26 @@ func main() {
 		flaw flaw
 		in   scenario
 	}{
-		{lateOrders, rejoin}, {anySender, replace}, {oldConfirmation, replace}, {logFirst, directory},
-		{showEarly, rejoin}, {takeoverShows, rejoin}, {directoryAlone, directory}, {earlyURev, directory},
-		{noBarrier, rejoin}, {earlyPass, rejoin}, {staleReport, rejoin}, {timeout, rejoin},
-		{promoteJoining, rejoin}, {moveSurvives, moving}, {keepsAccepting, rejoin}, {noDrain, rejoin},
-		{noTimeline, clients}, {dropForced, replace}, {moveUndrained, movingDir}, {swapWipes, moving},
+		{lateOrders, rejoin},
+		{anySender, replace},
+		{oldConfirmation, replace},
+		{logFirst, directory},
+		{showEarly, rejoin},
+		{takeoverShows, rejoin},
+		{directoryAlone, directory},
+		{earlyURev, directory},
+		{noBarrier, rejoin},
+		{earlyPass, rejoin},
+		{staleReport, rejoin},
+		{timeout, rejoin},
+		{promoteJoining, rejoin},
+		{moveSurvives, moving},
+		{keepsAccepting, rejoin},
+		{noDrain, rejoin},
+		{noTimeline, clients},
+		{dropForced, replace},
+		{moveUndrained, movingDir},
+		{swapWipes, moving},
 		{inheritReady, replace},
 	} {
 		r := search(v.in, v.flaw)
@@ -124,7 +139,7 @@ func (m *model) add(needs int, label string, do func(*state) bool) {
 func (m *model) intern(r record) uint32 {
 	id, ok := m.ids[r]
 	if !ok {
-		id = uint32(len(m.records)) //nolint:gosec // below stateLimit
+		id = uint32(len(m.records))
 		m.records, m.ids[r] = append(m.records, &r), id
 	}
 	return id

@@ -25,7 +25,7 @@ func describe(x uint8) string {
 // log holds up to five changes of three bits each, the oldest in the lowest bits.
 type log uint16
 
-func (l log) len() uint8         { return uint8(bits.Len16(uint16(l))+2) / 3 } //nolint:gosec // at most 16
+func (l log) len() uint8         { return uint8(bits.Len16(uint16(l))+2) / 3 }
 func (l log) at(i uint8) uint8   { return uint8(l >> (3 * i) & 7) }
 func (l log) prefix(n uint8) log { return l & (1<<(3*n) - 1) }
 func (l log) add(x uint8) log    { return l | log(x)<<(3*l.len()) }
