@@ -442,13 +442,17 @@ func TestScreen_LongMessage(t *testing.T) {
 	e.say("C1", strings.Repeat("word ", chat.TextRunesMax/5-1)+"end.")
 	s := sit(t, 100, 24, e)
 	s.sees("more lines: open the thread to see all")
-	began := time.Now()
+	// The fastest keystroke does not depend on the machine's load, but would be slow if every one
+	// laid out the long message again.
+	fastest := time.Hour
 	for range 200 {
+		began := time.Now()
 		s.types("x")
 		s.screen()
+		fastest = min(fastest, time.Since(began))
 	}
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("200 characters took %v to type", took)
+	if fastest > 10*time.Millisecond {
+		t.Errorf("every keystroke took at least %v", fastest)
 	}
 	s.press(ctrlU, up, enter)
 	s.sees("end.")
