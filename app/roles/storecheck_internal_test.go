@@ -105,6 +105,10 @@ type wipeable struct {
 	wiped *atomic.Bool
 }
 
+func (w wipeable) ProbeWrite(ctx context.Context) error {
+	return w.Store.(interface{ ProbeWrite(context.Context) error }).ProbeWrite(ctx)
+}
+
 func (w wipeable) StoreID(ctx context.Context) (int64, error) {
 	if w.wiped.Load() {
 		return 0, nil

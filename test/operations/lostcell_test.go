@@ -104,6 +104,7 @@ func TestLostCell_Remove(t *testing.T) {
 	c.decode(&moves, "migration", "list")
 	c.createWorkspace("leaving", "eu-2")
 	c.parley("workspace", "move", "leaving", "--to", "eu-1", "--precopy", "1h", "--detach")
+	c.until("the copy has begun", func() bool { return strings.Contains(storedSlugs(c, "eu-1"), "leaving") })
 
 	cell.kill()
 	c.must(os.Rename(cell.dataDir(), cell.path("old")))
