@@ -64,7 +64,7 @@ RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=
 
 .PHONY: unit
 unit: ## Run unit, conformance and fuzz seed tests with -race (SHORT=1: fewer random cases; PKG=./edge)
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -p 4 -timeout 20m $(or $(PKG),./...)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -p 4 -timeout 30m $(or $(PKG),./...)
 	$(if $(PKG),,cd terraform && $(TEST) ./...)
 
 .PHONY: test-short

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -537,14 +538,14 @@ func (h *history) recover(snapshot *state.State) (outcome string) {
 	return outcome
 }
 
-func TestReconcileHistories(t *testing.T) {
+func TestReconcileHistories(t *testing.T) { //nolint:tparallel // the subtests share outcomes
 	t.Parallel()
 	seeds, outcomes := uint64(3000), map[string]int{}
 	if testing.Short() {
 		seeds = 300
 	}
-	for seed := range seeds { //nolint:paralleltest // the subtests share outcomes
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	for seed := range seeds {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			h := newHistory(t, seed)
 			outcomes[h.recover(h.run())]++
 		})

@@ -49,7 +49,7 @@ func (p *correctionPlan) assignedEvidence(id string) migration.AssignedEvidence 
 // only in the last round, when every cell has responded or was declared lost.
 func (p *correctionPlan) planAssigned(object, id string, e migration.AssignedEvidence) {
 	v := migration.ResolveAssigned(e)
-	switch v.Outcome { //nolint:exhaustive // the other outcomes name a primary that has the data
+	switch v.Outcome {
 	case migration.Pending:
 		p.planPending(object, id, v)
 	case migration.Gone:
