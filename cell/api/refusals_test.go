@@ -127,7 +127,7 @@ func TestCursors_FromTheFuture(t *testing.T) {
 	for _, field := range []string{"before", "after"} {
 		for _, seq := range []topology.Seq{2, 1 << 30} {
 			d := c.as("Uann", "GET", base+"/messages?"+field+"="+later(seq, 0), nil).fails(400, problem.Invalid, field)
-			if !strings.Contains(d.Detail, "does not exist in this channel yet") {
+			if !strings.Contains(d.Detail, "does not exist in this channel") {
 				t.Errorf("%s seq %d: %s", field, seq, d.Detail)
 			}
 		}

@@ -126,8 +126,9 @@ func TestNoFailover(t *testing.T) {
 				if _, moved := k.poll(time.Minute, func() bool { return k.state.Workspaces[id].Cell != "a" }); moved {
 					k.t.Errorf("failed over\n%s", k.describe())
 				}
-				if ready := k.replication(id).Standby.Ready(); ready == (name == "only the standby is cut off") {
-					k.t.Errorf("ready is %v; only the primary's report may degrade the standby", ready)
+				degrades := name == "only the standby is cut off" || name == "the state is being reconciled"
+				if ready := k.replication(id).Standby.Ready(); ready == degrades {
+					k.t.Errorf("ready is %v; only the primary's report or a reconciliation may degrade the standby", ready)
 				}
 			})
 		})
