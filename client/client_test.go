@@ -251,7 +251,7 @@ func TestStream_I1_EveryRevOnceInOrder(t *testing.T) {
 		nil,
 		{"A": 12, "B": 1, "@user": 3},
 		{"A": 14, "B": 2, "@user": 3},
-		{"A": 91, "B": 2, "@user": 3},
+		{"A": 91, "@user": 3}, // the server refused the cursor of B
 		{"A": 92, "@user": 4},
 		{"A": 92, "B": 41, "@user": 5},
 	}

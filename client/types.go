@@ -150,8 +150,8 @@ type (
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent
 	Webhook                     = chat.Webhook
-	WorkspaceLock               = chat.WorkspaceLock
 	WorkspaceID                 = topology.WorkspaceID
+	WorkspaceLock               = chat.WorkspaceLock
 )
 
 // The values of Event.Type and ClientFrame.Type.
