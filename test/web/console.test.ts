@@ -111,7 +111,7 @@ describe('a drain', () => {
     }
     expect(await cellOf('acme')).not.toBe(cell)
     await to(page, 'Overview')
-    await page.getByRole('row', { name: new RegExp(`^${cell} cordoned 0`) }).waitFor()
+    await page.getByRole('row', { name: new RegExp(`^${cell} cordoned \\D*0`) }).waitFor()
   })
 })
 
