@@ -296,7 +296,7 @@ type Directory struct {
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions
-	pushes    coalescer[struct{}] // confirmations that nobody waits for
+	pushes    coalescer[struct{}] // confirmations sent in the background
 	caches    subscribers         // the caches of this process, for writes that invalidate them before returning
 }
 

@@ -89,7 +89,7 @@ func (c *controller) replay(to *cell, pick func(n int) int) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	_, _ = cells.Assign(ctx, string(to.id), []cellapi.AssignmentOrder{sent[pick(len(sent))]}) // nobody waits for the response to a duplicate
+	_, _ = cells.Assign(ctx, string(to.id), []cellapi.AssignmentOrder{sent[pick(len(sent))]}) // a replayed assignment has no caller that needs the response
 }
 
 // placement is the control plane's record of where the workspace is.
