@@ -55,8 +55,7 @@ func TestFailover(t *testing.T) {
 	if w := awaitStandby(c, "acme", "ready"); w.Cell != "eu-1" {
 		t.Fatalf("a refused or dry-run failover moved the workspace to %s", w.Cell)
 	}
-	c.eventually("workspace", "failover", "acme")
-	users.AwaitPosts()
+	users.Failover(func() { c.eventually("workspace", "failover", "acme") })
 	if w := awaitStandby(c, "acme", "ready"); w.Cell != "eu-2" || w.Standby.Cell != "eu-1" || w.Timeline != "0" || len(w.Retained) > 0 {
 		t.Fatalf("after the failover, the workspace is %+v", w)
 	}

@@ -12,6 +12,7 @@ import (
 	"parley/chaos/check"
 	"parley/chaos/history"
 	"parley/chaos/swarm"
+	"parley/internal/topology"
 )
 
 // Timeout bounds every wait. It is long so that tests pass on a heavily loaded machine.
@@ -30,6 +31,7 @@ type Users struct {
 	t                 testing.TB
 	swarm             *swarm.Swarm
 	recorder          *history.Recorder
+	workspace         topology.WorkspaceID
 	file              string
 	stopPosts, logOff context.CancelFunc
 	done              chan struct{}
@@ -52,8 +54,10 @@ func Start(tb testing.TB, seeded []byte, edges ...string) *Users {
 		tb.Fatal(err)
 	}
 	rotated := func(i int) []string { return slices.Concat(edges[i%len(edges):], edges[:i%len(edges)]) }
+	people := in.People(history.RoleSwarm, rotated)
+	u.workspace = people[0].Workspace
 	u.swarm, err = swarm.New(swarm.Config{
-		People: in.People(history.RoleSwarm, rotated), Script: swarm.Chatter(1, scriptLines, postsPerSecond), Speed: 1, Loop: true,
+		People: people, Script: swarm.Chatter(1, scriptLines, postsPerSecond), Speed: 1, Loop: true,
 		History: u.recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: Timeout,
 	})
 	if err != nil {
@@ -79,6 +83,16 @@ func (u *Users) AwaitPosts() {
 	u.t.Helper()
 	want := u.swarm.Progress("").OK + postsPerSecond/2
 	Until(u.t, "posts are acknowledged", func() bool { return u.swarm.Progress("").OK >= want })
+}
+
+// Failover calls promote, which fails the workspace over, and waits for posts to resume. It records
+// the period, so that Verify allows the loss of the read positions that were not yet replicated.
+func (u *Users) Failover(promote func()) {
+	u.t.Helper()
+	since := time.Now()
+	promote()
+	u.AwaitPosts()
+	u.recorder.Add(history.Record{Kind: history.Failover, Workspace: u.workspace, SinceUS: since.UnixMicro(), UntilUS: time.Now().UnixMicro()})
 }
 
 // Verify stops the users. It fails the test if a post failed, or if a message was lost, duplicated,
