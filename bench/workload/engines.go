@@ -74,6 +74,7 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	defer func() { err = errors.Join(err, s.Stop()) }()
 	backlog := &backlog{site: s, progress: e.Say}
 	subjects, end, err := e.startSubjects(
+		ctx,
 		func() (*subject, error) { return p.parleySubject(ctx, e, s, backlog) },
 		func() (*subject, error) { return p.baselineSubject(ctx, e, dir, backlog) },
 	)

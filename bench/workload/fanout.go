@@ -28,6 +28,7 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	defer remove()
 	subjects, end, err := e.startSubjects(
+		ctx,
 		func() (*subject, error) {
 			return e.parleySubject(ctx, dir, cluster.Seed{Prefix: "fanout", Users: f.Sockets, Channels: 1, Members: f.Sockets}, 1, nil)
 		},
@@ -74,7 +75,7 @@ func (f Fanout) targets() []Target {
 }
 
 // startSubjects starts Parley and, if enabled, the baseline.
-func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (subjects []*subject, end func(), err error) {
+func (e *Env) startSubjects(ctx context.Context, parley, baseline func() (*subject, error)) (subjects []*subject, end func(), err error) {
 	end = func() {
 		for _, s := range subjects {
 			s.close()
@@ -84,8 +85,9 @@ func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (subjects
 		if i == 1 && !e.Floor {
 			break
 		}
+		stop := keepAlive(ctx, subjects) // seeding a cluster takes longer than an edge keeps a silent socket
 		s, err := start()
-		if err != nil {
+		if stop(); err != nil {
 			end()
 			return nil, nil, err
 		}

@@ -48,6 +48,7 @@ func (s Standby) compare(ctx context.Context, e *Env, apart time.Duration) ([]Ro
 	}
 	defer remove()
 	subjects, end, err := e.startSubjects(
+		ctx,
 		func() (*subject, error) { return s.start(ctx, e, filepath.Join(dir, "with"), apart, true) },
 		func() (*subject, error) { return s.start(ctx, e, filepath.Join(dir, "without"), apart, false) },
 	)

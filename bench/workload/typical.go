@@ -47,6 +47,7 @@ func (t Typical) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	defer remove()
 	subjects, end, err := e.startSubjects(
+		ctx,
 		func() (*subject, error) { return t.startParley(ctx, e, dir) },
 		func() (*subject, error) { return e.hubSubject(ctx, dir, true, t.subscriptions()) },
 	)
