@@ -61,7 +61,7 @@ func checkFormerPrimaries(r *Run, f *finding) {
 	}
 }
 
-// readPositionDelay is how long a read position may take to reach a standby.
+// readPositionDelay is how long a read position may take to reach a standby or a restore point.
 const readPositionDelay = 2 * time.Second
 
 // failoverMayLose reports whether a former primary may have stored a read position without replicating it.
@@ -104,7 +104,11 @@ func (r *Run) rollBack(restore *Line) {
 		}
 		p.lines = slices.DeleteFunc(p.lines, func(l *Line) bool { return l.Kind == history.Frame && l.AtUS >= restore.SinceUS })
 		for _, o := range p.ops {
-			if o.afterRestorePoint = o.end == nil || o.end.AtUS >= restore.SinceUS; o.afterRestorePoint && o.ok() {
+			point := restore.SinceUS
+			if o.begin.Do == history.DoMarkRead { // a backup reads them before the messages, whose time the point has
+				point -= readPositionDelay.Microseconds()
+			}
+			if o.afterRestorePoint = o.end == nil || o.end.AtUS >= point; o.afterRestorePoint && o.ok() {
 				o.end.Kind = history.Unknown
 			}
 		}

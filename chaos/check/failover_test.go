@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"parley/chaos/check"
 	"parley/chaos/history"
@@ -196,4 +197,20 @@ func TestCheck_ReseedingDoesNotHideADeliveryPause(t *testing.T) {
 		g.add(history.Record{Kind: history.Fault, Name: "f", State: history.Ended})
 	})
 	wantViolation(t, violations(t, rs, options()), "avail", "p1 waited 9")
+}
+
+func TestCheck_RestoreMayLackOnlyRecentReadPositions(t *testing.T) {
+	for age, violated := range map[time.Duration]string{time.Second: "", 3 * time.Second: "readstate"} {
+		g := newGood(1)
+		c, r := g.people[0], g.channels[0]
+		g.add(history.Record{Kind: history.Client, Client: c.name, Workspace: c.home, User: c.user, Role: c.role})
+		g.connect(c)
+		g.post(c, r, history.OK)
+		g.markRead(c, r)
+		g.add(history.Record{Kind: history.Restored, Workspace: here, SinceUS: g.at + age.Microseconds()})
+		g.add(history.Record{Kind: history.End})
+		clear(c.mark)
+		g.conclude()
+		wantViolation(t, violations(t, g.out, check.Options{Only: []string{"readstate"}}), violated, "")
+	}
 }
