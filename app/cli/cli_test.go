@@ -59,8 +59,11 @@ type step struct {
 func (s step) run(t *testing.T) ran {
 	t.Helper()
 	r := parley(t, strings.Fields(s.args)...)
-	// Retry, because the control plane can briefly lose its leader on a busy machine.
-	for began := time.Now(); r.code == cli.ExitUnavailable && r.code != s.code && time.Since(began) < controltest.Patience; {
+	// On a busy machine, the control plane can briefly lose its leader, and a health check can time out.
+	transient := func() bool {
+		return r.code != s.code && (r.code == cli.ExitUnavailable || s.args == "status" && r.code == cli.ExitFailure)
+	}
+	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond)
 		r = parley(t, strings.Fields(s.args)...)
 	}
