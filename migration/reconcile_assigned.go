@@ -43,7 +43,7 @@ const (
 	Completed                // the primary completes a failover, move or restore
 	Raised                   // the primary skips an epoch that no cell has opened
 	Isolated                 // the primary skips the epochs and timelines that a lost cell may have used
-	Reverted                 // an outdated copy becomes the primary, because the newer one is lost
+	Reverted                 // an outdated copy becomes the primary, because the newer one is lost or was rolled back
 	Unserved                 // the primary is lost, so an operator must force a failover or restore a backup
 	Gone                     // the workspace is deleted
 )
@@ -202,6 +202,13 @@ func (r assignedResolver) outdated() bool {
 		h, has := r.Rows[c.Cell]
 		return c.Cell != "" && (!has || c.Cell == r.cell || h.Epoch > r.row.Epoch)
 	})
+}
+
+// provesRollback reports whether h is a standby that shows that the holder's storage was restored from
+// an earlier backup. A standby's ID is the version that attached it, and it can be seeded only after
+// the primary has stored that version.
+func (r assignedResolver) provesRollback(h cellapi.Holding) bool {
+	return h.IsStandby() && h.Seeded && string(h.Owner) == r.cell && h.Epoch == r.row.Epoch && uint64(h.Standby.ID) > r.row.Assigned
 }
 
 // recordedPromotion reports whether the highest claim is a recorded promotion of a copy that exists.
@@ -377,7 +384,7 @@ func (r assignedResolver) keepHolder() Verdict {
 		a.Loss = r.lossIn(h)
 	}
 	switch {
-	case r.outdated():
+	case r.outdated() || slices.ContainsFunc(r.cells, func(c string) bool { return r.provesRollback(r.Rows[c]) }):
 		a.Epoch, a.Timeline, a.Loss = r.highestEpoch()+epochSkip, r.skippedTimeline(), r.lossIn(h)
 		return r.verdict(Reverted, a)
 	case slices.ContainsFunc(r.successors(), r.lost):
@@ -416,6 +423,7 @@ func (r assignedResolver) verdict(outcome Outcome, a cellapi.Assignment) Verdict
 			v.Conflict = fmt.Sprintf("cell %s has it at epoch %d, but cell %s also has it %s at epoch %d", a.Primary, a.Epoch, c, h.State, h.Epoch)
 		default:
 			if former, retained := fateOf(h, outcome, a); former {
+				retained = retained || r.provesRollback(h)
 				v.Former = append(v.Former, FormerCopy{Cell: c, Generation: uint64(h.Generation), Retained: retained && outcome != Gone})
 			}
 		}
