@@ -193,6 +193,7 @@ func (p *correctionPlan) assigned(id string, v migration.Verdict) state.Assigned
 func (p *correctionPlan) planPolicy(object string, a *state.Assigned, primary cellapi.Holding, outcome migration.Outcome) {
 	w, r := p.survey.state.Workspaces[a.ID], p.survey.state.Replication[a.ID]
 	check := "check its policy: parley workspace show " + a.Slug
+	detached := r.Standby.Cell != "" && primary.Owns() && primary.Standby.ID == 0 && primary.Assigned > r.Version
 	switch a.Policy = r.Policy; {
 	case a.Standby.ID > r.Version, a.Standby.ID != 0 && outcome == migration.Unserved && r.Policy.Mode == state.StandbyNone:
 		if r.Policy.Mode != state.StandbyAuto {
@@ -202,12 +203,22 @@ func (p *correctionPlan) planPolicy(object string, a *state.Assigned, primary ce
 	case a.Standby.ID != 0 && r.Policy.Mode == state.StandbyNone: // the primary has not learned of the removal
 		a.Former = append(a.Former, state.FormerCopy{Cell: a.Standby.Cell, Epoch: a.Epoch, Generation: a.Standby.Generation, At: p.now})
 		a.Standby = state.Standby{}
-	case outcome == migration.Serving && r.Standby.Cell != "" && primary.Standby.ID == 0 && a.Epoch == w.Epoch && primary.Assigned > r.Version && primary.Assigned != p.fence:
+	case detached && !p.omitsStandby(primary, w):
 		a.Policy = state.StandbyPolicy{}
 		p.conclude(object, check, "its standby in cell %s was removed; it stays removed", r.Standby.Cell)
 	case r.Policy.Cell == a.Cell:
 		a.Policy.Cell = cmp.Or(a.Standby.Cell, w.Cell)
 	}
+	if detached && a.Policy.Mode != state.StandbyNone {
+		p.conclude(object, check, "it no longer has its standby in cell %s; its policy in the records applies, so it gets a new one", r.Standby.Cell)
+	}
+}
+
+// omitsStandby reports whether the primary's assignment is of a kind that never has a standby, and
+// therefore says nothing about the policy. That holds for the assignment with which a reconciliation
+// completes a move, and for a promotion, which stores its version in Move.
+func (p *correctionPlan) omitsStandby(primary cellapi.Holding, w state.Workspace) bool {
+	return primary.Assigned == p.fence || uint64(primary.Epoch) > w.Epoch && uint64(primary.Move) == primary.Assigned
 }
 
 // formerCopies returns a verdict's former copies, and the recorded ones in cells that did not respond.

@@ -47,3 +47,31 @@ func TestReconcileRetainsStandbyOfRolledBackPrimary(t *testing.T) {
 		}
 	}
 }
+
+func TestReconcileKeepsStandbyRemoved(t *testing.T) {
+	t.Parallel()
+	const fence, removed, kept = 100, "it stays removed", "its policy in the records applies"
+	for name, c := range map[string]struct {
+		cell          string
+		row           cellapi.Holding
+		policy, finds string // policy is the cell that it names afterwards
+	}{
+		"removed":              {"a", cellapi.Holding{Epoch: 1, Generation: 1, Assigned: 20}, "", removed},
+		"removed, then moved":  {"c", cellapi.Holding{Epoch: 2, Generation: 30, Move: 30, Assigned: 31}, "", removed},
+		"swapped, removed":     {"b", cellapi.Holding{Epoch: 2, Generation: 10, Move: 30, Assigned: 40}, "", removed},
+		"failed over":          {"b", cellapi.Holding{Epoch: 2, Generation: 10, Move: 30, Assigned: 30}, "a", kept},
+		"opened by reconciler": {"c", cellapi.Holding{Epoch: 2, Generation: 30, Move: 30, Assigned: fence}, "b", kept},
+		"not yet attached":     {"a", cellapi.Holding{Epoch: 1, Generation: 1, Assigned: 5}, "b", ""},
+	} {
+		c.row.State, c.row.Role = "open", cellapi.RolePrimary
+		v := surveyOf(map[string]cellapi.Holding{c.cell: c.row})
+		v.state.Restore.Fence = fence
+		v.state.Replication["W"] = state.Replication{
+			Version: 12, Policy: state.StandbyPolicy{Mode: state.StandbyNamed, Cell: "b"},
+			Standby: state.Standby{ID: 10, Cell: "b", Generation: 10, Status: cellapi.StandbyDegraded},
+		}
+		if a, findings := finalAssignment(t, v); a.Policy.Cell != c.policy || !strings.Contains(findings, c.finds) {
+			t.Errorf("%s: policy %+v with findings %s, want cell %q with %q", name, a.Policy, findings, c.policy, c.finds)
+		}
+	}
+}
