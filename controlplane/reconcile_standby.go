@@ -33,6 +33,7 @@ func (p *correctionPlan) assignedEvidence(id string) migration.AssignedEvidence 
 	s := p.survey.state
 	e := migration.AssignedEvidence{
 		Evidence: p.evidence(id), Deleted: s.Deleted[id].Epoch, Fence: p.fence, Loss: cellapi.Loss{Until: p.now, Actor: reconcileActor},
+		EpochFloor: s.Replication[id].EpochFloor, TimelineFloor: s.Replication[id].TimelineFloor,
 	}
 	e.Recorded, _ = s.Assignment(id)
 	e.Recorded.Promoted = s.Replication[id].Opening()

@@ -75,3 +75,30 @@ func TestReconcileKeepsStandbyRemoved(t *testing.T) {
 		}
 	}
 }
+
+// An earlier recovery left floors, and a lost cell may have been promoted just above them.
+func TestReconcileSkipsPastFloors(t *testing.T) {
+	t.Parallel()
+	const epochFloor, timelineFloor = 102, 16
+	for name, c := range map[string]struct {
+		recorded string
+		epoch    uint64
+		row      cellapi.Holding
+	}{
+		"reverted": {"b", 2, cellapi.Holding{State: "open", Epoch: 1, Generation: 1}},
+		"isolated": {"a", 1, cellapi.Holding{State: "open", Epoch: 1, Generation: 1, Standby: cellapi.Standby{ID: 10, Cell: "b", Generation: 10}}},
+		"unserved": {"b", 2, cellapi.Holding{State: "moved", Epoch: 2, Owner: "b"}},
+	} {
+		v := surveyOf(map[string]cellapi.Holding{"a": c.row})
+		delete(v.responded, "b")
+		v.lost = map[string]bool{"b": true}
+		w := v.state.Workspaces["W"]
+		w.Cell, w.Epoch = c.recorded, c.epoch
+		v.state.Workspaces["W"] = w
+		v.state.Replication["W"] = state.Replication{Version: 12, EpochFloor: epochFloor, TimelineFloor: timelineFloor}
+		a, _ := finalAssignment(t, v)
+		if epoch, timeline := max(a.Epoch, a.EpochFloor), max(a.Timeline, a.TimelineFloor); epoch <= epochFloor+1 || timeline <= timelineFloor+1 {
+			t.Errorf("%s: skips only to epoch %d and timeline %d", name, epoch, timeline)
+		}
+	}
+}

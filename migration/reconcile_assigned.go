@@ -26,6 +26,9 @@ type AssignedEvidence struct {
 	Recorded cellapi.Assignment
 	// Deleted is the epoch of the recorded deletion, or 0.
 	Deleted uint64
+	// EpochFloor and TimelineFloor are the recorded floors, which an earlier Verdict may have set. A lost
+	// cell may have been promoted just above them.
+	EpochFloor, TimelineFloor uint64
 	// Fence is an assignment version above all of the replaced control plane's. Each standby must
 	// store it before a decision. 0 omits that step, which is safe only for a preview.
 	Fence uint64
@@ -249,9 +252,14 @@ func (r assignedResolver) highestEpoch() topology.Epoch {
 	return e
 }
 
+// usedEpoch returns the epoch that a promotion must exceed.
+func (r assignedResolver) usedEpoch() topology.Epoch {
+	return max(r.highestEpoch(), topology.Epoch(r.EpochFloor))
+}
+
 // skippedTimeline returns a timeline above those that may have been used without a trace.
 func (r assignedResolver) skippedTimeline() topology.Timeline {
-	highest := r.highestTimeline(r.highestEpoch())
+	highest := max(r.highestTimeline(r.highestEpoch()), topology.Timeline(r.TimelineFloor))
 	return max(highest, min(highest+timelineSkip, topology.MaxTimeline-1))
 }
 
@@ -267,7 +275,7 @@ func (r assignedResolver) lossIn(h cellapi.Holding) cellapi.Loss {
 // shows that the copy is complete, it must assume a loss.
 func (r assignedResolver) complete() Verdict {
 	h := r.Rows[r.top.Cell]
-	a := cellapi.Assignment{Primary: topology.CellID(r.top.Cell), Epoch: r.highestEpoch() + 1, Generation: h.Generation, Timeline: h.Timeline, Promoted: true}
+	a := cellapi.Assignment{Primary: topology.CellID(r.top.Cell), Epoch: r.usedEpoch() + 1, Generation: h.Generation, Timeline: h.Timeline, Promoted: true}
 	from := r.Rows[string(h.Owner)]
 	swapped := from.State == cellapi.StateMoved && from.Swapping && from.Move == h.Move || from.IsStandby() && from.Standby.ID == h.Standby.ID
 	switch {
@@ -324,7 +332,7 @@ func (r assignedResolver) unserved() Verdict {
 		a.Promoted, a.Loss = true, r.Recorded.Loss
 	}
 	v := r.verdict(Unserved, a)
-	v.EpochFloor, v.TimelineFloor = uint64(highest)+epochSkip, uint64(r.skippedTimeline())
+	v.EpochFloor, v.TimelineFloor = uint64(r.usedEpoch())+epochSkip, uint64(r.skippedTimeline())
 	return v
 }
 
@@ -385,10 +393,10 @@ func (r assignedResolver) keepHolder() Verdict {
 	}
 	switch {
 	case r.outdated() || slices.ContainsFunc(r.cells, func(c string) bool { return r.provesRollback(r.Rows[c]) }):
-		a.Epoch, a.Timeline, a.Loss = r.highestEpoch()+epochSkip, r.skippedTimeline(), r.lossIn(h)
+		a.Epoch, a.Timeline, a.Loss = r.usedEpoch()+epochSkip, r.skippedTimeline(), r.lossIn(h)
 		return r.verdict(Reverted, a)
 	case slices.ContainsFunc(r.successors(), r.lost):
-		a.Epoch, a.Timeline = r.highestEpoch()+epochSkip, r.skippedTimeline()
+		a.Epoch, a.Timeline = r.usedEpoch()+epochSkip, r.skippedTimeline()
 		return r.verdict(Isolated, a)
 	}
 	if to := r.Rows[string(h.Standby.Cell)]; !to.Owns() && !to.Retained() && to.State != cellapi.StateDeleted && to.Generation <= h.Standby.Generation {
@@ -396,7 +404,7 @@ func (r assignedResolver) keepHolder() Verdict {
 	}
 	switch {
 	case len(r.newer) > 0 || h.State == cellapi.StateFenced && !h.Promoting:
-		a.Epoch = r.highestEpoch() + 1
+		a.Epoch = r.usedEpoch() + 1
 		return r.verdict(Raised, a)
 	case h.Promoting:
 		return r.verdict(Completed, a)
