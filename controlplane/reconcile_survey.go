@@ -247,8 +247,13 @@ func (v *survey) readCells(ctx context.Context, published map[string]bool) {
 	}
 }
 
+// hasNewest reports whether a cell has a primary, a standby or a retained copy that the records do not
+// show to be obsolete.
 func (v *survey) hasNewest(cell string, rows []cellapi.Holding) bool {
 	return slices.ContainsFunc(rows, func(h cellapi.Holding) bool {
+		if id := string(h.Workspace); h.IsStandby() || h.Retained() {
+			return uint64(h.Epoch) >= max(v.state.Workspaces[id].Epoch, v.state.Deleted[id].Epoch)
+		}
 		_, newest, _ := v.state.Classify(cell, h)
 		return newest
 	})
