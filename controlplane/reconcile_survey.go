@@ -217,12 +217,18 @@ func (v *survey) readCells(ctx context.Context, published map[string]bool) {
 	inventories, errs := inParallel(cells, func(cell string) ([]cellapi.Holding, error) {
 		return listHoldings(ctx, v.web, v.gateways[topology.CellID(cell)], cellapi.PathInventory)
 	})
+	v.addInventories(cells, inventories, errs, published)
+}
+
+// addInventories records each cell's rows, or the reason to wait for it.
+func (v *survey) addInventories(cells []string, inventories [][]cellapi.Holding, errs []error, published map[string]bool) {
 	v.lost = map[string]bool{}
 	for _, cell := range v.state.Restore.Lost {
 		if i := slices.Index(cells, cell); i < 0 || errs[i] != nil {
 			v.lost[cell] = true
 		}
 	}
+	failed := map[string]error{}
 	for i, cell := range cells {
 		_, known := v.state.Cells[cell]
 		if v.lost[cell] {
@@ -239,11 +245,22 @@ func (v *survey) readCells(ctx context.Context, published map[string]bool) {
 		if !known {
 			v.adopt = append(v.adopt, cell)
 		}
-		v.responded[cell] = errs[i] == nil || errors.Is(errs[i], errNoGateway) && v.neverRan(cell)
-		if !v.responded[cell] {
-			v.waiting = append(v.waiting, fmt.Sprintf("cell %s (%s)", cell, causeText(errs[i])))
+		if v.responded[cell] = errs[i] == nil; errs[i] != nil {
+			failed[cell] = errs[i]
 		}
 		v.addRows(cell, inventories[i])
+	}
+	v.awaitCells(failed)
+}
+
+// awaitCells waits for the cells that could not be read, unless they never ran. It needs the rows of
+// all other cells.
+func (v *survey) awaitCells(failed map[string]error) {
+	for _, cell := range slices.Sorted(maps.Keys(failed)) {
+		v.responded[cell] = errors.Is(failed[cell], errNoGateway) && v.neverRan(cell)
+		if !v.responded[cell] {
+			v.waiting = append(v.waiting, fmt.Sprintf("cell %s (%s)", cell, causeText(failed[cell])))
+		}
 	}
 }
 
@@ -271,7 +288,19 @@ func (v *survey) neverRan(cell string) bool {
 			return false
 		}
 	}
-	return v.state.Cells[cell].Store == "" && !v.state.HasCopiesIn(cell)
+	return v.state.Cells[cell].Store == "" && !v.state.HasCopiesIn(cell) && !v.namedInRows(topology.CellID(cell))
+}
+
+// namedInRows reports whether any row names a cell as its standby, its owner or the target of its move.
+func (v *survey) namedInRows(cell topology.CellID) bool {
+	for _, rows := range v.rows {
+		for _, h := range rows {
+			if h.Standby.Cell == cell || h.Owner == cell || h.Reader == cell {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (v *survey) addRows(cell string, rows []cellapi.Holding) {

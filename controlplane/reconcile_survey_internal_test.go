@@ -28,3 +28,23 @@ func TestSurveyKeepsUnrecordedCellWithCopies(t *testing.T) {
 		}
 	}
 }
+
+// Cell b has no gateways and the records show that it never started. Cell c is read after it.
+func TestSurveyAwaitsCellThatRowsName(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		row     cellapi.Holding
+		awaited bool
+	}{
+		"not named": {cellapi.Holding{Workspace: "W"}, false},
+		"standby":   {cellapi.Holding{Workspace: "W", Standby: cellapi.Standby{ID: 10, Cell: "b"}}, true},
+		"owner":     {cellapi.Holding{Workspace: "W", Owner: "b"}, true},
+		"reader":    {cellapi.Holding{Workspace: "W", Reader: "b"}, true},
+	} {
+		v := surveyOf(nil)
+		v.addInventories([]string{"b", "c"}, [][]cellapi.Holding{nil, {c.row}}, []error{errNoGateway, nil}, nil)
+		if v.responded["b"] == c.awaited || (len(v.waiting) == 1) != c.awaited {
+			t.Errorf("%s: responded = %v, waiting for %v, want awaited = %v", name, v.responded["b"], v.waiting, c.awaited)
+		}
+	}
+}
