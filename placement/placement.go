@@ -2,9 +2,10 @@
 // request always produce the same decision and reasons.
 //
 // Hard rules, one per file, filter the cells: region, residency, pin, cordon, capacity with
-// headroom, anti-affinity, retained copies and partner cells. The remaining cells are scored by load
-// and workspace count. Unless the workspace has a standby, a cell's verdict depends only on that
-// cell and the request. DecideStandby chooses the cell for a standby with the same rules.
+// headroom, anti-affinity, retained copies, partner cells and the reservation in the standby's cell.
+// The remaining cells are scored by load and workspace count. Unless the workspace has a standby, a
+// cell's verdict depends only on that cell and the request. DecideStandby chooses the cell for a
+// standby with the same rules.
 package placement
 
 import (
@@ -143,7 +144,7 @@ type rule func(s State, r Request, c Cell) []string
 
 // rules returns the hard rules in the order in which their reasons are shown.
 func rules() []rule {
-	return []rule{region, residency, pin, cordon, unseen, capacity, antiAffinity, retained, partners}
+	return []rule{region, residency, pin, cordon, unseen, capacity, antiAffinity, retained, partners, reservation}
 }
 
 // Decide picks the eligible cell with the highest score. Ties are broken by a hash of workspace and
