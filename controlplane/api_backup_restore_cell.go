@@ -57,7 +57,7 @@ func (a restoreAPI) candidates(r state.WorkspaceRestore, in *controlv1.BeginWork
 	if _, err := a.region(w.HomeRegion); err != nil || in.GetCell() != "" {
 		w.HomeRegion = ""
 	}
-	all := a.decide(w).Verdicts
+	all := a.decide(w, placement.Load{}).Verdicts
 	slices.SortStableFunc(all, func(x, y placement.Verdict) int { return cmp.Compare(y.Score, x.Score) })
 	if i := slices.IndexFunc(all, func(v placement.Verdict) bool { return string(v.Cell) == w.Cell }); i >= 0 {
 		own := placement.Verdict{Cell: all[i].Cell, OK: true} // it has the slot, even if it is full or cordoned

@@ -133,7 +133,7 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	if cell == row.Cell {
 		return "", placement.Decision{}, problem.New(problem.Conflict, "workspace %s is already in cell %s", row.Slug, cell)
 	}
-	d := a.decide(moved)
+	d := a.decide(moved, a.n.lead.expectedMoveLoad(row, moved.HomeRegion))
 	loads := a.n.lead.loads()
 	best, rank := -1, a.rankTargets(row, moved.HomeRegion)
 	for i := range d.Verdicts {

@@ -166,8 +166,9 @@ func (a *api) placeNew(ctx context.Context, w state.Workspace, policy state.Stan
 	return d, p, err
 }
 
-// decide runs placement for w, using the state and the latest load reports.
-func (a *api) decide(w state.Workspace) placement.Decision {
+// decide runs placement for w, using the state and the latest load reports. expected is the load
+// that w adds to another cell.
+func (a *api) decide(w state.Workspace, expected placement.Load) placement.Decision {
 	in := a.n.lead.placementState(loadOf)
 	for i := range in.Cells {
 		if c := &in.Cells[i]; w.Cell == string(c.ID) { // do not count the workspace against itself
@@ -175,7 +176,9 @@ func (a *api) decide(w state.Workspace) placement.Decision {
 			c.Groups = without(c.Groups, w.AntiAffinity)
 		}
 	}
-	return placement.Decide(in, placementRequest(w, a.replication(w.ID)))
+	req := placementRequest(w, a.replication(w.ID))
+	req.Expected = expected
+	return placement.Decide(in, req)
 }
 
 // placementState returns all cells as input for placement.
@@ -269,7 +272,7 @@ func (a *api) ExplainPlacement(_ context.Context, r *connect.Request[controlv1.E
 	if err != nil {
 		return nil, err
 	}
-	out := &controlv1.ExplainPlacementResponse{Workspace: a.describeWorkspace(row), Verdicts: verdicts(a.decide(row))}
+	out := &controlv1.ExplainPlacementResponse{Workspace: a.describeWorkspace(row), Verdicts: verdicts(a.decide(row, placement.Load{}))}
 	if copies := a.replication(row.ID); copies.Policy.Mode != state.StandbyNone {
 		copies.Policy.Cell = "" // show all cells
 		out.StandbyVerdicts = verdicts(a.n.lead.decideStandby(row, copies, nil))

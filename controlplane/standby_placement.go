@@ -63,6 +63,23 @@ func standbyRequest(w state.Workspace, r state.Replication, loads *loadEstimates
 	return req
 }
 
+// expectedMoveLoad returns the load that placement must find room for when w moves to a cell in region.
+// It is zero unless w has a standby or the region holds one, because only reservations justify refusing
+// an operator's move or drain on the basis of an estimate.
+func (l *leader) expectedMoveLoad(w state.Workspace, region string) (expected placement.Load) {
+	l.n.fsm.read(func(s *state.State) {
+		loads := l.newLoadEstimates(s)
+		reserved := s.Replication[w.ID].Standby.Cell != ""
+		for cell := range loads.groups {
+			reserved = reserved || s.Cells[cell].Region == region
+		}
+		if reserved {
+			expected = loads.sum(w.Cell, w.ID)
+		}
+	})
+	return expected
+}
+
 // standbyGroups returns the IDs of the workspaces with a standby, by standby cell and primary cell.
 func standbyGroups(s *state.State) map[string]map[string][]string {
 	out := map[string]map[string][]string{}
