@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -66,10 +67,12 @@ func NewService[T any](c Config, newClient Constructor[T], o ...connect.ClientOp
 }
 
 // failover sends a request to the first node that is reachable and accepts it. Mutations are not
-// retried after a broken connection, because they may have been applied.
+// retried after a broken connection, because they may have been applied. Later requests start after a node
+// that did not respond, so that one hung node cannot block a long-running client.
 type failover struct {
-	urls []string
-	next http.RoundTripper
+	urls  []string
+	next  http.RoundTripper
+	first atomic.Int64 // index into urls
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -84,9 +87,11 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 		_ = r.Body.Close() // fully read
 	}
 	var last error
-	for i, base := range f.urls {
+	first := int(f.first.Load())
+	for i := range f.urls {
+		at := (first + i) % len(f.urls)
 		req := r.Clone(r.Context())
-		scheme, host, _ := strings.Cut(strings.TrimSuffix(base, "/"), "://") // validated by New
+		scheme, host, _ := strings.Cut(strings.TrimSuffix(f.urls[at], "/"), "://") // validated by New
 		req.URL.Scheme, req.URL.Host, req.Host = scheme, host, host
 		if r.Body != nil && !stream { // use a new reader: after an early response, the previous one may still be in use
 			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(sent)), nil }
@@ -101,6 +106,10 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 			continue
 		}
 		last = err
+		f.first.CompareAndSwap(int64(at), int64((at+1)%len(f.urls)))
+		if r.Context().Err() != nil && canRetry(r, err) { // the other nodes have not failed
+			break
+		}
 		if stream || !canRetry(r, err) {
 			last = fmt.Errorf("connection lost before the response arrived; the change may have been applied, so check before retrying (%w)", err)
 			break

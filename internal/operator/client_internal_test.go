@@ -82,3 +82,20 @@ func TestFailover_TellsWhatTheLastNodeSaid(t *testing.T) {
 		t.Fatalf("status %d, want an unavailable response", res.StatusCode)
 	}
 }
+
+func TestFailover_LaterRequestsSkipANodeThatDidNotRespond(t *testing.T) {
+	f := &failover{urls: []string{"https://a", "https://b"}, next: nodes{"b": node{http.StatusOK, ""}}}
+	for attempt, wantError := range []bool{true, false, false} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://control.invalid/x/CordonCell", strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		res, err := f.RoundTrip(r)
+		if err == nil {
+			_ = res.Body.Close()
+		}
+		if (err != nil) != wantError {
+			t.Errorf("request %d: %v", attempt+1, err)
+		}
+	}
+}
