@@ -25,7 +25,7 @@ func requiredScopes() map[string]state.Scope {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
 			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace", "AddEtcdMember", "PromoteEtcdMember", "RemoveEtcdMember", "DiscardCopy",
 		},
-		state.ScopeMove:  {"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration", "StartConvoy", "StopConvoy", "Undrain"},
+		state.ScopeMove:  {"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration", "StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent"},
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",

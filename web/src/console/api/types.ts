@@ -280,6 +280,7 @@ export interface ControlService {
   BeginBackup: [BeginBackupRequest, BeginBackupResponse]
   GetBackupStatus: [GetBackupStatusRequest, GetBackupStatusResponse]
   Reconcile: [ReconcileRequest, ReconcileResponse]
+  RecordDrillEvent: [RecordDrillEventRequest, RecordDrillEventResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
 }
 
@@ -1026,6 +1027,16 @@ export interface WatchResponse {
   kind?: string
   id?: string
   action?: string
+}
+
+export interface RecordDrillEventRequest {
+  event?: string
+  text?: string
+  mutation?: Mutation
+}
+
+export interface RecordDrillEventResponse {
+  done?: Done
 }
 
 export interface EtcdStatus {

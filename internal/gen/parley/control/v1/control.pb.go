@@ -7671,7 +7671,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -8254,7 +8254,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xa92\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\x963\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -8326,7 +8326,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\fSaveSnapshot\x12&.parley.control.v1.SaveSnapshotRequest\x1a'.parley.control.v1.SaveSnapshotResponse0\x01\x12j\n" +
 	"\x0fRestoreSnapshot\x12).parley.control.v1.RestoreSnapshotRequest\x1a*.parley.control.v1.RestoreSnapshotResponse(\x01\x12j\n" +
 	"\x0fCompareSnapshot\x12).parley.control.v1.CompareSnapshotRequest\x1a*.parley.control.v1.CompareSnapshotResponse(\x01\x12V\n" +
-	"\tReconcile\x12#.parley.control.v1.ReconcileRequest\x1a$.parley.control.v1.ReconcileResponse\x12V\n" +
+	"\tReconcile\x12#.parley.control.v1.ReconcileRequest\x1a$.parley.control.v1.ReconcileResponse\x12k\n" +
+	"\x10RecordDrillEvent\x12*.parley.control.v1.RecordDrillEventRequest\x1a+.parley.control.v1.RecordDrillEventResponse\x12V\n" +
 	"\tListAudit\x12#.parley.control.v1.ListAuditRequest\x1a$.parley.control.v1.ListAuditResponse\x12L\n" +
 	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1P\x01b\x06proto3"
 
@@ -8491,22 +8492,24 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*ReadBackupRequest)(nil),           // 144: parley.control.v1.ReadBackupRequest
 	(*GetBackupStatusRequest)(nil),      // 145: parley.control.v1.GetBackupStatusRequest
 	(*ReconcileRequest)(nil),            // 146: parley.control.v1.ReconcileRequest
-	(*GetHealthResponse)(nil),           // 147: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 148: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 149: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 150: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 151: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 152: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 153: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 154: parley.control.v1.GetCellContentsResponse
-	(*FailoverResponse)(nil),            // 155: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 156: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 157: parley.control.v1.DiscardCopyResponse
-	(*ExportLostChangesResponse)(nil),   // 158: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 159: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 160: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 161: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 162: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventRequest)(nil),     // 147: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 148: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 149: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 150: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 151: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 152: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 153: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 154: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 155: parley.control.v1.GetCellContentsResponse
+	(*FailoverResponse)(nil),            // 156: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 157: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 158: parley.control.v1.DiscardCopyResponse
+	(*ExportLostChangesResponse)(nil),   // 159: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 160: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 161: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 162: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 163: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 164: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8691,75 +8694,77 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	112, // 179: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
 	114, // 180: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
 	146, // 181: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	117, // 182: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	119, // 183: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 184: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	147, // 185: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 186: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 187: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 188: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 189: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 190: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	148, // 191: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	149, // 192: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	150, // 193: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	151, // 194: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	152, // 195: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	67,  // 196: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 197: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 198: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 199: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 200: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 201: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	153, // 202: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	154, // 203: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 204: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 205: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 206: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 207: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 208: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 209: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	155, // 210: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	156, // 211: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	157, // 212: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	158, // 213: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 214: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 215: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 216: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 217: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 218: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 219: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 220: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 221: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 222: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 223: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 224: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 225: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 226: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 227: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 228: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 229: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 230: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 231: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 232: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 233: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 234: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 235: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 236: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 237: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	107, // 238: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	109, // 239: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	159, // 240: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	160, // 241: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	161, // 242: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	111, // 243: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	113, // 244: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	115, // 245: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	162, // 246: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	118, // 247: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	120, // 248: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	184, // [184:249] is the sub-list for method output_type
-	119, // [119:184] is the sub-list for method input_type
+	147, // 182: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	117, // 183: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	119, // 184: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	55,  // 185: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	148, // 186: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	57,  // 187: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	59,  // 188: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	61,  // 189: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	63,  // 190: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	65,  // 191: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	149, // 192: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	150, // 193: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	151, // 194: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	152, // 195: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	153, // 196: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	67,  // 197: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	69,  // 198: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	71,  // 199: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	73,  // 200: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	75,  // 201: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	77,  // 202: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	154, // 203: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	155, // 204: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	79,  // 205: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	81,  // 206: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	83,  // 207: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	85,  // 208: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	87,  // 209: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 210: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	156, // 211: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	157, // 212: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	158, // 213: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	159, // 214: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 215: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	89,  // 216: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	91,  // 217: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	93,  // 218: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	95,  // 219: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	45,  // 220: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	47,  // 221: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	49,  // 222: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	51,  // 223: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	53,  // 224: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	28,  // 225: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	30,  // 226: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	32,  // 227: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	34,  // 228: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	38,  // 229: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	41,  // 230: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	43,  // 231: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	97,  // 232: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	99,  // 233: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	101, // 234: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 235: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 236: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	103, // 237: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	105, // 238: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	107, // 239: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	109, // 240: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	160, // 241: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	161, // 242: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	162, // 243: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	111, // 244: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	113, // 245: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	115, // 246: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	163, // 247: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	164, // 248: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	118, // 249: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	120, // 250: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	185, // [185:251] is the sub-list for method output_type
+	119, // [119:185] is the sub-list for method input_type
 	119, // [119:119] is the sub-list for extension type_name
 	119, // [119:119] is the sub-list for extension extendee
 	0,   // [0:119] is the sub-list for field type_name
@@ -8772,6 +8777,7 @@ func file_parley_control_v1_control_proto_init() {
 	}
 	file_parley_control_v1_backup_proto_init()
 	file_parley_control_v1_common_proto_init()
+	file_parley_control_v1_drill_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()
 	file_parley_control_v1_lost_proto_init()

@@ -225,6 +225,9 @@ const (
 	// ControlServiceReconcileProcedure is the fully-qualified name of the ControlService's Reconcile
 	// RPC.
 	ControlServiceReconcileProcedure = "/parley.control.v1.ControlService/Reconcile"
+	// ControlServiceRecordDrillEventProcedure is the fully-qualified name of the ControlService's
+	// RecordDrillEvent RPC.
+	ControlServiceRecordDrillEventProcedure = "/parley.control.v1.ControlService/RecordDrillEvent"
 	// ControlServiceListAuditProcedure is the fully-qualified name of the ControlService's ListAudit
 	// RPC.
 	ControlServiceListAuditProcedure = "/parley.control.v1.ControlService/ListAudit"
@@ -357,6 +360,8 @@ type ControlServiceClient interface {
 	CompareSnapshot(context.Context) *connect.ClientStreamForClient[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
 	// Reconcile corrects the placement records from what the cells store.
 	Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error)
+	// RecordDrillEvent adds an event of a chaos drill to the audit log.
+	RecordDrillEvent(context.Context, *connect.Request[v1.RecordDrillEventRequest]) (*connect.Response[v1.RecordDrillEventResponse], error)
 	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -752,6 +757,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("Reconcile")),
 			connect.WithClientOptions(opts...),
 		),
+		recordDrillEvent: connect.NewClient[v1.RecordDrillEventRequest, v1.RecordDrillEventResponse](
+			httpClient,
+			baseURL+ControlServiceRecordDrillEventProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RecordDrillEvent")),
+			connect.WithClientOptions(opts...),
+		),
 		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
 			httpClient,
 			baseURL+ControlServiceListAuditProcedure,
@@ -832,6 +843,7 @@ type controlServiceClient struct {
 	restoreSnapshot     *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
 	compareSnapshot     *connect.Client[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
 	reconcile           *connect.Client[v1.ReconcileRequest, v1.ReconcileResponse]
+	recordDrillEvent    *connect.Client[v1.RecordDrillEventRequest, v1.RecordDrillEventResponse]
 	listAudit           *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
 	watch               *connect.Client[v1.WatchRequest, v1.WatchResponse]
 }
@@ -1151,6 +1163,11 @@ func (c *controlServiceClient) Reconcile(ctx context.Context, req *connect.Reque
 	return c.reconcile.CallUnary(ctx, req)
 }
 
+// RecordDrillEvent calls parley.control.v1.ControlService.RecordDrillEvent.
+func (c *controlServiceClient) RecordDrillEvent(ctx context.Context, req *connect.Request[v1.RecordDrillEventRequest]) (*connect.Response[v1.RecordDrillEventResponse], error) {
+	return c.recordDrillEvent.CallUnary(ctx, req)
+}
+
 // ListAudit calls parley.control.v1.ControlService.ListAudit.
 func (c *controlServiceClient) ListAudit(ctx context.Context, req *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
 	return c.listAudit.CallUnary(ctx, req)
@@ -1286,6 +1303,8 @@ type ControlServiceHandler interface {
 	CompareSnapshot(context.Context, *connect.ClientStream[v1.CompareSnapshotRequest]) (*connect.Response[v1.CompareSnapshotResponse], error)
 	// Reconcile corrects the placement records from what the cells store.
 	Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error)
+	// RecordDrillEvent adds an event of a chaos drill to the audit log.
+	RecordDrillEvent(context.Context, *connect.Request[v1.RecordDrillEventRequest]) (*connect.Response[v1.RecordDrillEventResponse], error)
 	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -1677,6 +1696,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("Reconcile")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceRecordDrillEventHandler := connect.NewUnaryHandler(
+		ControlServiceRecordDrillEventProcedure,
+		svc.RecordDrillEvent,
+		connect.WithSchema(controlServiceMethods.ByName("RecordDrillEvent")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceListAuditHandler := connect.NewUnaryHandler(
 		ControlServiceListAuditProcedure,
 		svc.ListAudit,
@@ -1817,6 +1842,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceCompareSnapshotHandler.ServeHTTP(w, r)
 		case ControlServiceReconcileProcedure:
 			controlServiceReconcileHandler.ServeHTTP(w, r)
+		case ControlServiceRecordDrillEventProcedure:
+			controlServiceRecordDrillEventHandler.ServeHTTP(w, r)
 		case ControlServiceListAuditProcedure:
 			controlServiceListAuditHandler.ServeHTTP(w, r)
 		case ControlServiceWatchProcedure:
@@ -2080,6 +2107,10 @@ func (UnimplementedControlServiceHandler) CompareSnapshot(context.Context, *conn
 
 func (UnimplementedControlServiceHandler) Reconcile(context.Context, *connect.Request[v1.ReconcileRequest]) (*connect.Response[v1.ReconcileResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.Reconcile is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RecordDrillEvent(context.Context, *connect.Request[v1.RecordDrillEventRequest]) (*connect.Response[v1.RecordDrillEventResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RecordDrillEvent is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
