@@ -45,6 +45,9 @@ func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 // interval runs from a post to its ack, including any failed posts just before it, or from a
 // change's commit to its delivery.
 func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
+	if p.waits != nil {
+		return p.waits, p.waitEnds
+	}
 	refusedSince := int64(0)
 	for _, l := range p.lines {
 		o := p.ops[l.Op]
@@ -73,6 +76,7 @@ func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 		}
 		return true
 	})
+	p.waits, p.waitEnds, p.refusedSince = out, endedBy, refusedSince
 	return out, endedBy
 }
 
@@ -88,13 +92,13 @@ func (r *Run) commitTimes() map[topology.MessageID]int64 {
 			r.committed[o.end.MessageID] = o.end.AtUS
 		}
 	}
-	appended := map[topology.MessageID]bool{}
+	appended := map[topology.MessageID]*Line{}
 	for _, l := range r.appends {
-		if appended[l.MessageID] && len(r.failovers) > 0 { // a new standby appends the message again, long after its delivery
+		if first := appended[l.MessageID]; first != nil && (first.Cell != l.Cell || len(r.failovers) > 0) { // a new standby appends the message again, long after its delivery
 			continue
 		}
 		if _, known := r.committed[l.MessageID]; l.MessageID != "" && (l.State != history.Recovered || !known) {
-			r.committed[l.MessageID], appended[l.MessageID] = l.AtUS, true
+			r.committed[l.MessageID], appended[l.MessageID] = l.AtUS, l
 		}
 	}
 	for id, o := range r.sent {
@@ -161,14 +165,29 @@ func (r *Run) describeLongestWait(s faultSpan) string {
 // availability returns the fraction of the swarm's user-seconds in which no ack or delivery was
 // overdue.
 func (r *Run) availability() float64 {
-	total, bad := 0.0, 0.0
+	total, bad, _ := r.userTime()
+	if total == 0 {
+		return 0
+	}
+	return 1 - bad/total
+}
+
+// userTime sums, in µs, how long the swarm's users were active and how long something was overdue for them.
+// users counts those that opened a socket.
+func (r *Run) userTime() (total, bad float64, users int) {
 	r.eachClient(func(p *clientLog) {
 		if p.role == history.RoleControl || len(p.lines) == 0 {
 			return
 		}
 		first, last := p.lines[0].AtUS, min(p.lines[len(p.lines)-1].AtUS, r.end)
 		total += float64(max(last-first, 0))
+		if p.everConnected() {
+			users++
+		}
 		ws, _ := r.waits(p)
+		if p.refusedSince > 0 { // its posts were still failing at the end
+			ws = append(slices.Clip(ws), wait{p.refusedSince, last})
+		}
 		var late []wait
 		for _, w := range ws {
 			if due := w.from + latencyTarget.Microseconds(); w.to > due {
@@ -185,10 +204,7 @@ func (r *Run) availability() float64 {
 			}
 		}
 	})
-	if total == 0 {
-		return 0
-	}
-	return 1 - bad/total
+	return total, bad, users
 }
 
 // checkLiveness verifies that posts are acked and events are delivered once all faults have ended.

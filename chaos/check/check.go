@@ -135,24 +135,25 @@ func Names() []string {
 }
 
 type check struct {
-	name string
-	run  func(r *Run, o Options, f *finding)
+	name      string
+	run       func(r *Run, o Options, f *finding)
+	guarantee string
 }
 
 func checks() []check {
 	return []check{
-		{"kept", checkDurability},
-		{"order", checkOrder},
-		{"stream", checkStream},
-		{"published", checkPublished},
-		{"owner", checkOwnership},
-		{"retry", checkIdempotency},
-		{"readstate", checkReadState},
-		{"leak", checkLeaks},
-		{"walls", checkCellIsolation},
-		{"avail", checkAvailability},
-		{"live", checkLiveness},
-		{"registry", checkPlacement},
+		{"kept", checkDurability, "acknowledged posts are stored once, rejected posts never, indeterminate posts at most once"},
+		{"order", checkOrder, "all views agree on one gapless order that is consistent with real time"},
+		{"stream", checkStream, "each client receives every change of a channel once, in order, up to the latest"},
+		{"published", checkPublished, "every delivered message is in the final history"},
+		{"owner", checkOwnership, "one writer per channel and fencing token; only confirmed writes are acknowledged"},
+		{"retry", checkIdempotency, "one message per client_msg_id"},
+		{"readstate", checkReadState, "read positions only advance"},
+		{"leak", checkLeaks, "no data reaches an unauthorized client"},
+		{"walls", checkCellIsolation, "the control group of clients in another cell is unaffected"},
+		{"avail", checkAvailability, "the downtime of each fault is within its budget"},
+		{"live", checkLiveness, "all clients make progress after recovery"},
+		{"registry", checkPlacement, "placement epochs increase, and only one cell writes to a workspace"},
 	}
 }
 

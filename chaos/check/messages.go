@@ -78,7 +78,7 @@ func checkOrder(r *Run, _ Options, f *finding) {
 // checkFinalOrder verifies that seqs are consecutive and IDs increase, in the channel and in each
 // thread.
 func checkFinalOrder(c *channel, f *finding) {
-	last := map[topology.MessageID]*Line{} // by root; "" = the channel
+	last := map[topology.MessageID]*Line{"": c.base} // by root; "" = the channel
 	for _, m := range c.msgs {
 		f.examined++
 		before := last[m.Root]

@@ -69,6 +69,11 @@ type clientLog struct {
 	user      topology.UserID
 	lines     []*Line
 	ops       map[uint64]*op
+
+	// These cache the result of Run.waits. refusedSince is the start of the failed posts that no ack followed.
+	waits        []wait
+	waitEnds     []*Line
+	refusedSince int64
 }
 
 // faultSpan is the interval during which a fault was active.
@@ -80,6 +85,7 @@ type faultSpan struct {
 // channel is the final state of a channel.
 type channel struct {
 	head *Line
+	base *Line // the message before the first of msgs; nil if they start at the beginning
 	msgs []*Line
 	byID map[topology.MessageID]*Line
 }
@@ -134,6 +140,8 @@ func (r *Run) add(l *Line) error {
 		c := r.channel(l.Channel)
 		c.msgs = append(c.msgs, l)
 		c.byID[l.MessageID] = l
+	case history.FinalBase:
+		r.channel(l.Channel).base = l
 	case history.FinalHead:
 		r.channel(l.Channel).head = l
 	case history.FinalMark:

@@ -38,18 +38,7 @@ func Check() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check HISTORY…", Short: "Check recorded histories for lost, reordered, duplicated or leaked messages",
 		Long: "Read the histories of one run (clients, final state and channel servers) and check these invariants:\n\n" +
-			"  kept       acknowledged posts are stored once, rejected posts never, indeterminate posts at most once\n" +
-			"  order      all views agree on one gapless order that is consistent with real time\n" +
-			"  stream     each client receives every change of a channel once, in order, up to the latest\n" +
-			"  published  every delivered message is in the final history\n" +
-			"  owner      one writer per channel and fencing token; only confirmed writes are acknowledged\n" +
-			"  retry      one message per client_msg_id\n" +
-			"  readstate  read positions only advance\n" +
-			"  leak       no data reaches an unauthorized client\n" +
-			"  walls      the control group of clients in another cell is unaffected\n" +
-			"  avail      the downtime of each fault is within its budget\n" +
-			"  live       all clients make progress after recovery\n" +
-			"  registry   placement epochs increase, and only one cell writes to a workspace\n\n" +
+			describeChecks() + "\n" +
 			"Exit codes: 0 all checks passed, 1 an invariant was violated, 6 too little data for a verdict.",
 		Args: cobra.MinimumNArgs(1),
 		Example: `  # Check a history recorded by parley bench replay
@@ -80,6 +69,14 @@ func Check() *cobra.Command {
 		return printReport(cmd, run.Check(o))
 	}
 	return cmd
+}
+
+func describeChecks() string {
+	var b strings.Builder
+	for _, name := range check.Names() {
+		fmt.Fprintf(&b, "  %-10s %s\n", name, check.Describe(name))
+	}
+	return b.String()
 }
 
 func printReport(cmd *cobra.Command, r check.Report) error {

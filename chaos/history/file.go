@@ -20,6 +20,8 @@ type Recorder struct {
 	enc *json.Encoder
 	f   io.Closer
 	err error
+
+	watch func(Record)
 }
 
 // Create returns a Recorder that writes to a new file. The file must not exist.
@@ -39,6 +41,13 @@ func NewRecorder(w io.Writer, c io.Closer) *Recorder {
 	return &Recorder{now: time.Now, out: out, enc: enc, f: c}
 }
 
+// Watch makes the Recorder pass each later record to f, in order. f must be fast and must not call Add.
+func (r *Recorder) Watch(f func(Record)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.watch = f
+}
+
 // Add appends a record, stamping it with the current time if it has no timestamp.
 func (r *Recorder) Add(rec Record) {
 	r.mu.Lock()
@@ -48,6 +57,9 @@ func (r *Recorder) Add(rec Record) {
 	}
 	if err := r.enc.Encode(rec); err != nil && r.err == nil {
 		r.err = err
+	}
+	if r.watch != nil {
+		r.watch(rec)
 	}
 }
 

@@ -51,6 +51,9 @@ const (
 	// Final records one message of a channel's final history, in pagination order: Workspace,
 	// Channel, MessageID, Seq, User, Text, Root, ClientMsgID, Replies, Edited, Deleted, Reactions.
 	Final Kind = "final"
+	// FinalBase records that a channel's Final records start after a message that an earlier run has
+	// checked: Workspace, Channel, MessageID, Seq.
+	FinalBase Kind = "final_base"
 	// FinalHead records a channel's final state: Workspace, Channel, Rev (its head), Seq (of the
 	// last message), Private, Members.
 	FinalHead Kind = "final_head"

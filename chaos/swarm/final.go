@@ -18,12 +18,11 @@ import (
 func (s *Swarm) Conclude(ctx context.Context) error {
 	seen := map[topology.ChannelID]bool{}
 	for _, p := range s.cfg.People {
-		c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token, TLS: s.cfg.TLS, Dial: s.cfg.Dial})
-		if err != nil {
-			return err
+		c, heads, err := s.connect(ctx, p)
+		if err == nil {
+			err = s.recordFinalState(ctx, c, p, heads, seen)
+			c.Close()
 		}
-		err = s.recordFinalState(ctx, c, p, seen)
-		c.Close()
 		if err != nil {
 			return fmt.Errorf("read final state as %s: %w", p.Name, err)
 		}
@@ -31,11 +30,21 @@ func (s *Swarm) Conclude(ctx context.Context) error {
 	return nil
 }
 
-func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person, seen map[topology.ChannelID]bool) error {
-	heads, err := channelHeads(ctx, c)
-	if err != nil {
-		return fmt.Errorf("read channel heads: %w", err)
+// connect returns a client of the user's first edge that responds, and the heads of the user's channels.
+func (s *Swarm) connect(ctx context.Context, p Person) (c *client.Client, heads map[topology.ChannelID]topology.Rev, err error) {
+	for _, edge := range p.Edges {
+		if c, err = client.New(client.Config{URL: edge, Token: p.Token, TLS: s.cfg.TLS, Dial: s.cfg.Dial}); err != nil {
+			return nil, nil, err
+		}
+		if heads, err = channelHeads(ctx, c); err == nil {
+			return c, heads, nil
+		}
+		c.Close()
 	}
+	return nil, nil, fmt.Errorf("read channel heads: %w", err)
+}
+
+func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person, heads map[topology.ChannelID]topology.Rev, seen map[topology.ChannelID]bool) error {
 	for ch, rev := range heads {
 		if seen[ch] {
 			continue
@@ -67,6 +76,7 @@ func channelHeads(ctx context.Context, c *client.Client) (map[topology.ChannelID
 		return nil, err
 	}
 	defer func() { _ = socket.Close() }() // only used for reading
+	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	raw, _, err := socket.Read()
 	if err != nil {
 		return nil, err
@@ -92,6 +102,10 @@ func (s *Swarm) recordChannel(ctx context.Context, c *client.Client, p Person, c
 		return err
 	}
 	after := topology.MessageID("0")
+	if last, ok := s.cfg.Checked[ch]; ok {
+		after, head.Seq = last.MessageID, last.Seq
+		s.cfg.History.Add(history.Record{Kind: history.FinalBase, Workspace: p.Workspace, Channel: ch, MessageID: after, Seq: last.Seq})
+	}
 	for {
 		page, err := c.After(ctx, ch, after, chat.PageMax)
 		if err != nil {

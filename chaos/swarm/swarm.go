@@ -54,6 +54,8 @@ type Config struct {
 	MarkEvery time.Duration
 	// Mix is the fraction of posts that are followed by an edit, deletion, reaction or direct message.
 	Mix float64
+	// Checked holds each channel's last message that an earlier run has checked. Conclude reads only later ones.
+	Checked map[topology.ChannelID]chat.Message
 }
 
 // Swarm is a group of simulated users. Create it with New and call Run once.
