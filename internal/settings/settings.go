@@ -128,14 +128,14 @@ func loadFile(file string, into any) error {
 		return problem.Wrap(err, problem.Invalid, "config: cannot read %s", file)
 	}
 	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
-		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, invisibleCharacterHint(string(b)), formatYAMLError(err))
+		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, InvisibleCharacterHint(string(b)), formatYAMLError(err))
 	}
 	return nil
 }
 
-// invisibleCharacterHint names the first character outside comments that looks like a space, or like
+// InvisibleCharacterHint names the first character outside comments that looks like a space, or like
 // nothing, but that YAML treats as text. Such characters are often copied from web pages.
-func invisibleCharacterHint(text string) string {
+func InvisibleCharacterHint(text string) string {
 	for n, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		for column, r := range []rune(line) {

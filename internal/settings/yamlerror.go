@@ -9,18 +9,26 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/printer"
+	"github.com/goccy/go-yaml/token"
 )
 
 // formatYAMLError describes a config file error with its position and source lines. It avoids Go
 // type names, which mean nothing to the file's author.
 func formatYAMLError(err error) string {
-	fallback := strings.TrimSpace(yaml.FormatError(err, false, true))
+	at, text := ExplainYAMLError(err)
+	if at == nil {
+		return text
+	}
+	var p printer.Printer
+	return strings.TrimSpace(fmt.Sprintf("[%d:%d] %s\n%s", at.Position.Line, at.Position.Column, text, p.PrintErrorToken(at, false)))
+}
+
+// ExplainYAMLError returns the position of a decoding error, if it has one, and its cause.
+func ExplainYAMLError(err error) (at *token.Token, text string) {
 	found, ok := errors.AsType[yaml.Error](err)
 	if !ok || found.GetToken() == nil {
-		return fallback
+		return nil, strings.TrimSpace(yaml.FormatError(err, false, true))
 	}
-	var text string
-	at := found.GetToken()
 	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok {
 		text = "this must be " + describeType(wrong.DstType)
 	} else if wrong, ok := errors.AsType[*yaml.OverflowError](err); ok {
@@ -28,10 +36,9 @@ func formatYAMLError(err error) string {
 	} else if wrong, ok := errors.AsType[*yaml.UnexpectedNodeTypeError](err); ok {
 		text = "this is a " + strings.ToLower(wrong.Actual.YAMLName()) + ", but must be a " + strings.ToLower(wrong.Expected.YAMLName())
 	} else {
-		return fallback
+		text = found.GetMessage()
 	}
-	var p printer.Printer
-	return strings.TrimSpace(fmt.Sprintf("[%d:%d] %s\n%s", at.Position.Line, at.Position.Column, text, p.PrintErrorToken(at, false)))
+	return found.GetToken(), text
 }
 
 // describeType describes the values that a setting of type t accepts.

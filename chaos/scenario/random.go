@@ -1,0 +1,69 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// Timing of a random drill. Each wave has up to maxOverlap faults, which start within waveSpread.
+const (
+	waveLength = 40 * time.Second
+	waveSpread = 6 * time.Second
+	maxOverlap = 3
+	// maxHold exceeds the default failure detection time, so that some faults cause a failover.
+	maxHold = 18 * time.Second
+	// MinRandom and MaxRandom bound the length of a random drill.
+	MinRandom = waveLength
+	MaxRandom = 90 * time.Minute
+)
+
+// Random returns a drill of about the given length that overlaps process faults, moves, failovers and leader
+// transfers. Its canaries are in cells, and its faults hit regions. The same arguments give the same drill.
+func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
+	rnd := rand.New(rand.NewPCG(seed, 0))
+	d := Defaults()
+	d.Name = fmt.Sprint("random-", seed)
+	d.Description = fmt.Sprintf("Random faults, moves and failovers for %s, from seed %d.", length, seed)
+	d.Load = Load{Cells: cells, Users: 9, Channels: 3, PostsPerSecond: 20, Standby: "auto"}
+	d.Budgets.PauseMax = 90 * time.Second
+	for wave := time.Duration(0); wave+waveLength <= length; wave += waveLength {
+		at := wave
+		for range 1 + rnd.IntN(maxOverlap) {
+			f := randomFault(rnd, regions)
+			f.At, f.Timeout = new(at), 2*DefaultTimeout
+			d.Faults = append(d.Faults, f)
+			at += randomDuration(rnd, waveSpread/2)
+		}
+	}
+	return &d
+}
+
+func randomFault(rnd *rand.Rand, regions []string) Fault {
+	switch n := rnd.IntN(12); {
+	case n < 2:
+		return Fault{Do: Move}
+	case n < 4:
+		return Fault{Do: Failover}
+	case n < 5:
+		return Fault{Do: TransferLeader}
+	}
+	region := regions[rnd.IntN(len(regions))]
+	targets := []Selector{
+		{OwnerOf: Canary},
+		{OwnerOf: Canary},
+		{StandbyOf: Canary},
+		{Role: RoleCell, Region: region},
+		{Role: RoleEdge, Region: region},
+		{Role: RoleEtcd, Region: region},
+		{Role: RoleControl, Region: region},
+		{Leader: new(true)},
+		{Region: region, Count: All},
+	}
+	actions := []Action{Kill, Kill, Pause, Pause, Terminate}
+	return Fault{Do: actions[rnd.IntN(len(actions))], Target: &targets[rnd.IntN(len(targets))], For: time.Second + randomDuration(rnd, maxHold-time.Second)}
+}
+
+func randomDuration(rnd *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(rnd.Int64N(int64(limit))).Round(10 * time.Millisecond)
+}
