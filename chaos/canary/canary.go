@@ -1,0 +1,240 @@
+// Package canary creates and removes the temporary workspaces of drills and probes, and runs their
+// simulated users. It touches no other workspace.
+package canary
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/chaos/swarm"
+	"parley/client"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/operator"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// Cluster is the way to a cluster's control plane and edges.
+type Cluster struct {
+	API controlv1connect.ControlServiceClient
+	// Edges, if set, replaces the URLs that the edges have registered.
+	Edges []string
+	TLS   *tls.Config // for the edges
+}
+
+// Identity names a canary. The slug and the name must both match before a workspace is used or deleted.
+type Identity struct {
+	Slug string `json:"slug"`
+	Name string `json:"name"`
+}
+
+// Spec describes a canary workspace.
+type Spec struct {
+	Identity
+
+	Cell, Region string
+	Standby      string // a standby policy
+	// Each channel gets the next Members of the users, wrapping around.
+	Users, Channels, Members int
+	Role                     string   // of the users in the history
+	Edges                    []string // each user prefers the next one
+	TokenTTL                 time.Duration
+}
+
+// Workspace is a canary with its users.
+type Workspace struct {
+	Identity
+
+	ID     string
+	People []swarm.Person
+}
+
+// ErrTaken means that another workspace has the canary's slug.
+var ErrTaken = errors.New("another workspace has this slug")
+
+// Create creates a canary with its users and channels. It retries transient errors until ctx is done. The
+// caller must call Remove even if Create fails.
+func Create(ctx context.Context, c Cluster, s Spec) (*Workspace, error) {
+	w := &Workspace{Identity: s.Identity}
+	for _, step := range []func(context.Context, Cluster, Spec) error{w.place, w.unpin, w.seed} {
+		if err := Retry(ctx, transient, func() error { return step(ctx, c, s) }); err != nil {
+			return nil, fmt.Errorf("create canary workspace %s in cell %s: %w", s.Slug, s.Cell, err)
+		}
+	}
+	return w, nil
+}
+
+func transient(err error) bool {
+	return slices.Contains([]problem.Kind{problem.Unavailable, problem.Unknown, problem.Exhausted}, operator.KindOf(err))
+}
+
+// place creates the workspace in its cell, and succeeds once the cell serves it.
+func (w *Workspace) place(ctx context.Context, c Cluster, s Spec) error {
+	found, err := Get(ctx, c.API, s.Slug)
+	if operator.KindOf(err) == problem.NotFound {
+		// A canceled request could be applied after Remove has found nothing.
+		_, createErr := c.API.CreateWorkspace(context.WithoutCancel(ctx), connect.NewRequest(&controlv1.CreateWorkspaceRequest{
+			Workspace: &controlv1.Workspace{Slug: s.Slug, Name: s.Name, HomeRegion: s.Region, Pin: s.Cell},
+		}))
+		if found, err = Get(ctx, c.API, s.Slug); err != nil && createErr != nil {
+			return createErr
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case found.GetName() != s.Name:
+		return ErrTaken
+	case found.GetState() != "active":
+		return problem.New(problem.Unavailable, "the cell has not opened the workspace")
+	}
+	w.ID = found.GetId()
+	return nil
+}
+
+// unpin lets the canary move, so that it never blocks a drain. It also requests the standby.
+func (w *Workspace) unpin(ctx context.Context, c Cluster, s Spec) error {
+	req := &controlv1.UpdateWorkspaceRequest{Workspace: w.ID, Pin: new("")}
+	if s.Standby != "" && s.Standby != "none" {
+		req.StandbyPolicy, req.AllowQuorumLoss = &s.Standby, new(true)
+	}
+	_, err := c.API.UpdateWorkspace(ctx, connect.NewRequest(req))
+	return err
+}
+
+// seed creates the users and channels. It is idempotent.
+func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec) error {
+	token, err := w.issueToken(ctx, c, &controlv1.IssueTokenRequest{Role: "admin", TtlSeconds: int64(time.Hour.Seconds())})
+	if err != nil {
+		return err
+	}
+	for _, edge := range s.Edges {
+		if w.People, err = seedThrough(ctx, client.Config{URL: edge, Token: token, TLS: c.TLS}, s); err == nil || !transient(err) {
+			break
+		}
+	}
+	for i := 0; i < len(w.People) && err == nil; i++ {
+		p := &w.People[i]
+		p.Workspace = topology.WorkspaceID(w.ID)
+		p.Token, err = w.issueToken(ctx, c, &controlv1.IssueTokenRequest{UserId: string(p.User), TtlSeconds: int64(s.TokenTTL.Seconds())})
+	}
+	return err
+}
+
+func (w *Workspace) issueToken(ctx context.Context, c Cluster, req *controlv1.IssueTokenRequest) (string, error) {
+	req.Workspace, req.Purpose = w.ID, "canary"
+	res, err := c.API.IssueToken(ctx, connect.NewRequest(req))
+	if err != nil {
+		return "", err
+	}
+	return res.Msg.GetToken(), nil
+}
+
+func seedThrough(ctx context.Context, edge client.Config, s Spec) ([]swarm.Person, error) {
+	admin, err := client.New(edge)
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	wanted := make([]chat.NewUser, s.Users)
+	for i := range wanted {
+		wanted[i].Name = fmt.Sprint("user-", i+1)
+	}
+	users, err := admin.PutUsers(ctx, wanted)
+	if err != nil {
+		return nil, err
+	}
+	people := make([]swarm.Person, len(users))
+	for i, u := range users {
+		first := i % len(s.Edges)
+		people[i] = swarm.Person{Name: u.Name + "@" + s.Slug, Role: s.Role, User: u.ID, Edges: slices.Concat(s.Edges[first:], s.Edges[:first])}
+	}
+	for i := range s.Channels {
+		name := fmt.Sprint("channel-", i+1)
+		ch, err := admin.AdminCreateChannel(ctx, chat.AdminChannelRequest{Name: name})
+		if problem.Is(err, problem.Conflict) {
+			ch, err = admin.AdminChannel(ctx, name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		var members []topology.UserID
+		for n := range s.Members {
+			p := &people[(i*s.Members+n)%len(people)]
+			members, p.Channels = append(members, p.User), append(p.Channels, ch.ID)
+		}
+		if _, err := admin.AddMembers(ctx, ch.ID, members); err != nil {
+			return nil, err
+		}
+	}
+	return people, nil
+}
+
+// Remove deletes a canary, if it exists, and waits until its cell has confirmed that or ctx is done.
+func Remove(ctx context.Context, api controlv1connect.ControlServiceClient, id Identity) error {
+	return Retry(ctx, Recoverable, func() error {
+		w, err := Get(ctx, api, id.Slug)
+		switch {
+		case operator.KindOf(err) == problem.NotFound, err == nil && w.GetName() != id.Name:
+			return nil
+		case err == nil && w.GetState() != "deleting":
+			_, err = api.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: w.GetId()}))
+		}
+		if err != nil {
+			return err
+		}
+		return problem.New(problem.Unavailable, "cell %s has not confirmed the deletion, and completes it when it is available", w.GetCell())
+	})
+}
+
+// readTimeout is short, so that a read moves on from a control node that hangs.
+const readTimeout = 2 * time.Second
+
+// Get returns the control plane's record of a workspace.
+func Get(ctx context.Context, api controlv1connect.ControlServiceClient, workspace string) (*controlv1.Workspace, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	res, err := api.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: workspace}))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.GetWorkspace(), nil
+}
+
+// Recoverable reports whether a change in the cluster's state could end an error.
+func Recoverable(err error) bool {
+	return !slices.Contains([]problem.Kind{problem.Invalid, problem.Unauthentic, problem.Denied, problem.Unsupported}, operator.KindOf(err))
+}
+
+// Delays between the attempts of Retry.
+const (
+	firstRetryDelay = 50 * time.Millisecond
+	maxRetryDelay   = time.Second
+)
+
+// Retry calls try until it succeeds, its error is not retryable, or ctx is done. It returns the last error
+// that ctx did not cause, if there is one.
+func Retry(ctx context.Context, retryable func(error) bool, try func() error) error {
+	var last error
+	for delay := firstRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+		err := try()
+		if err == nil || ctx.Err() == nil && !retryable(err) {
+			return err
+		}
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		if sleep.For(ctx, delay) != nil {
+			return last
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package inject
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"parley/chaos/canary"
+	"parley/chaos/report"
+	"parley/chaos/scenario"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/sleep"
+)
+
+// Injector runs faults. It is safe for concurrent use.
+type Injector struct {
+	Reverter
+
+	Dir      string   // working directory of commands
+	Canaries []string // workspace IDs
+	// Planned holds the real workspaces as the dry run saw them. A drain or failover moves no others.
+	Planned     []*controlv1.Workspace
+	ControlCell string // a move chooses it last
+	// ClosedSockets returns how many sockets of the canaries' users have closed at an edge.
+	ClosedSockets func(url string) int
+	// Announce reports an event to the operator and the audit log.
+	Announce func(text string)
+
+	mu       sync.Mutex
+	busy     []Node // targets of signals that are not yet reverted
+	emptying bool   // a drain or a cell's failover is not yet reverted
+}
+
+// injection is one run of a fault.
+type injection struct {
+	*Injector
+	Step
+
+	nodes []Node
+	undos []int
+	// evidence is what showed the fault's effect. If it is empty after the injection, observe looks for it.
+	evidence string
+	observe  func(ctx context.Context) string
+}
+
+// Run injects a fault, keeps it for its duration or until ctx is done, and reverts it. It returns an error
+// if the injection or the revert failed.
+func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
+	j := &injection{Injector: in, Step: s}
+	out := report.Fault{Name: s.Name, Action: string(s.Do)}
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(s.Timeout, scenario.DefaultTimeout))
+	defer cancel()
+	err := canary.Retry(limited, canary.Recoverable, func() error { return j.claim(limited) })
+	if err == nil {
+		defer j.release()
+		out.Targets = names(j.nodes)
+		in.Announce("injecting " + out.Label())
+	}
+	if out.Began = time.Now(); err == nil {
+		err = j.inject(limited)
+	}
+	if err == nil {
+		j.hold(ctx)
+	} else if ctx.Err() == nil {
+		err = fmt.Errorf("cannot inject fault %s: %w", s, err)
+	} else {
+		err = nil
+	}
+	if revertErr := in.revertAll(context.WithoutCancel(ctx), j.undos); revertErr != nil {
+		err = errors.Join(err, fmt.Errorf("cannot revert fault %s: %w", s, revertErr))
+	} else if len(j.undos) > 0 {
+		in.Announce("reverted " + out.Label())
+	}
+	out.Ended, out.Evidence = time.Now(), j.evidence
+	if err != nil {
+		out.Error = err.Error()
+		return out, err
+	}
+	j.awaitTargets(ctx)
+	return out, nil
+}
+
+func names(nodes []Node) []string {
+	out := make([]string, len(nodes))
+	for i, n := range nodes {
+		out[i] = n.String()
+	}
+	return out
+}
+
+// empties reports whether the fault moves real workspaces.
+func (s Step) empties() bool {
+	return s.Do == scenario.Drain || s.Do == scenario.Failover && s.Target != nil
+}
+
+// claim chooses the targets. A process gets no signal while another fault holds it, and only one fault at a
+// time moves real workspaces.
+func (j *injection) claim(ctx context.Context) (err error) {
+	if j.nodes, err = j.choose(ctx, j.Step); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.empties() && j.emptying {
+		return errors.New("another drain or failover has not been reverted yet")
+	}
+	if j.emptying = j.emptying || j.empties(); !j.Do.Signals() {
+		return nil
+	}
+	for _, n := range j.nodes {
+		if slices.ContainsFunc(j.busy, n.is) {
+			return fmt.Errorf("%s is still the target of another fault", n)
+		}
+	}
+	j.busy = append(j.busy, j.nodes...)
+	return nil
+}
+
+func (j *injection) release() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.emptying = j.emptying && !j.empties()
+	j.busy = slices.DeleteFunc(j.busy, func(n Node) bool { return j.Do.Signals() && slices.ContainsFunc(j.nodes, n.is) })
+}
+
+func (j *injection) inject(ctx context.Context) error {
+	switch j.Do {
+	case scenario.Move:
+		return j.moveCanaries(ctx)
+	case scenario.Drain:
+		return j.drain(ctx)
+	case scenario.Failover:
+		return j.failOver(ctx)
+	case scenario.TransferLeader:
+		return j.transferLeader(ctx)
+	case scenario.RunCommand:
+		return j.runCommands(ctx)
+	default:
+		return j.signal(ctx)
+	}
+}
+
+// beforeChange records how to revert a change that the caller is about to make.
+func (j *injection) beforeChange(u Undo) error {
+	u.Timeout = cmp.Or(j.Timeout, scenario.DefaultTimeout)
+	id, err := j.Journal.Add(u)
+	if err == nil {
+		j.undos = append(j.undos, id)
+	}
+	return err
+}
+
+const observeInterval = 500 * time.Millisecond
+
+// hold waits for the fault's duration, and meanwhile looks for evidence at least once.
+func (j *injection) hold(ctx context.Context) {
+	end := time.Now().Add(j.For)
+	for j.evidence == "" && j.observe != nil {
+		if j.evidence = j.observe(ctx); time.Now().After(end) || sleep.For(ctx, min(observeInterval, time.Until(end))) != nil {
+			break
+		}
+	}
+	_ = sleep.For(ctx, time.Until(end)) // an abort ends the fault early
+}
+
+// awaitTargets lets the targets recover before the next fault. The drill's recovery phase reports those
+// that do not.
+func (j *injection) awaitTargets(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(j.Timeout, scenario.DefaultTimeout))
+	defer cancel()
+	for len(j.nodes) > 0 && ctx.Err() == nil {
+		inv, err := Survey(ctx, j.API)
+		if err == nil && !slices.ContainsFunc(j.nodes, func(n Node) bool { return !inv.Healthy(n) }) {
+			return
+		}
+		_ = sleep.For(ctx, observeInterval) // the loop checks ctx
+	}
+}
+
+// signal sends the fault's signal to all processes of its targets at once.
+func (j *injection) signal(ctx context.Context) error {
+	var all []Process
+	for _, n := range j.nodes {
+		found, err := j.Host.Find(n)
+		if err != nil {
+			return err
+		}
+		if err := j.beforeSignal(n, found); err != nil {
+			return err
+		}
+		all = append(all, found...)
+	}
+	if err := concurrently(all, func(p Process) error { return j.Host.Signal(ctx, p, j.Do) }); err != nil {
+		return err
+	}
+	var seen []string
+	for _, p := range all {
+		seen = append(seen, p.String()+map[bool]string{true: " was suspended", false: " exited"}[j.Do == scenario.Pause])
+	}
+	j.evidence = strings.Join(seen, "; ")
+	return nil
+}
+
+func (j *injection) beforeSignal(n Node, processes []Process) error {
+	if j.Revert != nil {
+		revert, err := j.Revert.Expand(n.placeholders())
+		if err != nil {
+			return err
+		}
+		return j.beforeChange(Undo{Broken: n.String() + " may not be running", Command: revert, Dir: j.Dir})
+	}
+	for _, p := range processes {
+		u := Undo{Broken: n.String() + " is not running", Restart: &p}
+		if j.Do == scenario.Pause {
+			u = Undo{Broken: fmt.Sprintf("%s is suspended (%s)", n, p), Resume: &p}
+		}
+		if err := j.beforeChange(u); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func concurrently[T any](items []T, do func(T) error) error {
+	errs := make([]error, len(items))
+	var all sync.WaitGroup
+	for i, item := range items {
+		all.Go(func() { errs[i] = do(item) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}

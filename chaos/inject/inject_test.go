@@ -1,0 +1,158 @@
+package inject_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/chaos/inject"
+	"parley/chaos/scenario"
+	"parley/internal/problem"
+)
+
+// TestMain lets the test binary stand in for an edge. It exits when its standard input closes.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == scenario.RoleEdge {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		return
+	}
+	m.Run()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startEdge starts a process that looks like the edge e1, with its config file in dir.
+func startEdge(t *testing.T, dir string) *exec.Cmd {
+	t.Helper()
+	must(t, os.MkdirAll(dir, 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, "edge.yaml"), []byte("id: e1\n"), 0o600))
+	self, err := os.Executable()
+	must(t, err)
+	cmd := exec.CommandContext(t.Context(), self, scenario.RoleEdge, "--config=edge.yaml")
+	cmd.Dir = dir
+	_, err = cmd.StdinPipe()
+	must(t, errors.Join(err, cmd.Start()))
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return cmd
+}
+
+func TestLocal_SignalsOnlyItsOwnCluster(t *testing.T) {
+	dir := t.TempDir()
+	ours, _ := startEdge(t, filepath.Join(dir, "a")), startEdge(t, filepath.Join(dir, "ab"))
+	host, edge := inject.Local{ConfigDir: filepath.Join(dir, "a")}, inject.Node{Role: scenario.RoleEdge, Name: "e1"}
+	found, err := host.Find(edge)
+	if err != nil || len(found) != 1 || found[0].PID != ours.Process.Pid {
+		t.Fatalf("found %v, %v", found, err)
+	}
+	for _, other := range []inject.Node{{Role: scenario.RoleEdge, Name: "e2"}, {Role: scenario.RoleCell, Name: "e1"}} {
+		if _, err := host.Find(other); !problem.Is(err, problem.NotFound) {
+			t.Errorf("%s: %v", other, err)
+		}
+	}
+	if _, err := (inject.Local{}).Find(edge); !problem.Is(err, problem.Invalid) {
+		t.Errorf("without config_dir: %v", err)
+	}
+
+	reused := found[0]
+	reused.Started += "0"
+	if err := host.Signal(t.Context(), reused, scenario.Kill); !errors.Is(err, os.ErrProcessDone) {
+		t.Errorf("a process with the same PID and another start time was signaled: %v", err)
+	}
+	must(t, host.Signal(t.Context(), found[0], scenario.Pause))
+	must(t, host.Resume(found[0]))
+	must(t, host.Signal(t.Context(), found[0], scenario.Terminate))
+	if _, err := (inject.Local{ConfigDir: filepath.Join(dir, "ab")}).Find(edge); err != nil {
+		t.Errorf("the other cluster's edge: %v", err)
+	}
+
+	supervised := found[0]
+	supervised.Program = ""
+	brief, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if err := host.Restart(brief, supervised); err == nil || !strings.Contains(err.Error(), "supervisor") {
+		t.Errorf("restart without its supervisor: %v", err)
+	}
+	startEdge(t, filepath.Join(dir, "a"))
+	must(t, host.Restart(t.Context(), supervised))
+}
+
+// commandStep creates a file as its fault.
+func commandStep(do, revert string) inject.Step {
+	return inject.Step{Fault: scenario.Fault{
+		Name: "f", Do: scenario.RunCommand, Timeout: time.Minute,
+		Inject: scenario.Command{"sh", "-c", do}, Verify: scenario.Command{"test", "-e", "fault"}, Revert: scenario.Command{"sh", "-c", revert},
+	}}
+}
+
+func newInjector(t *testing.T) *inject.Injector {
+	t.Helper()
+	dir := t.TempDir()
+	journal, err := inject.OpenJournal(dir, &inject.Header{Drill: "d"})
+	must(t, err)
+	t.Cleanup(journal.Close)
+	return &inject.Injector{Reverter: inject.Reverter{Journal: journal}, Dir: dir, Announce: func(string) {}}
+}
+
+func TestInjector_Commands(t *testing.T) {
+	for name, c := range map[string]struct {
+		inject, revert string
+		before         bool // the fault exists already
+		evidence, left bool
+		err            string
+	}{
+		"works":           {inject: "touch fault", revert: "rm -f fault", evidence: true},
+		"has no effect":   {inject: "true", revert: "true"},
+		"fails halfway":   {inject: "touch fault; echo oops; exit 3", revert: "rm -f fault", err: "exit status 3: oops"},
+		"revert fails":    {inject: "touch fault", revert: "false", evidence: true, left: true, err: "cannot revert"},
+		"proves nothing":  {inject: "true", revert: "rm -f fault", before: true, left: true, err: "before the injection"},
+		"starts a daemon": {inject: "touch fault; (while [ -e fault ]; do sleep 0.1; done) &", revert: "rm -f fault", evidence: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			in := newInjector(t)
+			if c.before {
+				must(t, os.WriteFile(filepath.Join(in.Dir, "fault"), nil, 0o600))
+			}
+			f, err := in.Run(t.Context(), commandStep(c.inject, c.revert))
+			_, statErr := os.Stat(filepath.Join(in.Dir, "fault"))
+			if (f.Evidence != "") != c.evidence || (statErr == nil) != c.left || (err == nil) != (c.err == "") || !strings.Contains(f.Error, c.err) {
+				t.Errorf("%+v, %v; the fault's file: %v", f, err, statErr)
+			}
+			if broken := in.Journal.Broken(); (len(broken) > 0) != (c.left && !c.before) {
+				t.Errorf("broken: %q", broken)
+			}
+		})
+	}
+}
+
+func TestJournal_OutlivesItsProcess(t *testing.T) {
+	in := newInjector(t)
+	if _, err := in.Run(t.Context(), commandStep("touch fault", "test -e allowed && rm fault")); err == nil {
+		t.Fatal("the revert succeeded")
+	}
+	if _, err := inject.OpenJournal(in.Dir, nil); !errors.Is(err, inject.ErrLocked) {
+		t.Errorf("while the drill runs: %v", err)
+	}
+	in.Journal.Close()
+	if _, err := inject.OpenJournal(in.Dir, &inject.Header{}); !problem.Is(err, problem.Conflict) || errors.Is(err, inject.ErrLocked) {
+		t.Errorf("a new drill in the directory: %v", err)
+	}
+	journal, err := inject.OpenJournal(in.Dir, nil)
+	must(t, errors.Join(err, os.WriteFile(filepath.Join(in.Dir, "allowed"), nil, 0o600)))
+	defer journal.Close()
+	inject.Reverter{Journal: journal}.RevertPending(t.Context())
+	if _, err := os.Stat(filepath.Join(in.Dir, "fault")); err == nil || len(journal.Broken()) > 0 {
+		t.Errorf("still broken: %q", journal.Broken())
+	}
+}

@@ -1,0 +1,233 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"parley/chaos/canary"
+	"parley/chaos/inject"
+	"parley/chaos/scenario"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/listing"
+	"parley/internal/operator"
+	"parley/internal/problem"
+)
+
+// LockSlug is the slug of a drill's first canary. Slugs are unique, so only one drill runs on a cluster.
+const LockSlug = "chaos-canary"
+
+// maxCanaries bounds the default of one canary per cell.
+const maxCanaries = 20
+
+// Target is the cluster that a drill file runs on.
+type Target struct {
+	canary.Cluster
+
+	Host inject.Host
+	// Throwaway means that the cluster ends with this process.
+	Throwaway bool
+	// AppendLogs is passed to the Experiment.
+	AppendLogs func() (string, error)
+}
+
+// Plan is a drill whose targets have been found in a cluster. Making one changes nothing.
+type Plan struct {
+	drill  *scenario.Drill
+	target Target
+	before inject.Inventory
+	cells  []inject.Node // under test
+	steps  []inject.Step
+	// workspaces are the real ones.
+	workspaces []*controlv1.Workspace
+}
+
+// Prepare plans a drill. It refuses a cluster that is unhealthy or already runs a drill, and a drill whose
+// targets or programs do not exist.
+func Prepare(ctx context.Context, d *scenario.Drill, t Target) (_ *Plan, err error) {
+	p := &Plan{drill: d, target: t}
+	if err := checkAlone(ctx, t.API); err != nil {
+		return nil, err
+	}
+	if p.before, err = inject.Survey(ctx, t.API); err != nil {
+		return nil, err
+	}
+	if err := refuseUnhealthy(p.before.Problems); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(checkAudit(ctx, t.API), p.chooseCells(ctx)); err != nil {
+		return nil, err
+	}
+	if p.workspaces, err = listing.Workspaces(ctx, t.API); err != nil {
+		return nil, err
+	}
+	if len(p.edges()) == 0 {
+		return nil, problem.New(problem.Precond, "no edge has registered a URL; set --edge")
+	}
+	var cells []string
+	for _, n := range p.cells {
+		cells = append(cells, n.Name)
+	}
+	if p.steps, err = inject.Resolve(ctx, t.API, p.before, d, cells); err != nil {
+		return nil, err
+	}
+	for _, s := range p.steps {
+		if err := p.checkStep(s); err != nil {
+			return nil, fmt.Errorf("fault %s: %w", s, err)
+		}
+	}
+	return p, p.checkPrograms(slices.Concat(d.SteadyState.Commands, d.Abort.Commands)...)
+}
+
+// Recheck refuses a cluster that has become unhealthy since Prepare.
+func (p *Plan) Recheck(ctx context.Context) error {
+	return refuseUnhealthy(health(ctx, p.target.API, p.before.Nodes))
+}
+
+func refuseUnhealthy(problems []string) error {
+	if len(problems) > 0 {
+		return problem.New(problem.Precond, "the cluster is unhealthy:\n  %s", strings.Join(problems, "\n  "))
+	}
+	return nil
+}
+
+func checkAlone(ctx context.Context, api inject.API) error {
+	res, err := api.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: LockSlug}))
+	switch {
+	case operator.KindOf(err) == problem.NotFound:
+		return nil
+	case err != nil:
+		return err
+	}
+	return problem.New(problem.Conflict, "another drill is running, or was not cleaned up: workspace %[1]s exists as %[2]q. "+
+		"If it has ended, run `parley chaos revert DIR` on its machine, or `parley workspace delete %[1]s`", LockSlug, res.Msg.GetWorkspace().GetName())
+}
+
+// checkAudit verifies that the control plane and the token allow the drill to be audited.
+func checkAudit(ctx context.Context, api inject.API) error {
+	_, err := api.RecordDrillEvent(ctx, connect.NewRequest(&controlv1.RecordDrillEventRequest{Event: "begin", Mutation: &controlv1.Mutation{DryRun: true}}))
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return problem.New(problem.Unsupported, "the control plane's release cannot audit drills; upgrade it first")
+	}
+	return err
+}
+
+func (p *Plan) chooseCells(ctx context.Context) error {
+	all, err := listing.Cells(ctx, p.target.API)
+	if err != nil {
+		return err
+	}
+	var active []string
+	for _, c := range all {
+		if c.GetState() == "active" {
+			active = append(active, c.GetId())
+		}
+	}
+	load := p.drill.Load
+	for _, name := range append([]string{load.ControlCell}, load.Cells...) {
+		if name != "" && !slices.Contains(active, name) {
+			return problem.New(problem.NotFound, "load: there is no active cell %s; the active cells are %s", name, strings.Join(active, ", "))
+		}
+	}
+	names := load.Cells
+	if len(names) == 0 {
+		names = slices.DeleteFunc(active, func(name string) bool { return name == load.ControlCell })
+	}
+	if len(names) == 0 || len(names) > maxCanaries {
+		return problem.New(problem.Precond, "a drill tests 1 to %d cells, and this one would test %d; set load.cells", maxCanaries, len(names))
+	}
+	for _, name := range names {
+		p.cells = append(p.cells, p.cell(name))
+	}
+	return nil
+}
+
+func (p *Plan) cell(name string) inject.Node {
+	if found := p.before.Matching(scenario.Selector{Role: scenario.RoleCell, Name: name}); len(found) > 0 {
+		return found[0]
+	}
+	return inject.Node{Role: scenario.RoleCell, Name: name}
+}
+
+// checkStep verifies that what a fault names exists.
+func (p *Plan) checkStep(s inject.Step) error {
+	to := scenario.Selector{Role: scenario.RoleCell, Name: s.To, Region: s.ToRegion}
+	if s.Do == scenario.TransferLeader {
+		to.Role = scenario.RoleControl
+	}
+	switch moves := s.Do == scenario.Move || s.Do == scenario.TransferLeader; {
+	case s.To+s.ToRegion != "" && len(p.before.Matching(to)) == 0:
+		return problem.New(problem.NotFound, "the destination %s matches nothing", to)
+	case moves && len(p.before.Matching(scenario.Selector{Role: to.Role})) < 2:
+		return problem.New(problem.Precond, "%s needs at least two nodes with the role %s", s.Do, to.Role)
+	}
+	for _, n := range s.Targets {
+		if !s.Do.Signals() {
+			break
+		}
+		if _, err := p.target.Host.Find(n); err != nil {
+			return err
+		}
+	}
+	if _, err := s.Commands(); err != nil {
+		return problem.New(problem.Invalid, "%v", err)
+	}
+	return p.checkPrograms(s.Inject, s.Verify, s.Revert)
+}
+
+func (p *Plan) checkPrograms(commands ...scenario.Command) error {
+	for _, c := range commands {
+		if len(c) == 0 {
+			continue
+		}
+		program := c[0]
+		if strings.Contains(program, "/") && !filepath.IsAbs(program) {
+			program = filepath.Join(p.drill.Dir, program)
+		}
+		if _, err := exec.LookPath(program); err != nil {
+			return problem.New(problem.NotFound, "cannot run %s: %v", c[0], errors.Unwrap(err))
+		}
+	}
+	return nil
+}
+
+// edges returns the URLs for the canaries' users. Those that faults may hit come first, so that they have users.
+func (p *Plan) edges() (urls []string) {
+	if len(p.target.Edges) > 0 {
+		return p.target.Edges
+	}
+	var nodes []inject.Node
+	for _, s := range p.steps {
+		nodes = append(nodes, s.Targets...)
+	}
+	return edgeURLs(append(nodes, p.before.Nodes...))
+}
+
+// controlEdges returns the URLs for the control group, which prefers the edges of its own region.
+func (p *Plan) controlEdges() []string {
+	own := edgeURLs(p.before.Matching(scenario.Selector{Region: p.cell(p.drill.Load.ControlCell).Region}))
+	if len(own) == 0 || len(p.target.Edges) > 0 {
+		return p.edges()
+	}
+	return own
+}
+
+func edgeURLs(nodes []inject.Node) (urls []string) {
+	for _, n := range nodes {
+		if n.URL != "" && !slices.Contains(urls, n.URL) {
+			urls = append(urls, n.URL)
+		}
+	}
+	return urls
+}
+
+// Header returns the header for the journal of the plan's run.
+func (p *Plan) Header() *inject.Header {
+	return &inject.Header{Drill: p.drill.Name, Cluster: p.before.ClusterID, Throwaway: p.target.Throwaway, Edges: p.before.Matching(scenario.Selector{Role: scenario.RoleEdge})}
+}

@@ -1,0 +1,192 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"parley/chaos/canary"
+	"parley/chaos/check"
+	"parley/chaos/inject"
+	"parley/chaos/report"
+	"parley/chaos/scenario"
+	"parley/internal/sleep"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	// checkInterval is the time between the costlier abort checks.
+	checkInterval = 2 * time.Second
+	// finalCheckTimeout is how long a cluster that should be healthy by now may take to confirm it.
+	finalCheckTimeout = 10 * time.Second
+)
+
+// runTimeline runs all faults. An abort condition, or a fault that cannot be injected or reverted, ends the
+// others early.
+func (r *run) runTimeline(parent context.Context) error {
+	ctx, stop := context.WithCancel(parent)
+	var faults, guards sync.WaitGroup
+	defer guards.Wait()
+	defer stop()
+	r.startGuards(ctx, &guards, func(reason string) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if ctx.Err() == nil {
+			r.result.Abort = reason
+			r.Progress("aborting: " + reason)
+			stop()
+		}
+	})
+	errs := make([]error, len(r.steps))
+	began, previous := time.Now(), make(chan struct{})
+	close(previous)
+	for i, s := range r.steps {
+		after, done := previous, make(chan struct{})
+		previous = done
+		faults.Go(func() {
+			defer close(done)
+			if s.At == nil {
+				<-after
+			} else if sleep.For(ctx, time.Until(began.Add(*s.At))) != nil {
+				return
+			}
+			if errs[i] = r.runStep(ctx, s); errs[i] != nil {
+				r.Progress(errs[i].Error())
+				stop()
+			}
+		})
+	}
+	faults.Wait()
+	slices.SortStableFunc(r.result.Faults, func(a, b report.Fault) int { return a.Began.Compare(b.Began) })
+	return errors.Join(errs...)
+}
+
+func (r *run) runStep(ctx context.Context, s inject.Step) error {
+	for n := 0; n < max(s.Repeat, 1) && ctx.Err() == nil; n++ {
+		f, err := r.injector.Run(ctx, s)
+		r.mu.Lock()
+		r.result.Faults = append(r.result.Faults, f)
+		r.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startGuards checks each abort condition on its own, so that a slow one does not delay the others.
+func (r *run) startGuards(ctx context.Context, guards *sync.WaitGroup, abort func(reason string)) {
+	guard := func(interval time.Duration, reached func(context.Context) error) {
+		guards.Go(func() {
+			for sleep.For(ctx, interval) == nil {
+				if err := reached(ctx); err != nil {
+					abort(err.Error())
+				}
+			}
+		})
+	}
+	guard(pollInterval, r.checkUsers)
+	if r.drill.Abort.UnservedWorkspaces != nil {
+		guard(checkInterval, r.checkUnserved)
+	}
+	guard(checkInterval, func(ctx context.Context) error { return runChecks(ctx, r.drill.Dir, r.drill.Abort.Commands) })
+}
+
+func (r *run) checkUsers(context.Context) error {
+	switch waiting, failed := r.trial.meter.status(); {
+	case r.drill.Abort.Pause > 0 && waiting > r.drill.Abort.Pause:
+		return fmt.Errorf("a canary user has waited more than %s for a post", r.drill.Abort.Pause)
+	case r.drill.Abort.FailedPosts != nil && failed > *r.drill.Abort.FailedPosts:
+		return fmt.Errorf("more than %d posts have failed", *r.drill.Abort.FailedPosts)
+	case time.Since(r.result.Began) > 2*scenario.MaxDuration || r.trial.Load.Progress("").Frames > 2*scenario.MaxDeliveries:
+		return errors.New("the drill has reached twice its limit of time or of recorded deliveries")
+	default:
+		return nil
+	}
+}
+
+// checkUnserved counts the real workspaces that no cell serves. Without a control plane, it cannot tell.
+func (r *run) checkUnserved(ctx context.Context) error {
+	inv, _ := inject.Survey(ctx, r.target.API)
+	unserved, example := int(inv.Health.GetUnservedCount()), ""
+	for _, w := range inv.Health.GetUnserved() {
+		if strings.HasPrefix(w.GetSlug(), LockSlug) {
+			unserved--
+		} else if example == "" {
+			example = w.GetSlug()
+		}
+	}
+	if unserved > *r.drill.Abort.UnservedWorkspaces {
+		return fmt.Errorf("real workspaces are unserved: %d, such as %s", unserved, example)
+	}
+	return nil
+}
+
+// awaitRecovery waits until the nodes, the canaries and their users are back to normal. If a revert has
+// failed, it only checks briefly.
+func (r *run) awaitRecovery(ctx context.Context) {
+	timeout := r.drill.RecoveryTimeout
+	if slices.ContainsFunc(r.Journal.Pending(), func(u inject.Undo) bool { return u.Canary == nil }) {
+		timeout = min(timeout, finalCheckTimeout)
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
+	err := canary.Retry(limited, canary.Recoverable, func() error {
+		if problems := health(limited, r.target.API, r.before.Nodes); len(problems) > 0 {
+			return errors.New(problems[0])
+		}
+		if waiting, _ := r.trial.meter.status(); waiting > r.drill.SteadyState.MaxLatency {
+			return errors.New("a canary user's posts are not acknowledged")
+		}
+		return r.checkCanaries(limited)
+	})
+	outcome := check.Result{Name: "recovery", Verdict: check.OK, Examined: 1, First: "after " + report.Duration(time.Since(began))}
+	if err != nil {
+		outcome.Verdict, outcome.Late, outcome.First = check.Violated, true, fmt.Sprintf("not within %s: %v", timeout, err)
+	}
+	if ctx.Err() == nil {
+		r.result.Add("the cluster becomes healthy after the last revert", outcome)
+	}
+}
+
+// health returns the cluster's problems. It also expects the given nodes to be healthy, because the control
+// plane does not miss a single edge.
+func health(ctx context.Context, api inject.API, expected []inject.Node) []string {
+	inv, err := inject.Survey(ctx, api)
+	if err != nil {
+		return []string{"the cluster's health is unknown: " + err.Error()}
+	}
+	for _, n := range expected {
+		if n.Role == scenario.RoleEdge && inv.Health != nil && !inv.Healthy(n) {
+			inv.Problems = append(inv.Problems, n.String()+" is not registered")
+		}
+	}
+	return inv.Problems
+}
+
+// AwaitHealth waits until the cluster is healthy and has the expected edges. It returns the problems that
+// remain after the timeout.
+func AwaitHealth(ctx context.Context, api inject.API, expected []inject.Node, timeout time.Duration) []string {
+	for until := time.Now().Add(timeout); ; {
+		problems := health(ctx, api, expected)
+		if len(problems) == 0 || time.Now().After(until) || sleep.For(ctx, time.Second) != nil {
+			return problems
+		}
+	}
+}
+
+// evidence is inconclusive unless every fault was seen to take effect.
+func evidence(faults []report.Fault) check.Result {
+	out := check.Result{Name: "evidence", Verdict: check.OK, Examined: len(faults)}
+	if i := slices.IndexFunc(faults, func(f report.Fault) bool { return f.Evidence == "" }); i >= 0 {
+		out.Verdict, out.First = check.Inconclusive, "nothing shows that "+faults[i].Label()+" took effect"
+	} else if len(faults) == 0 {
+		out.Verdict, out.First = check.Inconclusive, "no fault was injected"
+	}
+	return out
+}
