@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -203,6 +204,41 @@ func EdgesOf(cmd *cobra.Command) (urls []string, trust *tls.Config, err error) {
 		return nil, nil, usage("no edge configured: set --edge or --dev-file")
 	}
 	return urls, s.edgeTLS, nil
+}
+
+// Connection holds the settings with which a command reaches a cluster.
+type Connection struct {
+	Control []string // URLs; empty if no control plane is configured
+	Token   string
+	CAFile  string
+	// Edges holds the URLs from --edge or its variable, but not those from a data directory.
+	Edges               []string
+	ControlTLS, EdgeTLS *tls.Config
+}
+
+// ConnectionOf returns the connection settings from cmd's flags, the environment and dev.json.
+func ConnectionOf(cmd *cobra.Command) (Connection, error) {
+	s, err := loadSession(cmd)
+	if err != nil {
+		return Connection{}, err
+	}
+	c := Connection{Control: s.info.Control, Token: s.token, CAFile: cmp.Or(setting(cmd, "ca", envCA), s.info.CA), ControlTLS: s.tls, EdgeTLS: s.edgeTLS}
+	if urls := setting(cmd, "edge", envEdge); urls != "" {
+		c.Edges = strings.Split(urls, ",")
+	}
+	return c, nil
+}
+
+// API returns a client of the control plane.
+//
+//nolint:ireturn // the generated Connect client is an interface
+func (c Connection) API() (controlv1connect.ControlServiceClient, error) {
+	return (&session{info: devcluster.Info{Control: c.Control}, token: c.Token, tls: c.ControlTLS}).control()
+}
+
+// Environ returns the variables that give a child process the same control plane.
+func (c Connection) Environ() []string {
+	return []string{envControl + "=" + strings.Join(c.Control, ","), envToken + "=" + c.Token, envCA + "=" + c.CAFile}
 }
 
 func setting(cmd *cobra.Command, flag, env string) string {

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"parley/chaos/history"
+	"parley/chaos/report"
 	"parley/chaos/swarm"
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -46,7 +47,7 @@ func eventually(ctx context.Context, what string, try func() error) error {
 			return nil
 		}
 		if time.Since(began) > pollTimeout || sleep.For(ctx, pollInterval) != nil {
-			return fmt.Errorf("%s: gave up after %s: %w", what, formatDuration(time.Since(began)), err)
+			return fmt.Errorf("%s: gave up after %s: %w", what, report.Duration(time.Since(began)), err)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"parley/chaos/fault"
-	"parley/internal/pki"
 	"parley/internal/process"
 	"parley/internal/topology"
 )
@@ -31,7 +30,7 @@ func startCluster(ctx context.Context, cfg Config, name string, sites *siteOptio
 	}
 	w = &cluster{
 		cfg: cfg, procs: map[string]*process.Process{}, relays: map[topology.GatewayID]*fault.Relay{}, proxies: map[string]*fault.Wire{},
-		web: &http.Client{Timeout: adminTimeout}, cancelPosting: func() {},
+		web:         &http.Client{Timeout: adminTimeout},
 		procConfigs: map[string]process.Config{}, cliBinary: cfg.firstBinary(),
 	}
 	mail, err := openMailbox(ctx, dir, cfg) // first, so that the layout avoids its ports
@@ -120,12 +119,16 @@ func (w *cluster) defineProcess(name, role, file, admin string) {
 // defineEtcd configures the etcd members of a region.
 func (w *cluster) defineEtcd(r region) error {
 	for _, m := range r.etcd {
-		args, err := w.EtcdArgs(m, r.etcd, pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: m.Name})
+		file, err := w.etcdConfig(r, m)
 		if err != nil {
 			return err
 		}
+		args := []string{"--config-file", file}
+		if w.cfg.Etcd == "" {
+			args = append([]string{"chaos", EtcdCommand}, args...)
+		}
 		w.procs[m.Name] = process.New(process.Config{
-			Name: m.Name, Binary: w.cfg.Etcd, LogFile: filepath.Join(w.Dir, m.Name+".log"), Args: args, Ready: process.Port(m.Client),
+			Name: m.Name, Binary: cmp.Or(w.cfg.Etcd, w.cfg.Binary), LogFile: filepath.Join(w.Dir, m.Name+".log"), Args: args, Ready: process.Port(m.Client),
 		})
 	}
 	return nil

@@ -37,13 +37,12 @@ type cluster struct {
 	cliBinary   string
 	api         controlv1connect.ControlServiceClient
 
-	mu            sync.Mutex
-	cancelPosting context.CancelFunc // stops the current drill's scripted posts
-	swarm         *workload          // the current drill's workload
-	storm         *stormResult       // the current drill's reconnect times, if measured
-	apiLatency    time.Duration      // highest control plane write latency in the current drill
-	violations    []check.Result     // detected by the current drill itself, outside the history checks
-	notes         []string           // the current drill's own measurements
+	mu         sync.Mutex
+	swarm      *workload      // the current drill's workload
+	storm      *stormResult   // the current drill's reconnect times, if measured
+	apiLatency time.Duration  // highest control plane write latency in the current drill
+	violations []check.Result // detected by the current drill itself, outside the history checks
+	notes      []string       // the current drill's own measurements
 }
 
 const (
@@ -158,17 +157,6 @@ func (w *cluster) killAndRestart(ctx context.Context, after time.Duration, names
 		return err
 	}
 	return w.start(ctx, names...)
-}
-
-func (w *cluster) terminateAndRestart(ctx context.Context, name string) error {
-	p, err := w.proc(name)
-	if err != nil {
-		return err
-	}
-	if err := p.Stop(); err != nil {
-		return err
-	}
-	return w.start(ctx, name)
 }
 
 // whileDown kills the named processes, waits, calls do and then restarts them.

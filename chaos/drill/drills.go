@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/chaos/scenario"
 	"parley/internal/failpoint"
 	"parley/internal/sleep"
 )
@@ -23,17 +24,23 @@ type Drill struct {
 	// Engines restricts the drill to cells on external database servers, and Embedded to cells on
 	// embedded stores.
 	Engines, Embedded bool
+	// Failpoints means that the drill needs a build with that tag.
+	Failpoints bool
 	// P99 and Max bound the pauses of the swarm's clients.
 	P99, Max time.Duration
 	// Control is the latency limit for operations of the control group; 0 = 2 s.
 	Control time.Duration
 	// API is the latency limit for a control plane write; 0 = not checked.
 	API time.Duration
-	Do  func(ctx context.Context, w *cluster) error
+	// Either Do injects and reverts the fault, or File defines the drill.
+	Do   func(ctx context.Context, w *cluster) error
+	File *scenario.Drill
 
 	// postsOnly turns off edits, reactions and direct messages, whose events could absorb a fault that
 	// hits only once.
 	postsOnly bool
+	// lenient replaces the latency limits of File with hangThreshold.
+	lenient bool
 	// sites, if set, gives the drill a cluster of its own with three sites.
 	sites *siteOptions
 }
@@ -58,100 +65,99 @@ func Drills() []Drill {
 func coreDrills() []Drill { //nolint:funlen // table of drills
 	return []Drill{
 		{
-			Name: "gateway-crash", Title: "one of two gateways crashes", P99: 1500 * time.Millisecond, Max: 3 * time.Second,
+			Name: "gateway-crash", Failpoints: true, Title: "one of two gateways crashes", P99: 1500 * time.Millisecond, Max: 3 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, gatewayOne, 6*time.Second) },
-		}, {
+		},
+		{
 			Name: "gateway-drain", Title: "one of two gateways is drained", P99: 200 * time.Millisecond, Max: time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, gatewayOne, 3*time.Second) },
-		}, {
-			Name: "server-crash", Title: "one of two channel servers crashes", Short: true, P99: 4 * time.Second, Max: 6 * time.Second,
+		},
+		{
+			Name: "server-crash", Failpoints: true, Title: "one of two channel servers crashes", Short: true, P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, serverOne, 6*time.Second) },
-		}, {
+		},
+		{
 			Name: "server-handover", Title: "one of two channel servers hands over its shards", P99: 300 * time.Millisecond, Max: time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, serverOne, 3*time.Second) },
-		}, {
-			Name: "server-pause", Title: "a channel server hangs, another takes over, and the first resumes", P99: 4 * time.Second, Max: 6 * time.Second,
+		},
+		{
+			Name: "server-pause", Failpoints: true, Title: "a channel server hangs, another takes over, and the first resumes", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, false) },
-		}, {
-			Name: "server-pause-clock", Title: "same as server-pause, with the server's clock frozen too", P99: 4 * time.Second, Max: 6 * time.Second,
+		},
+		{
+			Name: "server-pause-clock", Failpoints: true, Title: "same as server-pause, with the server's clock frozen too", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, true) },
-		}, {
-			Name: "lost-publish", Title: "one event is lost and posting stops; the periodic beacon must reveal the gap", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
+		},
+		{
+			Name: "lost-publish", Failpoints: true, Title: "one event is lost and posting stops; the periodic beacon must reveal the gap", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
 			Do: losePublish, postsOnly: true,
-		}, {
-			Name: "lost-notice", Title: "the notification of a new private channel is lost; the urev check must recover it", P99: 2 * time.Second, Max: 2 * time.Second,
+		},
+		{
+			Name: "lost-notice", Failpoints: true, Title: "the notification of a new private channel is lost; the urev check must recover it", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: loseNotice, postsOnly: true,
-		}, {
+		},
+		{
 			Name: "removal", Title: "a user is removed from a private channel under load", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: removeUnderLoad,
-		}, {
+		},
+		{
 			Name: "deactivation", Title: "a user is signed out and deactivated while connected to both regions", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: revokeUnderLoad,
-		}, {
-			Name: "cell-kill", Title: "a whole cell is killed and restarted", Short: true, P99: 15 * time.Second, Max: 30 * time.Second,
-			Do: func(ctx context.Context, w *cluster) error {
-				return w.killAndRestart(ctx, 0, w.targetCell().names()...)
-			},
-		}, {
-			Name: "edge-kill", Title: "an edge is killed", P99: 3 * time.Second, Max: 8 * time.Second,
-			Do: func(ctx context.Context, w *cluster) error { return w.killAndRestart(ctx, 6*time.Second, targetEdge) },
-		}, {
-			Name: "edge-drain", Title: "an edge is drained", P99: 500 * time.Millisecond, Max: 2 * time.Second,
-			Do: func(ctx context.Context, w *cluster) error { return w.terminateAndRestart(ctx, targetEdge) },
-		}, {
-			Name: "raft-leader-kill", Title: "the Raft leader is killed", P99: 2 * time.Second, Max: 2 * time.Second, API: 3 * time.Second,
-			Do: killLeader,
-		}, {
-			Name: "raft-disk-stall", Title: "the Raft leader's disk stalls for 30 s", P99: 2 * time.Second, Max: 2 * time.Second, API: 8 * time.Second,
+		},
+		builtin("cell-kill", true),
+		builtin("edge-kill", false),
+		builtin("edge-drain", false),
+		builtin("raft-leader-kill", false),
+		{
+			Name: "raft-disk-stall", Failpoints: true, Title: "the Raft leader's disk stalls for 30 s", P99: 2 * time.Second, Max: 2 * time.Second, API: 8 * time.Second,
 			Do: stallLeader,
-		}, {
-			Name: "control-gone", Title: "all control nodes are killed; new users log in", P99: 2 * time.Second, Max: 2 * time.Second,
-			Do: func(ctx context.Context, w *cluster) error {
-				return w.whileDown(ctx, w.controlNames(), func() error { return w.connectNewClients(ctx) })
-			},
-		}, {
-			Name: "etcd-gone", Title: "every etcd member of the region is killed; new users log in", P99: 2 * time.Second, Max: 6 * time.Second,
-			Do: func(ctx context.Context, w *cluster) error {
-				return w.whileDown(ctx, w.etcdNames("eu"), func() error { return w.connectNewClients(ctx) })
-			},
-		}, {
-			Name: "all-gone", Title: "the control plane, etcd, a gateway and a channel server are down; an edge cold-starts and new users log in",
+		},
+		builtin("control-gone", false),
+		builtin("etcd-gone", false),
+		{
+			Name: "all-gone", Failpoints: true, Title: "the control plane, etcd, a gateway and a channel server are down; an edge cold-starts and new users log in",
 			P99: 4 * time.Second, Max: 8 * time.Second, Do: combinedOutage,
-		}, {
+		},
+		{
 			Name: "wan", Title: "200 ± 50 ms round-trip time and 1 % packet loss between the edges and the cell", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowLink,
-		}, {
+		},
+		{
 			Name: "one-way-cut", Title: "all packets from one gateway to the edges are dropped", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: cutOneWay,
-		}, {
+		},
+		{
 			Name: "reconnect-storm", Title: "all clients of an edge are disconnected simultaneously", P99: 10 * time.Second, Max: 20 * time.Second,
 			Do: reconnectStorm,
-		}, {
+		},
+		{
 			Name: "slow-readers", Title: "500 sockets of a hot channel stop reading", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowReaders,
-		}, {
+		},
+		{
 			Name: "noisy-workspace", Title: "another workspace in the cell posts at many times its rate limit", P99: time.Second, Max: 2 * time.Second,
 			Do: noisyNeighbour,
-		}, {
-			Name: "clock-steps", Title: "the channel servers' clocks step by +10 min and −10 min", P99: 2 * time.Second, Max: 2 * time.Second,
+		},
+		{
+			Name: "clock-steps", Failpoints: true, Title: "the channel servers' clocks step by +10 min and −10 min", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: stepClocks,
-		}, {
-			Name: "move", Title: "a busy workspace repeatedly moves to another region and back", Short: true, P99: 500 * time.Millisecond, Max: time.Second,
-			Do: moveAndBack,
-		}, {
-			Name: "drain", Title: "all workspaces of a cell move to another region concurrently, then move back", P99: 500 * time.Millisecond, Max: time.Second,
-			Do: drainAndReturn,
-		}, {
+		},
+		builtin("move", true),
+		builtin("drain", false),
+		{
 			Name: "notify-files", Title: "the notification worker is killed and the workspace moves, with pushes, emails and uploads in progress", Short: true,
 			P99: 15 * time.Second, Max: 30 * time.Second, Do: notifyAndShare,
-		}, {
-			Name: "disk-full", Embedded: true, Title: "the cell's disk is full for 5 s", P99: 15 * time.Second, Max: 15 * time.Second,
+		},
+		{
+			Name: "disk-full", Failpoints: true, Embedded: true, Title: "the cell's disk is full for 5 s", P99: 15 * time.Second, Max: 15 * time.Second,
 			Do: fillDisk,
-		}, {
+		},
+		{
 			Name: UpgradeDrill, Embedded: true, Title: "a cluster on an earlier release is upgraded one process at a time, with rollbacks and moves between old and new cells",
 			P99: 15 * time.Second, Max: 30 * time.Second, Do: upgradeCluster, postsOnly: true,
-		}, { // must be last in this list, because it starts two more cells
-			Name: "move-faults", Title: "a busy workspace and 50 small ones (4 on engines) move among four cells (two on engines); in every second round a cell, the Raft leader or an edge is killed, suspended or partitioned", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,
+		},
+		{ // must be last in this list, because it starts two more cells
+			Name: "move-faults", Failpoints: true, Title: "a busy workspace and 50 small ones (4 on engines) move among four cells (two on engines); in every second round a cell, the Raft leader or an edge is killed, suspended or partitioned", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,
 			Speed: 0.4, // each move copies the entire message history
 			Do:    moveUnderFaults,
 		},
@@ -165,7 +171,7 @@ func losePublish(ctx context.Context, w *cluster) error {
 	if err := w.waitForFailpointHit(ctx); err != nil {
 		return err
 	}
-	w.stopPosting()
+	w.swarm.StopPosting()
 	return sleep.For(ctx, 4*time.Second)
 }
 
@@ -199,20 +205,6 @@ func removeUnderLoad(ctx context.Context, w *cluster) error {
 		return err
 	}
 	return <-posting
-}
-
-func killLeader(ctx context.Context, w *cluster) error {
-	leader, err := w.leader(ctx)
-	if err != nil {
-		return err
-	}
-	if err := w.kill(leader); err != nil {
-		return err
-	}
-	if err := w.measureControlWrite(ctx); err != nil {
-		return err
-	}
-	return w.start(ctx, leader)
 }
 
 func stallLeader(ctx context.Context, w *cluster) error {

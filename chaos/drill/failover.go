@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"parley/chaos/history"
+	"parley/chaos/report"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -48,13 +49,13 @@ func (f *failover) waitAndNote(ctx context.Context) error {
 	if err := f.wait(ctx); err != nil {
 		return err
 	}
-	f.reportNote("failed over to %s after %s", f.before.GetStandby().GetCell(), formatDuration(f.promoted.Sub(f.failedAt)))
+	f.reportNote("failed over to %s after %s", f.before.GetStandby().GetCell(), report.Duration(f.promoted.Sub(f.failedAt)))
 	return nil
 }
 
 // record adds the failover to the history. Clients could reach the former primary until the given time.
 func (f *failover) record(reachableUntil time.Time) {
-	f.swarm.rec.Add(history.Record{
+	f.swarm.Recorder.Add(history.Record{
 		Kind: history.Failover, AtUS: f.promoted.UnixMicro(), Workspace: topology.WorkspaceID(f.before.GetId()), Cell: topology.CellID(f.before.GetCell()),
 		Epoch: topology.Epoch(f.before.GetGeneration()), SinceUS: f.failedAt.UnixMicro(), UntilUS: reachableUntil.UnixMicro(),
 	})
@@ -71,7 +72,7 @@ func (w *cluster) proveStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.reportNote("standby in %s ready after %s", f.before.GetStandby().GetCell(), formatDuration(time.Since(began)))
+	w.reportNote("standby in %s ready after %s", f.before.GetStandby().GetCell(), report.Duration(time.Since(began)))
 	if err := sleep.For(ctx, steadyDuration); err != nil { // read positions replicate in the background
 		return err
 	}
@@ -114,7 +115,7 @@ func (w *cluster) loseAndFailOver(ctx context.Context, inject, revert func() err
 func (w *cluster) postThrough(ctx context.Context, e edge, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for i, p := range w.swarm.users {
+	for i, p := range w.swarm.People {
 		if p.Role == history.RoleSwarm && p.Edges[0] == e.url() {
 			return eventually(ctx, "post through "+string(e.id), func() error { return w.postMessages(ctx, i, p.Channels[0], 1) })
 		}
@@ -166,7 +167,7 @@ func loseStandby(ctx context.Context, w *cluster) error {
 	}
 	after, err := w.waitForWorkspace(ctx, swarmWorkspace, "a degraded standby", func(ws *controlv1.Workspace) bool { return ws.GetStandby().GetStatus() == "degraded" })
 	if err == nil {
-		w.reportNote("standby degraded after %s", formatDuration(time.Since(began)))
+		w.reportNote("standby degraded after %s", report.Duration(time.Since(began)))
 		if after.GetEpoch() != before.GetEpoch() {
 			w.reportViolation("failover", false, "the loss of the standby changed the workspace from {%v} to {%v}", before, after)
 		}

@@ -57,7 +57,7 @@ func reconnectStorm(ctx context.Context, w *cluster) error {
 	clients := make([]*passiveClient, stormSockets)
 	began := time.Now()
 	for i := range clients {
-		p := w.swarm.users[i%users]
+		p := w.swarm.People[i%users]
 		b, err := newPassiveClient(p.Token, w.regions[0].edge.url(), w.regions[1].edge.url())
 		if err != nil {
 			return err
@@ -193,7 +193,7 @@ func slowReaders(ctx context.Context, w *cluster) error {
 		}
 	}()
 	for i := range slowSockets {
-		p := w.swarm.users[i%users]
+		p := w.swarm.People[i%users]
 		c, err := client.New(client.Config{URL: w.regions[0].edge.url(), Token: p.Token})
 		if err != nil {
 			return err
@@ -205,6 +205,6 @@ func slowReaders(ctx context.Context, w *cluster) error {
 		}
 		held = append(held, s)
 	}
-	hot := w.swarm.users[0].Channels[0]
+	hot := w.swarm.People[0].Channels[0]
 	return w.postMessages(ctx, 0, hot, 400)
 }

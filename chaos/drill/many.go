@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/chaos/report"
 	"parley/chaos/swarm"
 	"parley/client"
 )
@@ -74,9 +75,9 @@ func failOverMany(ctx context.Context, w *cluster) error {
 	f.record(f.promoted)
 	slices.Sort(took)
 	longest := took[len(took)-1]
-	w.reportNote("a post succeeded in all %d other workspaces %s after the kill (median %s)", len(all), formatDuration(longest), formatDuration(took[len(took)/2]))
+	w.reportNote("a post succeeded in all %d other workspaces %s after the kill (median %s)", len(all), report.Duration(longest), report.Duration(took[len(took)/2]))
 	if longest > cellLossBudget {
-		w.reportViolation("all workspaces", true, "the last workspace accepted a post %s after the kill; the budget is %s", formatDuration(longest), cellLossBudget)
+		w.reportViolation("all workspaces", true, "the last workspace accepted a post %s after the kill; the budget is %s", report.Duration(longest), cellLossBudget)
 	}
 	return forEach(ctx, len(all), setupConcurrency, func(ctx context.Context, i int) error {
 		if w.verifyMessages(ctx, all[i]); len(all[i].texts) != 2 {

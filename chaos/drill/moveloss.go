@@ -14,6 +14,7 @@ import (
 
 	"parley/chaos/check"
 	"parley/chaos/history"
+	"parley/chaos/report"
 	"parley/chaos/swarm"
 	"parley/internal/failpoint"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -66,16 +67,17 @@ func loseCellDuringMoves(ctx context.Context, w *cluster) error {
 	if err := w.createMoving(ctx, moves); err != nil {
 		return err
 	}
-	load := &workload{seal: history.NewSealer(history.DefaultKey), file: strings.TrimSuffix(w.swarm.file, ".jsonl") + "-moving.jsonl"}
+	var people []swarm.Person
 	for _, m := range moves {
-		load.users = append(load.users, m.people...)
+		people = append(people, m.people...)
 	}
-	if err := load.initSwarm(takingTurns(len(load.users)), 1); err != nil {
+	load, err := newLoad(w.sideFile("moving"), people, takingTurns(len(people)), 1, 0)
+	if err != nil {
 		return err
 	}
 	appends := w.appendOffsets()
-	_, finish := w.startWorkload(ctx, load)
-	finish = sync.OnceValue(finish)
+	load.Start(ctx)
+	finish := sync.OnceValue(func() error { return load.Finish(ctx) })
 	defer func() { _ = finish() }() // already called if the drill succeeded
 	if err := w.holdAndLose(ctx, moves, load); err != nil {
 		return err
@@ -83,7 +85,7 @@ func loseCellDuringMoves(ctx context.Context, w *cluster) error {
 	if err := errors.Join(w.waitForAllStandbys(ctx), w.checkPlacement(ctx)); err != nil {
 		return err
 	}
-	load.rec.Add(history.Record{Kind: history.Healed})
+	load.Recorder.Add(history.Record{Kind: history.Healed})
 	if err := errors.Join(sleep.For(ctx, 2*turnInterval), finish()); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func loseCellDuringMoves(ctx context.Context, w *cluster) error {
 	if err != nil {
 		return err
 	}
-	return w.checkMoving(load.file, file)
+	return w.checkMoving(load.File, file)
 }
 
 // turnInterval is the time between two posts of a user in a moving workspace.
@@ -136,7 +138,7 @@ func (w *cluster) holdAndLose(ctx context.Context, moves []*heldMove, load *work
 	if err := load.Settle(settle); err != nil {
 		return err
 	}
-	load.rec.Add(history.Record{Kind: history.Fault, Name: movingFault, State: history.Begin})
+	load.Recorder.Add(history.Record{Kind: history.Fault, Name: movingFault, State: history.Begin})
 	if err := w.holdMoves(ctx, leader, moves); err != nil {
 		return errors.Join(err, w.clearFailpoints(ctx, leader))
 	}
@@ -152,7 +154,7 @@ func (w *cluster) holdAndLose(ctx context.Context, moves []*heldMove, load *work
 	if err := errors.Join(err, sleep.For(ctx, turnInterval), w.start(ctx, lost)); err != nil {
 		return err
 	}
-	load.rec.Add(history.Record{Kind: history.Fault, Name: movingFault, State: history.Ended})
+	load.Recorder.Add(history.Record{Kind: history.Fault, Name: movingFault, State: history.Ended})
 	return w.waitForMoveOutcomes(ctx, moves)
 }
 
@@ -270,7 +272,7 @@ func (w *cluster) waitForSurvival(ctx context.Context, m *heldMove, killed time.
 	// The cell was the primary, or the move made it the primary after the kill. The record has no Epoch,
 	// because the source of a swap returns as the standby under the same one.
 	if m.before.GetCell() == lost || ws.GetEpoch() > m.before.GetEpoch()+1 {
-		load.rec.Add(history.Record{Kind: history.Failover, Workspace: m.people[0].Workspace, Cell: w.targetCell().id, SinceUS: killed.UnixMicro(), UntilUS: time.Now().UnixMicro()})
+		load.Recorder.Add(history.Record{Kind: history.Failover, Workspace: m.people[0].Workspace, Cell: w.targetCell().id, SinceUS: killed.UnixMicro(), UntilUS: time.Now().UnixMicro()})
 	}
 	return postOnce(ctx, m.slug, m.people[0], "while the cell is down")
 }
@@ -303,12 +305,12 @@ func (w *cluster) checkMoving(files ...string) error {
 	if err != nil {
 		return err
 	}
-	report := run.Check(check.Options{
+	found := run.Check(check.Options{
 		Key: history.DefaultKey, KeepSockets: true, Budgets: map[string]check.Budget{movingFault: {P99: cellLossBudget, Max: cellLossBudget}},
 		Only: slices.DeleteFunc(check.Names(), func(name string) bool { return name == "walls" }),
 	})
-	w.reportNote("longest wait in a moving workspace %s", formatDuration(report.Pauses[movingFault].Max))
-	w.reportChecks("moving workspaces", report)
+	w.reportNote("longest wait in a moving workspace %s", report.Duration(found.Pauses[movingFault].Max))
+	w.reportChecks("moving workspaces", found)
 	return nil
 }
 

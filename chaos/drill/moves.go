@@ -12,42 +12,6 @@ import (
 	"parley/internal/topology"
 )
 
-// moveAndBack moves the swarm's workspace back and forth while its users post.
-func moveAndBack(ctx context.Context, w *cluster) error {
-	for range w.rounds(5) {
-		for _, r := range []region{w.regions[1], w.regions[0]} {
-			if err := w.move(ctx, swarmWorkspace, string(r.cell.id)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// drainAndReturn drains the swarm's cell with the CLI and then moves its workspaces back.
-func drainAndReturn(ctx context.Context, w *cluster) error {
-	home := string(w.regions[0].cell.id)
-	for try := 1; ; try++ {
-		_, err := w.cli(ctx, "cell", "drain", home, "--to-region", string(w.regions[1].id), "--max-pause", "8s")
-		if err == nil {
-			break
-		}
-		if !w.cfg.Short || try == maxMoveAttempts || ctx.Err() != nil {
-			return err
-		}
-	}
-	if at, err := w.swarmCell(ctx); err != nil || at == home {
-		return errors.Join(err, fmt.Errorf("cell %s was drained, but the workspace is in %s", home, at))
-	}
-	if _, err := w.cli(ctx, "cell", "undrain", home); err != nil {
-		return err
-	}
-	if err := w.move(ctx, noisyWorkspace, home); err != nil {
-		return err
-	}
-	return w.move(ctx, swarmWorkspace, home)
-}
-
 // A move must end without intervention, even on a busy shared machine. There it may abort, which
 // violates no invariant, so short mode retries it.
 const (

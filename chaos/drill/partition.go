@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"parley/chaos/fault"
+	"parley/chaos/report"
 	"parley/internal/sleep"
 )
 
@@ -103,7 +104,7 @@ func relayThroughThirdRegion(ctx context.Context, w *cluster) error {
 	unblock := w.block(w.targetCell(), w.sentBy(string(e.id)))
 	err := w.waitForRelayed(ctx, e, gatewaysPerCell)
 	if err == nil {
-		w.reportNote("relaying after %s", formatDuration(time.Since(began)))
+		w.reportNote("relaying after %s", report.Duration(time.Since(began)))
 		err = errors.Join(w.postThrough(ctx, e, opTimeout), sleep.For(ctx, w.scaled(2*outageTail)))
 	}
 	if dropped := unblock(); err == nil && dropped == 0 {

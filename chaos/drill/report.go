@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"runtime"
@@ -8,10 +9,28 @@ import (
 	"time"
 
 	"parley/chaos/check"
+	"parley/chaos/report"
 )
 
 // OK reports whether all checks passed and all other measurements were within budget.
 func (r Result) OK() bool { return r.Err == nil && r.failure() == "" }
+
+// adopt copies the outcome of a drill that has run.
+func (r *Result) adopt(o *report.Result) {
+	r.Outcome, r.Swarm, r.Control = o, o.Posts, o.ControlPosts
+	r.Report = check.Report{Pauses: map[string]check.Pause{o.Drill: o.Pause}, Closes: map[string]int{o.Drill: o.ClosedSockets}, Good: o.Availability}
+	for _, g := range o.Guarantees {
+		if r.Report.Checks = append(r.Report.Checks, g.Result); g.Name == "control-plane" || g.Name == "connect" {
+			r.Notes = append(r.Notes, g.Name+" wait "+g.First)
+		}
+	}
+	switch {
+	case o.Error != "":
+		r.Err = errors.New(o.Error)
+	case o.Abort != "" || len(o.Broken) > 0:
+		r.Err = errors.New(o.Reason)
+	}
+}
 
 // failure returns a short description of why the drill failed, or "" if it passed.
 func (r Result) failure() string {
@@ -19,9 +38,9 @@ func (r Result) failure() string {
 	case r.Err != nil:
 		return r.Err.Error()
 	case r.Drill.API > 0 && r.API > r.Drill.API:
-		return fmt.Sprintf("control plane write took %s, budget %s", formatDuration(r.API), formatDuration(r.Drill.API))
+		return fmt.Sprintf("control plane write took %s, budget %s", report.Duration(r.API), report.Duration(r.Drill.API))
 	case r.Storm != nil && (r.Storm.P99 > r.Drill.P99 || r.Storm.Max > r.Drill.Max):
-		return fmt.Sprintf("reconnect time of p99 %s, max %s exceeds the budget", formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
+		return fmt.Sprintf("reconnect time of p99 %s, max %s exceeds the budget", report.Duration(r.Storm.P99), report.Duration(r.Storm.Max))
 	}
 	for _, c := range r.Report.Checks {
 		if c.Verdict != check.OK {
@@ -41,21 +60,10 @@ func (r Result) summary() string {
 	}
 	p := r.pause()
 	return fmt.Sprintf("pause p50 %s p99 %s max %s, %d posts, %d unknown, %d rejected, %.0f s: %s",
-		formatDuration(p.P50), formatDuration(p.P99), formatDuration(p.Max), r.Swarm.OK, r.Swarm.Unknown, r.Swarm.Failed, r.Took.Seconds(), state)
+		report.Duration(p.P50), report.Duration(p.P99), report.Duration(p.Max), r.Swarm.OK, r.Swarm.Unknown, r.Swarm.Failed, r.Took.Seconds(), state)
 }
 
 func (r Result) pause() check.Pause { return r.Report.Pauses[r.Drill.Name] }
-
-func formatDuration(d time.Duration) string {
-	switch {
-	case d == 0:
-		return "0"
-	case d < time.Second:
-		return fmt.Sprintf("%d ms", d.Milliseconds())
-	default:
-		return fmt.Sprintf("%.2f s", d.Seconds())
-	}
-}
 
 // WriteTable writes a Markdown table with one row per result. Drills without a new result keep
 // their rows from the earlier table.
@@ -86,7 +94,7 @@ func (r Result) row(commit string) string {
 	}
 	p := r.pause()
 	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %s / %s | %s | %s |\n", r.Drill.Name, r.Drill.Title, r.clientImpact(),
-		formatDuration(p.P50), formatDuration(p.P99), formatDuration(p.Max), formatDuration(r.Drill.P99), formatDuration(r.Drill.Max), verdict, commit)
+		report.Duration(p.P50), report.Duration(p.P99), report.Duration(p.Max), report.Duration(r.Drill.P99), report.Duration(r.Drill.Max), verdict, commit)
 }
 
 // clientImpact describes the effect of the fault on clients.
@@ -104,10 +112,10 @@ func (r Result) clientImpact() string {
 		s += ", no socket closed"
 	}
 	if r.Drill.API > 0 {
-		s += fmt.Sprintf("; control plane write took %s (budget %s)", formatDuration(r.API), formatDuration(r.Drill.API))
+		s += fmt.Sprintf("; control plane write took %s (budget %s)", report.Duration(r.API), report.Duration(r.Drill.API))
 	}
 	if r.Storm != nil {
-		s += fmt.Sprintf("; %d sockets reconnected in p99 %s, max %s", r.Storm.Sockets, formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
+		s += fmt.Sprintf("; %d sockets reconnected in p99 %s, max %s", r.Storm.Sockets, report.Duration(r.Storm.P99), report.Duration(r.Storm.Max))
 	}
 	if len(r.Notes) > 0 {
 		s += "; " + strings.Join(r.Notes, "; ")
@@ -115,5 +123,5 @@ func (r Result) clientImpact() string {
 	if r.Drill.Name == UpgradeDrill { // it has no control group
 		return s
 	}
-	return s + "; control group: " + formatDuration(time.Duration(r.Control.MaxUS)*time.Microsecond) + " max"
+	return s + "; control group: " + report.Duration(time.Duration(r.Control.MaxUS)*time.Microsecond) + " max"
 }

@@ -8,15 +8,16 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"parley/app/roles"
 	"parley/cell/backup"
+	"parley/chaos/canary"
 	"parley/chaos/check"
 	"parley/chaos/history"
+	"parley/chaos/report"
 	"parley/chaos/swarm"
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -63,22 +64,19 @@ func backUpAndRestore(ctx context.Context, w *cluster) error {
 	if err != nil {
 		return err
 	}
-	load := &workload{
-		users: in.People(history.RoleSwarm, w.edgesForUser), seal: history.NewSealer(history.DefaultKey), mix: activityMix,
-		file: strings.TrimSuffix(w.swarm.file, ".jsonl") + "-restored.jsonl",
-	}
-	if err := load.initSwarm(w.cfg.Script, w.cfg.Speed); err != nil {
+	load, err := newLoad(w.sideFile("restored"), in.People(history.RoleSwarm, w.edgesForUser), w.cfg.Script, w.cfg.Speed, canary.ActivityMix)
+	if err != nil {
 		return err
 	}
-	_, finish := w.startWorkload(ctx, load)
+	load.Start(ctx)
 	point, err := w.watchBackups(ctx)
 	if err == nil {
-		load.beforeFinalRead = func() error { return w.restore(ctx, load, point) }
+		load.BeforeFinalRead = func() error { return w.restore(ctx, load, point) }
 	}
-	if err := errors.Join(err, finish()); err != nil {
+	if err := errors.Join(err, load.Finish(ctx)); err != nil {
 		return err
 	}
-	run, err := check.Load(load.file)
+	run, err := check.Load(load.File)
 	if err != nil {
 		return err
 	}
@@ -94,7 +92,7 @@ func (w *cluster) watchBackups(ctx context.Context) (newest time.Time, _ error) 
 	for points := 0; points < backupPoints; {
 		res, err := w.api.GetBackupStatus(ctx, connect.NewRequest(&controlv1.GetBackupStatusRequest{Workspace: restoredWorkspace}))
 		if oldest = max(oldest, time.Since(newest)); oldest > 2*backupAgeBudget {
-			return newest, errors.Join(fmt.Errorf("no restore point for %s: %v", formatDuration(oldest), res), err)
+			return newest, errors.Join(fmt.Errorf("no restore point for %s: %v", report.Duration(oldest), res), err)
 		}
 		if err == nil && len(res.Msg.GetWorkspaces()) == 1 {
 			if at := time.UnixMicro(res.Msg.GetWorkspaces()[0].GetNewestPointUs()); at.After(newest) {
@@ -105,9 +103,9 @@ func (w *cluster) watchBackups(ctx context.Context) (newest time.Time, _ error) 
 			return newest, err
 		}
 	}
-	w.reportNote("newest restore point at most %s old (interval %s)", formatDuration(oldest), w.backup.Interval)
+	w.reportNote("newest restore point at most %s old (interval %s)", report.Duration(oldest), w.backup.Interval)
 	if oldest > backupAgeBudget {
-		w.reportViolation("backup age", true, "the newest restore point was %s old; the budget is %s", formatDuration(oldest), backupAgeBudget)
+		w.reportViolation("backup age", true, "the newest restore point was %s old; the budget is %s", report.Duration(oldest), backupAgeBudget)
 	}
 	return newest, sleep.For(ctx, time.Second) // so that the restore discards some changes
 }
@@ -117,28 +115,28 @@ func (w *cluster) restore(ctx context.Context, load *workload, point time.Time) 
 	to, began := string(w.standbyCell().id), time.Now()
 	out, err := w.cli(ctx, "backup", "restore", "--workspace", restoredWorkspace, "--from", w.backup.To, "--key", filepath.Join(w.Dir, backupKeyFile),
 		"--at", point.Add(time.Millisecond).Format(time.RFC3339Nano), "--no-reapply", "--cell", to, "--replace", "-o", "json")
-	var report struct {
+	var restored struct {
 		Point backup.Point `json:"point"`
 	}
 	if err == nil {
-		err = json.Unmarshal(out, &report)
+		err = json.Unmarshal(out, &restored)
 	}
 	if err != nil {
 		return err
 	}
-	w.reportNote("restored into %s in %s", to, formatDuration(time.Since(began)))
-	if report.Point.Time.Sub(point).Abs() > time.Millisecond {
-		return fmt.Errorf("the restore used the point of %s instead of %s", report.Point.Time, point)
+	w.reportNote("restored into %s in %s", to, report.Duration(time.Since(began)))
+	if restored.Point.Time.Sub(point).Abs() > time.Millisecond {
+		return fmt.Errorf("the restore used the point of %s instead of %s", restored.Point.Time, point)
 	}
-	old := load.users[0]
-	load.rec.Add(history.Record{Kind: history.Restored, Workspace: old.Workspace, SinceUS: point.UnixMicro()})
+	old := load.People[0]
+	load.Recorder.Add(history.Record{Kind: history.Restored, Workspace: old.Workspace, SinceUS: point.UnixMicro()})
 	if _, err := w.waitForWorkspace(ctx, restoredWorkspace, "the restore", func(ws *controlv1.Workspace) bool { return ws.GetCell() == to && !ws.GetPromoting() }); err != nil {
 		return err
 	}
 	if _, err := w.cli(ctx, "workspace", "unlock", restoredWorkspace); err != nil {
 		return err
 	}
-	people := slices.Clone(load.users)
+	people := slices.Clone(load.People)
 	for i, p := range people {
 		if people[i].Token, err = w.issueToken(ctx, restoredWorkspace, p.User); err != nil {
 			return err
@@ -147,7 +145,7 @@ func (w *cluster) restore(ctx context.Context, load *workload, point time.Time) 
 	if err := errors.Join(waitForSignOut(ctx, old), w.verifyReset(ctx, people[0])); err != nil {
 		return err
 	}
-	load.Swarm, err = swarm.New(swarm.Config{People: people, Script: w.cfg.Script, Speed: 1, History: load.rec, Seal: load.seal, OpMax: opTimeout})
+	load.Swarm, err = swarm.New(swarm.Config{People: people, Script: w.cfg.Script, Speed: 1, History: load.Recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: opTimeout})
 	return err
 }
 

@@ -19,15 +19,20 @@ import (
 	"time"
 
 	"parley/chaos/check"
-	"parley/chaos/history"
+	"parley/chaos/report"
+	"parley/chaos/runner"
+	"parley/chaos/scenario"
 	"parley/chaos/swarm"
+	"parley/internal/problem"
 	"parley/internal/sleep"
 )
 
 // Config selects the drills and configures their cluster.
 type Config struct {
-	Binary string // parley, built with the tag failpoints
-	Etcd   string // etcd, built from its Go module
+	Binary string // parley
+	// Release means that Binary was built without the tag failpoints, which some drills need.
+	Release bool
+	Etcd    string // an etcd program; "" = the one in Binary
 	// OldBinary is parley of an earlier release. If it is set, the cluster starts on it and only the
 	// upgrade drill runs.
 	OldBinary string
@@ -41,11 +46,16 @@ type Config struct {
 	Dir     string // for data, logs and histories
 	Short   bool   // short mode: shorter waits, no pause budgets, and on engines only drills that exercise the stores
 	Only    []string
-	Script  swarm.Script
-	Speed   float64
-	Away    time.Duration // duration of engine outages; 0 = each drill's default
-	Out     io.Writer     // human-readable progress output
-	Log     *slog.Logger
+	// File, if set, is the only drill to run. It gets a cluster with three sites.
+	File *scenario.Drill
+	// Watchdog, if set, guards the journal in a directory while a drill file with commands runs.
+	Watchdog func(dir string) (dismiss func(), err error)
+	Progress func(text string) // of a drill file; optional
+	Script   swarm.Script
+	Speed    float64
+	Away     time.Duration // duration of engine outages; 0 = each drill's default
+	Out      io.Writer     // human-readable progress output
+	Log      *slog.Logger
 }
 
 // firstBinary returns the binary that the cluster starts on.
@@ -63,15 +73,14 @@ type Result struct {
 	Storm   *stormResult
 	Stood   time.Duration // longest stall of the whole machine during the drill
 	Notes   []string      // the drill's own measurements
+	// Outcome is the full report; nil if the drill could not start.
+	Outcome *report.Result
 }
 
 // Durations and timeouts of the phases before and after a fault.
 const (
-	steadyDuration   = 3 * time.Second
-	recoveryDuration = 4 * time.Second
-	connectTimeout   = 30 * time.Second
-	quietPeriod      = 1500 * time.Millisecond
-	quietTimeout     = 60 * time.Second
+	steadyDuration = 3 * time.Second
+	connectTimeout = 30 * time.Second
 	// warmUpDuration is how long newly started engines receive load before the first fault. Their
 	// JIT compilers saturate the machine for a minute or two.
 	warmUpDuration = 90 * time.Second
@@ -93,6 +102,13 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	for _, d := range drills {
 		if d.sites == nil {
 			continue
+		}
+		if cfg.File != nil { // it is not retried, and has a report even if it is interrupted
+			r, err := runOnOwnCluster(ctx, cfg, d, d.Name)
+			if r.Err == nil && r.Outcome == nil {
+				return nil, err
+			}
+			return []Result{r}, err
 		}
 		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return runOnOwnCluster(ctx, cfg, d, name) })
 		if err != nil {
@@ -157,7 +173,7 @@ func attempt(ctx context.Context, cfg Config, d Drill, run func(name string) (Re
 	fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
 	r, err := run(d.Name)
 	for try := 2; try <= maxAttempts && err == nil && r.explainedByStall() && ctx.Err() == nil; try++ {
-		fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), formatDuration(r.Stood))
+		fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), report.Duration(r.Stood))
 		r, err = run(fmt.Sprintf("%s-%d", d.Name, try))
 	}
 	if err := cmp.Or(ctx.Err(), err); err != nil { // the result of a canceled drill is meaningless
@@ -182,7 +198,7 @@ func (c Config) applicable() (out []Drill) {
 	for _, d := range Drills() {
 		switch {
 		case c.Short:
-			d.P99, d.Max, d.Control = hangThreshold, hangThreshold, hangThreshold
+			d.P99, d.Max, d.Control, d.lenient = hangThreshold, hangThreshold, hangThreshold, true
 			if d.API > 0 {
 				d.API = hangThreshold
 			}
@@ -205,6 +221,10 @@ func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
 
 func (c Config) drills() ([]Drill, error) {
 	switch {
+	case c.File != nil:
+		d := fromFile(c.File)
+		d.sites = &siteOptions{}
+		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):
 		return nil, errors.New("the upgrade drill needs --old-binary; `make e2e-upgrade` builds one")
 	case c.OldBinary != "" && (c.Engines != "" || slices.ContainsFunc(c.Only, func(name string) bool { return name != UpgradeDrill })):
@@ -215,7 +235,12 @@ func (c Config) drills() ([]Drill, error) {
 		if len(c.Only) > 0 && !slices.Contains(c.Only, d.Name) || len(c.Only) == 0 && c.Short && !c.inShortMode(d) {
 			continue
 		}
-		out = append(out, d)
+		switch {
+		case !d.Failpoints || !c.Release:
+			out = append(out, d)
+		case len(c.Only) > 0:
+			return nil, problem.New(problem.Unsupported, "drill %s needs a build with -tags failpoints, such as `make drill-binaries` makes; `parley chaos list` marks these drills", d.Name)
+		}
 	}
 	for _, name := range c.Only {
 		if !slices.ContainsFunc(out, func(d Drill) bool { return d.Name == name }) {
@@ -225,104 +250,90 @@ func (c Config) drills() ([]Drill, error) {
 	return out, nil
 }
 
-// run runs one drill and checks its history. name is the prefix of the drill's users, channels and
-// files.
-func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
-	began := time.Now()
-	r = Result{Drill: d}
-	longestStall := monitorStalls()
-	defer func() { r.Took, r.Stood = time.Since(began), longestStall() }()
-	c, err := w.newWorkload(ctx, d, name)
-	if err == nil && d.sites != nil && d.sites.standby {
-		err = w.protect(ctx, swarmWorkspace, w.standbyCell().id)
-	}
-	if err != nil {
-		r.Err = err
-		return r
-	}
-	appends := w.appendOffsets()
-	stopPosting, finish := w.startWorkload(ctx, c)
+// run runs one drill, checks its history and writes its reports. name is the prefix of the drill's users,
+// channels and files.
+func (w *cluster) run(ctx context.Context, d Drill, name string) Result {
+	began, longestStall := time.Now(), monitorStalls()
 	w.mu.Lock()
-	w.swarm, w.cancelPosting, w.apiLatency, w.storm, w.violations = c, stopPosting, 0, nil, nil
-	w.notes = nil
+	w.apiLatency, w.storm, w.violations, w.notes = 0, nil, nil, nil
 	w.mu.Unlock()
-	r.Err = w.runPhases(ctx, d, c)
-	r.Err = errors.Join(r.Err, finish())
-	r.Control, r.Swarm = c.Progress(history.RoleControl), c.Progress(history.RoleSwarm)
-	if d.Name == UpgradeDrill {
-		appends = nil // release builds write no append log, so it would be incomplete
-		if r.Swarm.Failed+r.Swarm.Unknown > 0 {
-			w.reportViolation("posts", false, "%d posts were rejected and %d have an unknown outcome", r.Swarm.Failed, r.Swarm.Unknown)
-		}
+	run := w.runCode
+	if d.File != nil {
+		run = w.runFile
 	}
-	r.API, r.Storm, r.Notes, r.Report.Checks = w.apiLatency, w.storm, w.notes, w.violations
-	if r.Err != nil {
-		return r
+	outcome, err := run(ctx, d, name)
+	r := Result{Drill: d, Err: err, API: w.apiLatency, Storm: w.storm, Notes: w.notes, Took: time.Since(began), Stood: longestStall()}
+	if err == nil {
+		r.adopt(outcome)
+		r.Err = errors.Join(r.Err, outcome.WriteFiles(filepath.Join(w.cfg.Dir, name)))
 	}
-	file, err := w.copyAppends(name, appends)
-	if err != nil {
-		r.Err = err
-		return r
-	}
-	r.Report, r.Err = w.checkHistories(d, c.file, file)
-	r.Report.Checks = append(r.Report.Checks, w.violations...)
 	return r
 }
 
-// runPhases runs the phases of a drill: steady state, fault and recovery.
-func (w *cluster) runPhases(ctx context.Context, d Drill, c *workload) error {
-	settle, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	if err := c.Settle(settle); err != nil {
-		return fmt.Errorf("connect clients before the fault: %w", err)
+// runCode runs a drill that is written in Go, on the cluster's own workspaces.
+func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.Result, err error) {
+	if w.swarm, err = w.newWorkload(ctx, d, name); err == nil && d.sites != nil && d.sites.standby {
+		err = w.protect(ctx, swarmWorkspace, w.standbyCell().id)
 	}
-	if err := sleep.For(ctx, steadyDuration); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	out := &report.Result{}
+	e := runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: check.Options{Quiet: d.Quiet, KeepSockets: d.sites != nil}}
+	e.Faults = func(ctx context.Context) error {
+		f := report.Fault{Name: d.Name, Began: time.Now()}
+		err := d.Do(ctx, w)
+		if f.Ended = time.Now(); err == nil {
+			f.Evidence = "the drill's own steps succeeded"
+		}
+		out.Faults = append(out.Faults, f)
 		return err
 	}
-	c.rec.Add(history.Record{Kind: history.Fault, Name: d.Name, State: history.Begin})
-	err := d.Do(ctx, w)
-	c.rec.Add(history.Record{Kind: history.Fault, Name: d.Name, State: history.Ended})
-	if err != nil {
-		return fmt.Errorf("inject or revert the fault: %w", err)
+	if d.Name != UpgradeDrill { // the earlier release writes no append log, so it would be incomplete
+		e.AppendLogs = w.appendLogs(name)
 	}
-	if err := sleep.For(ctx, recoveryDuration); err != nil {
-		return err
-	}
-	c.rec.Add(history.Record{Kind: history.Healed})
-	return sleep.For(ctx, steadyDuration)
-}
-
-// waitForQuiet waits until no post is in flight and events have stopped arriving.
-func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
-	until := time.Now().Add(quietTimeout)
-	last, since := int64(-1), time.Now()
-	for time.Now().Before(until) && sleep.For(ctx, 100*time.Millisecond) == nil {
-		if now := c.Progress("").Frames; now != last {
-			last, since = now, time.Now()
-		}
-		if time.Since(since) >= quietPeriod && c.Idle() && c.DirectDelivered() {
-			return
-		}
-	}
-}
-
-// checkHistories runs the checker on a drill's history files, using the drill's budgets.
-func (w *cluster) checkHistories(d Drill, files ...string) (check.Report, error) {
-	run, err := check.Load(files...)
-	if err != nil {
-		return check.Report{}, err
-	}
-	o := check.Options{Key: history.DefaultKey, Quiet: d.Quiet, ControlMax: d.Control, Budgets: map[string]check.Budget{d.Name: {P99: d.P99, Max: d.Max}}}
-	if o.KeepSockets = d.sites != nil; o.KeepSockets && d.sites.losesEdge {
-		o.LostEdges = []string{w.publicURL(targetEdge)}
+	if d.sites != nil && d.sites.losesEdge {
+		e.Check.LostEdges = []string{w.publicURL(targetEdge)}
 	}
 	if d.Quiet {
-		o.MinPosts = 1
+		e.Check.MinPosts = 1
 	}
-	if d.Name == UpgradeDrill { // it has no append log and no control group
-		o.Only = slices.DeleteFunc(check.Names(), func(name string) bool { return name == "owner" || name == "registry" || name == "walls" })
+	e.Run(ctx, out)
+	w.checkBudgets(d)
+	for _, v := range w.violations {
+		out.Add("the drill's own check", v)
 	}
-	return run.Check(o), nil
+	out.Notes = w.notes
+	out.Decide()
+	return out, nil
+}
+
+// settings returns the steady state and the budgets of a drill that is written in Go.
+func (d Drill) settings() *scenario.Drill {
+	s := &scenario.Drill{
+		Name: d.Name, Description: d.Title, SteadyState: scenario.SteadyState{For: steadyDuration, MaxLatency: hangThreshold},
+		Budgets: scenario.Budgets{PauseP99: d.P99, PauseMax: d.Max, ControlGroup: d.Control},
+	}
+	if d.Name == UpgradeDrill {
+		s.Budgets.FailedPosts = new(0)
+	}
+	return s
+}
+
+// checkBudgets reports the drill's own measurements that exceed their budgets.
+func (w *cluster) checkBudgets(d Drill) {
+	if failure := (Result{Drill: d, API: w.apiLatency, Storm: w.storm}).failure(); failure != "" {
+		w.violations = append(w.violations, check.Result{Name: "budget", Verdict: check.Violated, Late: true, First: failure})
+	}
+}
+
+// appendLogs returns a function that collects what the cells append from now on, or nil if they log nothing.
+func (w *cluster) appendLogs(name string) func() (string, error) {
+	if w.cfg.Release {
+		return nil
+	}
+	from := w.appendOffsets()
+	return func() (string, error) { return w.copyAppends(name, from) }
 }
 
 // waitForRecovery waits until the cells, edges and control nodes are ready, and verifies that there

@@ -117,7 +117,7 @@ func siteDrills() []Drill {
 			Name: "region-loss", Title: "one of three sites is killed: the primary cell, an edge, etcd and the Raft leader", Embedded: true,
 			P99: regionLossBudget, Max: regionLossBudget, Do: loseRegion, sites: &siteOptions{standby: true, losesEdge: true},
 		}, {
-			Name: "move-cell-loss", Title: "a cell is killed while it is the source, target or standby of moves and swaps in every phase", Embedded: true,
+			Name: "move-cell-loss", Failpoints: true, Title: "a cell is killed while it is the source, target or standby of moves and swaps in every phase", Embedded: true,
 			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: loseCellDuringMoves, sites: &siteOptions{standby: true, spare: true},
 		}, {
 			Name: "edge-relay", Title: "an edge cannot reach the cell's region and relays through a third region", Embedded: true,

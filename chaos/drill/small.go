@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,15 +75,12 @@ func (w *cluster) startSmallWorkspaces(ctx context.Context) (all smallWorkspaces
 	if err := g.Wait(); err != nil {
 		return all, err
 	}
-	all.workload = &workload{seal: history.NewSealer(history.DefaultKey), file: strings.TrimSuffix(w.swarm.file, ".jsonl") + "-small.jsonl"}
-	for _, ps := range members {
-		all.users = append(all.users, ps...)
-	}
-	if err := all.initSwarm(swarm.Chatter(2, smallLines, smallPerS), w.cfg.Speed); err != nil {
+	load, err := newLoad(w.sideFile("small"), slices.Concat(members...), swarm.Chatter(2, smallLines, smallPerS), w.cfg.Speed, 0)
+	if err != nil {
 		return all, err
 	}
-	_, finish := w.startWorkload(ctx, all.workload)
-	all.finish = sync.OnceValue(finish)
+	load.Start(ctx)
+	all.workload, all.finish = load, sync.OnceValue(func() error { return load.Finish(ctx) })
 	return all, nil
 }
 
@@ -237,7 +234,7 @@ func (w *cluster) verifySmallWorkspaces(ctx context.Context, all smallWorkspaces
 	if p := all.Progress(""); p.Failed+p.Unknown > 0 { // either count can include timeouts
 		w.reportViolation(smallCheck, true, "of %d posts, %d were rejected and %d got no response", p.OK+p.Failed+p.Unknown, p.Failed, p.Unknown)
 	}
-	run, err := check.Load(all.file)
+	run, err := check.Load(all.File)
 	if err != nil {
 		return err
 	}

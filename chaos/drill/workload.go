@@ -5,12 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"parley/chaos/canary"
 	"parley/chaos/history"
 	"parley/chaos/swarm"
 	"parley/client"
@@ -28,7 +29,7 @@ const (
 	membersPerChannel = 16
 	controlUsers      = 6
 	postsPerS         = 50
-	opTimeout         = 60 * time.Second
+	opTimeout         = canary.PostTimeout
 	swarmWorkspace    = "acme"
 	controlWorkspace  = "globex"
 	noisyWorkspace    = "initech" // in the swarm's cell
@@ -36,16 +37,21 @@ const (
 
 // workload holds the simulated users of one drill and the history that they write.
 type workload struct {
-	*swarm.Swarm
-	users  []swarm.Person
-	rec    *history.Recorder
-	seal   history.Sealer
-	mix    float64 // see swarm.Config.Mix
-	file   string
-	posted int
+	*canary.Load
+
 	mu     sync.Mutex
-	// beforeFinalRead, if set, runs after the users have disconnected. It may replace Swarm.
-	beforeFinalRead func() error
+	posted int // calls of postMessages
+}
+
+// newLoad creates a workload whose users edit, react and send direct messages after the fraction mix of posts.
+func newLoad(file string, people []swarm.Person, script swarm.Script, speed, mix float64) (*workload, error) {
+	load, err := canary.NewLoad(file, swarm.Config{People: people, Script: script, Speed: speed, OpMax: opTimeout, Mix: mix})
+	return &workload{Load: load}, err
+}
+
+// sideFile returns the history file of an additional workload of the current drill.
+func (w *cluster) sideFile(name string) string {
+	return strings.TrimSuffix(w.swarm.File, ".jsonl") + "-" + name + ".jsonl"
 }
 
 func (w *cluster) seed(ctx context.Context, workspace, prefix string, users, channels, members int) (swarm.Seeded, error) {
@@ -71,17 +77,17 @@ func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workl
 	if err != nil {
 		return nil, err
 	}
-	c := &workload{seal: history.NewSealer(history.DefaultKey), file: filepath.Join(w.cfg.Dir, name+".jsonl")}
-	c.users = append(c.users, in.People(history.RoleSwarm, w.edgesForUser)...)
+	people := in.People(history.RoleSwarm, w.edgesForUser)
 	if d.Name == UpgradeDrill { // it restarts every cell and edge, so there is no control group
-		c.users = append(c.users, control.People(history.RoleSwarm, w.edgesForUser)...)
+		people = append(people, control.People(history.RoleSwarm, w.edgesForUser)...)
 	} else {
-		c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.controlRegion().edge.url()} })...)
+		people = append(people, control.People(history.RoleControl, func(int) []string { return []string{w.controlRegion().edge.url()} })...)
 	}
-	if !d.postsOnly {
-		c.mix = activityMix
+	mix := canary.ActivityMix
+	if d.postsOnly {
+		mix = 0
 	}
-	return c, c.initSwarm(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
+	return newLoad(filepath.Join(w.cfg.Dir, name+".jsonl"), people, w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1), mix)
 }
 
 // controlRegion returns the region of the control group.
@@ -93,44 +99,9 @@ func (w *cluster) edgesForUser(i int) []string {
 	return []string{w.regions[i%2].edge.url(), w.regions[(i+1)%2].edge.url()}
 }
 
-// activityMix is the fraction of posts followed by an edit, deletion, reaction or direct message.
-const activityMix = 0.25
-
-// initSwarm creates the workload's history file and swarm.
-func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
-	_ = os.Remove(c.file) // left by an earlier run
-	if c.rec, err = history.Create(c.file); err != nil {
-		return err
-	}
-	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout, Mix: c.mix})
-	return err
-}
-
-// startWorkload starts the users. They post until stopPosting is called and receive events until
-// finish is called. finish waits for traffic in flight and records the final state.
-func (w *cluster) startWorkload(ctx context.Context, c *workload) (stopPosting context.CancelFunc, finish func() error) {
-	listen, disconnect := context.WithCancel(ctx)
-	postCtx, stopPosting := context.WithCancel(listen)
-	done := make(chan struct{})
-	go func() { c.Run(listen, postCtx); close(done) }()
-	return stopPosting, func() error {
-		stopPosting()
-		w.waitForQuiet(ctx, c)
-		c.rec.Add(history.Record{Kind: history.End})
-		disconnect()
-		<-done
-		if c.beforeFinalRead != nil {
-			if err := c.beforeFinalRead(); err != nil {
-				return errors.Join(err, c.rec.Close())
-			}
-		}
-		return errors.Join(c.Conclude(ctx), c.rec.Close())
-	}
-}
-
 // client returns a new API client for swarm user i.
 func (w *cluster) client(i int) (*client.Client, swarm.Person, error) {
-	p := w.swarm.users[i]
+	p := w.swarm.People[i]
 	c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token})
 	return c, p, err
 }
@@ -148,7 +119,7 @@ func (w *cluster) createPrivateChannel(ctx context.Context, by int, members []in
 	}
 	var us []topology.UserID
 	for _, i := range members {
-		us = append(us, w.swarm.users[i].User)
+		us = append(us, w.swarm.People[i].User)
 	}
 	_, err = c.AddMembers(ctx, ch.ID, us)
 	return ch.ID, err
@@ -160,7 +131,7 @@ func (w *cluster) removeMember(ctx context.Context, by int, ch topology.ChannelI
 		return err
 	}
 	defer c.Close()
-	_, err = c.RemoveMember(ctx, ch, w.swarm.users[member].User)
+	_, err = c.RemoveMember(ctx, ch, w.swarm.People[member].User)
 	return err
 }
 
@@ -175,30 +146,23 @@ func (w *cluster) postMessages(ctx context.Context, by int, ch topology.ChannelI
 	w.swarm.posted++
 	name := fmt.Sprintf("%s-aside-%d", p.Name, w.swarm.posted)
 	w.swarm.mu.Unlock()
-	w.swarm.rec.Add(history.Record{Kind: history.Client, Client: name, Workspace: p.Workspace, User: p.User, Role: p.Role})
+	w.swarm.Recorder.Add(history.Record{Kind: history.Client, Client: name, Workspace: p.Workspace, User: p.User, Role: p.Role})
 	for i := range n {
 		rec := history.Record{Client: name, Op: uint64(i + 1), Do: history.DoPost, Channel: ch, ClientMsgID: fmt.Sprintf("%s-%d", name, i)}
 		begin := rec
 		begin.Kind, begin.Workspace, begin.User = history.Invoke, p.Workspace, p.User
-		begin.Text = w.swarm.seal.Seal("aside", history.Origin{Workspace: p.Workspace, Channel: ch, ClientMsgID: rec.ClientMsgID})
-		w.swarm.rec.Add(begin)
+		begin.Text = history.NewSealer(history.DefaultKey).Seal("aside", history.Origin{Workspace: p.Workspace, Channel: ch, ClientMsgID: rec.ClientMsgID})
+		w.swarm.Recorder.Add(begin)
 		posted, err := c.Post(ctx, ch, chat.PostRequest{Text: begin.Text, ClientMsgID: rec.ClientMsgID})
 		if err != nil {
 			rec.Kind, rec.Why = history.Unknown, err.Error()
-			w.swarm.rec.Add(rec)
+			w.swarm.Recorder.Add(rec)
 			return err
 		}
 		rec.Kind, rec.MessageID, rec.Seq, rec.Rev = history.OK, posted.MessageID, posted.Seq, posted.Rev
-		w.swarm.rec.Add(rec)
+		w.swarm.Recorder.Add(rec)
 	}
 	return nil
-}
-
-// stopPosting stops the scripted posts of the current drill.
-func (w *cluster) stopPosting() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cancelPosting()
 }
 
 // waitForChannel waits until a user has been notified of its membership in ch.
@@ -225,7 +189,7 @@ func (w *cluster) waitForChannel(ctx context.Context, user int, ch topology.Chan
 func (w *cluster) connectNewClients(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for _, p := range w.swarm.users[:4] { // tokens that this edge may not have seen yet
+	for _, p := range w.swarm.People[:4] { // tokens that this edge may not have seen yet
 		c, err := client.New(client.Config{URL: w.publicURL(targetEdge), Token: p.Token})
 		if err != nil {
 			return err

@@ -77,10 +77,9 @@ func (m *module) get(t *testing.T) {
 	}
 }
 
-// TestModules deploys a whole cluster with Terraform alone: a control plane, two regions with one
-// cell each, and then a third cell. It destroys the first cell while users chat, and finally
-// destroys everything.
-func TestModules(t *testing.T) {
+// emptyCluster returns a cluster whose processes the modules start.
+func emptyCluster(t *testing.T) *cluster {
+	t.Helper()
 	binaries, err := filepath.Abs("../../bin")
 	if err != nil {
 		t.Fatal(err)
@@ -91,13 +90,16 @@ func TestModules(t *testing.T) {
 	}
 	c := &cluster{Place: place, ports: rig.NewPorts(t.Context()), procs: map[string]*process.Process{}, binaries: binaries, etcd: map[string]string{}, edges: map[string]string{}}
 	t.Cleanup(func() { c.endRunning(t) }) // in case the test ends before Terraform stops the processes
+	return c
+}
 
+// deployControlPlane applies the control plane's module with one node, and reads its operator token.
+func (c *cluster) deployControlPlane(t *testing.T, settings string) *module {
+	t.Helper()
 	base := c.newModule(t)
 	c.api = c.ports.TCP()
-	base.write(t, "main", c.module(t, "control", "controlplane/local", fmt.Sprintf("  nodes  = { control-1 = { raft = %s, api = %s, admin = %s } }\n  sites  = { control-1 = \"witness\" }\n  failover_after = \"30s\"\n  manual_failover = false",
-		portOf(c.ports.TCP()), portOf(c.api), portOf(c.ports.TCP())))+"output \"token_file\" { value = module.control.token_file }\n")
-	places := c.regionModule(t, "eu") + c.regionModule(t, "us") + c.cellModule(t, "eu", "eu-1") + c.cellModule(t, "us", "us-1")
-	third := c.cellModule(t, "eu", "eu-2")
+	base.write(t, "main", c.module(t, "control", "controlplane/local", fmt.Sprintf("  nodes  = { control-1 = { raft = %s, api = %s, admin = %s } }\n%s",
+		portOf(c.ports.TCP()), portOf(c.api), portOf(c.ports.TCP()), settings))+"output \"token_file\" { value = module.control.token_file }\n")
 	c.free(t)
 	base.get(t)
 	base.apply(t)
@@ -106,6 +108,18 @@ func TestModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.token = strings.TrimSpace(string(token))
+	return base
+}
+
+// TestModules deploys a whole cluster with Terraform alone: a control plane, two regions with one
+// cell each, and then a third cell. It destroys the first cell while users chat, and finally
+// destroys everything.
+func TestModules(t *testing.T) {
+	c := emptyCluster(t)
+	base := c.deployControlPlane(t, "  sites  = { control-1 = \"witness\" }\n  failover_after = \"30s\"\n  manual_failover = false")
+	places := c.regionModule(t, "eu") + c.regionModule(t, "us") + c.cellModule(t, "eu", "eu-1") + c.cellModule(t, "us", "us-1")
+	third := c.cellModule(t, "eu", "eu-2")
+	c.free(t)
 	if peers := c.parley(t, nil, "raft", "list-peers"); !strings.Contains(string(peers), `"witness"`) {
 		t.Errorf("the control node lacks its site: %s", peers)
 	}

@@ -1,0 +1,241 @@
+//go:build e2e
+
+package terraform_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"parley/test/workload"
+)
+
+// background is a parley command whose output goes to a file.
+type background struct {
+	*exec.Cmd
+
+	t   *testing.T
+	log string
+}
+
+// begin starts a command in the cluster's directory, without --edge.
+func (c *cluster) begin(t *testing.T, args ...string) *background {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*stepMax)
+	log, err := os.CreateTemp(c.Dir, "command-*.log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(c.binaries, "parley"), args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.Dir, append(c.environment(), "PARLEY_EDGE=", "TMPDIR="+c.Dir), log, log
+	if err := errors.Join(cmd.Start(), log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cancel(); _ = cmd.Wait() })
+	return &background{cmd, t, log.Name()}
+}
+
+func (b *background) output() string {
+	out, _ := os.ReadFile(b.log) // a missing file shows as missing output
+	return string(out)
+}
+
+func (b *background) await(text string) {
+	b.t.Helper()
+	defer func() {
+		if b.t.Failed() {
+			b.t.Log(b.output())
+		}
+	}()
+	workload.Until(b.t, "the command prints "+text, func() bool { return strings.Contains(b.output(), text) })
+}
+
+// expect waits for the command, and checks its exit code and its output.
+func (b *background) expect(code int, texts ...string) {
+	b.t.Helper()
+	_ = b.Wait() // the exit code is checked next
+	b.t.Logf("$ parley %s\n%s", strings.Join(b.Args[1:], " "), b.output())
+	if got := b.ProcessState.ExitCode(); got != code {
+		b.t.Fatalf("exit code %d, want %d", got, code)
+	}
+	for _, text := range texts {
+		if !strings.Contains(b.output(), text) {
+			b.t.Fatalf("the output lacks %q", text)
+		}
+	}
+}
+
+func (c *cluster) save(t *testing.T, name, content string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(c.Dir, name), []byte(content), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// drill starts a small drill on cell eu-1.
+func (c *cluster) drill(t *testing.T, name, body string) *background {
+	t.Helper()
+	c.save(t, name+".yaml", "name: "+name+"\nconfig_dir: .\nload: {cells: [eu-1], users: 4, channels: 2}\nsteady_state: {for: 1s, max_latency: 40s}\n"+body)
+	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == nil })
+	return c.begin(t, "chaos", "run", name+".yaml", "--yes", "--dir", name)
+}
+
+// suspended reports whether the process of a module is stopped by a signal.
+func (c *cluster) suspended(module string) bool {
+	pid, _ := os.ReadFile(filepath.Join(c.Dir, module, "pid")) // an error counts as not suspended
+	stat, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
+	return strings.Contains(string(stat), ") T ")
+}
+
+const nothingBroken = "Nothing is left broken."
+
+// TestChaos follows chaos.md on a cluster that the local modules have built, and then makes drills go wrong.
+func TestChaos(t *testing.T) {
+	t.Parallel()
+	c := emptyCluster(t)
+	c.deployControlPlane(t, "")
+	m := c.newModule(t)
+	m.examples(t, "provider")
+	m.write(t, "places", c.regionModule(t, "eu")+c.regionModule(t, "us")+c.cellModule(t, "eu", "eu-1")+c.cellModule(t, "us", "us-1"))
+	metrics := c.ports.TCP()
+	c.free(t)
+	m.get(t)
+	m.apply(t)
+	c.parley(t, nil, "workspace", "create", "--slug", "acme", "--region", "eu")
+	probe := c.begin(t, "chaos", "probe", "--listen", metrics, "--round", "5s", "--dir", "probe")
+	probe.await(`"cell":"us-1"`)
+
+	followTutorial(t, c)
+	refuseAndDoubt(t, c)
+	endBadly(t, c)
+
+	counter := func(name string) float64 { return scrape(t, metrics, name) }
+	if counter(`parley_probe_unavailable_seconds_total{cell="eu-1"}`) == 0 || counter(`parley_probe_rounds_total{cell="eu-1",verdict="ok"}`) == 0 || strings.Contains(probe.output(), "violated") {
+		t.Errorf("the probe must have seen the outages of eu-1, and no violation:\n%s", probe.output())
+	}
+	loseMessages(t, c)
+	workload.Until(t, "the probe notices the loss", func() bool { return counter(`parley_probe_rounds_total{cell="eu-1",verdict="violated"}`) > 0 })
+	if err := probe.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	probe.expect(0, "cell is available again")
+	workload.Until(t, "only the real workspace remains", func() bool {
+		return strings.Count(string(c.parley(t, nil, "workspace", "list")), `"slug"`) == 1
+	})
+}
+
+func scrape(t *testing.T, addr, series string) float64 {
+	t.Helper()
+	res, err := new(http.Client).Get("http://" + addr + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = res.Body.Close() }()
+	page, _ := io.ReadAll(res.Body)
+	_, rest, _ := strings.Cut(string(page), "\n"+series+" ")
+	line, _, _ := strings.Cut(rest, "\n")
+	value, _ := strconv.ParseFloat(line, 64) // a missing series counts as 0
+	return value
+}
+
+// followTutorial runs the tutorial's drill. Only its latency limits are raised, for slow machines.
+func followTutorial(t *testing.T, c *cluster) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/operations/chaos.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
+	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))
+	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == nil })
+	c.begin(t, "chaos", "validate", "drill.yaml").expect(0, "is valid")
+	c.begin(t, "chaos", "run", "drill.yaml", "--dry-run").expect(0, "target: edge eu-edge-1", "acme in eu-1")
+	c.begin(t, "chaos", "run", "drill.yaml").expect(2, "--yes is required", "No fault was injected")
+	if audit := string(c.parley(t, nil, "audit", "--action", "drill")); strings.Contains(audit, "drill.") {
+		t.Errorf("a drill that did not run is in the audit log: %s", audit)
+	}
+	c.begin(t, "chaos", "run", "drill.yaml", "--yes", "--dir", "first").expect(0, "drill first-drill passed", nothingBroken)
+	for _, suffix := range []string{".html", ".json", ".junit.xml"} {
+		if b, err := os.ReadFile(filepath.Join(c.Dir, "first", "first-drill"+suffix)); err != nil || !strings.Contains(string(b), "evidence") {
+			t.Errorf("report %s: %v\n%s", suffix, err, b)
+		}
+	}
+	audit := string(c.parley(t, nil, "audit", "--action", "drill"))
+	for _, want := range []string{"drill.begin", "injecting kill on edge eu-edge-1", "drill.end"} {
+		if !strings.Contains(audit, want) {
+			t.Errorf("the audit log lacks %q: %s", want, audit)
+		}
+	}
+	if audit := string(c.parley(t, nil, "audit", "--object", "acme")); strings.Contains(audit, "token.issue") || strings.Contains(audit, "workspace.move") {
+		t.Errorf("the drill touched the real workspace: %s", audit)
+	}
+}
+
+func refuseAndDoubt(t *testing.T, c *cluster) {
+	t.Helper()
+	c.drill(t, "no-match", "faults: [{do: kill, target: {role: edge, region: mars}}]\n").
+		expect(3, "line 5", "matches nothing", "edge eu-edge-1 in eu", "left nothing broken")
+	c.drill(t, "no-effect", "faults: [{do: command, target: {cell: us-1}, inject: [echo, '{name}'], revert: ['true'], for: 1s}]\n").
+		expect(6, "nothing shows that command on cell us-1 took effect", nothingBroken)
+}
+
+func endBadly(t *testing.T, c *cluster) {
+	t.Helper()
+	c.drill(t, "bad-revert", "faults: [{do: command, inject: [touch, fault], verify: [test, -e, fault], revert: [mv, fault, trash/]}]\n").
+		expect(1, "STILL BROKEN", "may still be in effect", "mv fault trash/", "parley chaos revert")
+	c.begin(t, "chaos", "revert", "bad-revert").expect(1, "STILL BROKEN")
+	if err := os.Mkdir(filepath.Join(c.Dir, "trash"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c.begin(t, "chaos", "revert", "bad-revert").expect(0, "repaired", nothingBroken)
+
+	const pause = "faults: [{do: pause, target: {owner_of: canary}, for: 10m}]\n"
+	c.drill(t, "abort", pause+"abort: {pause: 4s}\n").expect(1, "was aborted: a canary user has waited more than 4s", nothingBroken)
+
+	runner := c.drill(t, "interrupt", pause)
+	workload.Until(t, "the cell is suspended", func() bool { return c.suspended("eu_1") })
+	c.begin(t, "chaos", "run", "abort.yaml", "--yes").expect(4, "another drill is running", "Drill interrupt")
+	if err := runner.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	runner.expect(1, "was aborted: it was interrupted", nothingBroken)
+
+	runner = c.drill(t, "killed", "faults: [{do: pause, target: {cell: eu-1}, for: 10m}, {do: kill, at: 0s, target: {name: us-edge-1}, for: 10m}]\n")
+	runner.await("injecting kill")
+	workload.Until(t, "the cell is suspended", func() bool { return c.suspended("eu_1") })
+	if err := runner.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	runner.await(nothingBroken)
+	runner.expect(-1, "the runner was killed", "repaired: cell eu-1 is suspended", "repaired: canary workspace chaos-canary still exists")
+	if c.suspended("eu_1") {
+		t.Error("the watchdog left the cell suspended")
+	}
+}
+
+// loseMessages replaces a cell's data with a copy that is a few seconds old.
+func loseMessages(t *testing.T, c *cluster) {
+	t.Helper()
+	c.save(t, "copy.sh", "#!/bin/sh -e\ncd eu_1\nkill -STOP $(cat pid)\nsleep 0.5\ncp -a data old\nkill -CONT $(cat pid)\n")
+	c.save(t, "roll-back.sh", fmt.Sprintf(`#!/bin/sh -e
+cd eu_1
+kill -KILL $(cat pid)
+sleep 2
+rm -r data
+mv old data
+setsid %q cell --config "$PWD/cell.yaml" < /dev/null >> log 2>&1 &
+echo $! > pid
+`, filepath.Join(c.binaries, "parley")))
+	c.drill(t, "loss", "faults: [{do: command, inject: [./copy.sh], verify: [test, -d, eu_1/old], revert: [./roll-back.sh], for: 4s}]\n").
+		expect(1, "drill loss failed: kept: acked message", "is not in history")
+}
