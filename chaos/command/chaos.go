@@ -141,11 +141,11 @@ func chaosValidate() *cobra.Command {
 					all[i].Problems = []scenario.Problem{{Message: problem.Show(err)}}
 				}
 			}
-			return errors.Join(append(errs, show(cmd, all, func(w io.Writer) {
+			return errors.Join(errors.Join(errs...), show(cmd, all, func(w io.Writer) {
 				for _, v := range all {
 					fmt.Fprint(w, v.summary)
 				}
-			}))...)
+			}))
 		},
 	}
 }

@@ -97,7 +97,7 @@ func (f *runFlags) confirmedPlan(cmd *cobra.Command, d *scenario.Drill, target r
 }
 
 func confirm(cmd *cobra.Command, name string) error {
-	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) { //nolint:gosec // a descriptor fits in an int
+	if in, ok := cmd.InOrStdin().(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
 		return problem.New(problem.Invalid, "--yes is required when standard input is not a terminal")
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to inject these faults: ", name)

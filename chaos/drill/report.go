@@ -15,13 +15,14 @@ import (
 // OK reports whether all checks passed and all other measurements were within budget.
 func (r Result) OK() bool { return r.Err == nil && r.failure() == "" }
 
-// adopt copies the outcome of a drill that has run.
-func (r *Result) adopt(o *report.Result) {
+// with adds the outcome of a drill that has run.
+func (r Result) with(o *report.Result) Result {
 	r.Outcome, r.Swarm, r.Control = o, o.Posts, o.ControlPosts
 	r.Report = check.Report{Pauses: map[string]check.Pause{o.Drill: o.Pause}, Closes: map[string]int{o.Drill: o.ClosedSockets}, Good: o.Availability}
 	for _, g := range o.Guarantees {
-		if r.Report.Checks = append(r.Report.Checks, g.Result); g.Name == "control-plane" || g.Name == "connect" {
-			r.Notes = append(r.Notes, g.Name+" wait "+g.First)
+		r.Report.Checks = append(r.Report.Checks, g.Result)
+		if what, ok := map[string]string{"control-plane": "control plane unavailable for", "connect": "new clients connected within"}[g.Name]; ok {
+			r.Notes = append(r.Notes, what+" "+g.First)
 		}
 	}
 	switch {
@@ -30,6 +31,7 @@ func (r *Result) adopt(o *report.Result) {
 	case o.Abort != "" || len(o.Broken) > 0:
 		r.Err = errors.New(o.Reason)
 	}
+	return r
 }
 
 // failure returns a short description of why the drill failed, or "" if it passed.

@@ -264,7 +264,7 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) Result {
 	outcome, err := run(ctx, d, name)
 	r := Result{Drill: d, Err: err, API: w.apiLatency, Storm: w.storm, Notes: w.notes, Took: time.Since(began), Stood: longestStall()}
 	if err == nil {
-		r.adopt(outcome)
+		r = r.with(outcome)
 		r.Err = errors.Join(r.Err, outcome.WriteFiles(filepath.Join(w.cfg.Dir, name)))
 	}
 	return r

@@ -105,6 +105,7 @@ func newInjector(t *testing.T) *inject.Injector {
 }
 
 func TestInjector_Commands(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		inject, revert string
 		before         bool // the fault exists already

@@ -88,7 +88,7 @@ func OpenJournal(dir string, create *Header) (_ *Journal, err error) {
 			j.Close()
 		}
 	}()
-	if err := syscall.Flock(int(j.dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) { //nolint:gosec // a descriptor fits in an int
+	if err := syscall.Flock(int(j.dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
 		return nil, ErrLocked
 	} else if err != nil {
 		return nil, err

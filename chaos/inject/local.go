@@ -80,8 +80,7 @@ func (l Local) Find(n Node) (out []Process, _ error) {
 			return nil, problem.New(problem.Denied, "cannot signal process %d of %s: %v; run the drill as its user or as root", p.PID, n, err)
 		}
 		p.Name = n.Name
-		p.describeStart(l.LogDir)
-		out = append(out, p)
+		out = append(out, p.withStart(l.LogDir))
 	}
 	if len(out) > 1 && n.Role == scenario.RoleEtcd { // their names are unique only within a region
 		return nil, problem.New(problem.Conflict, "%d processes under %s are named %s; narrow config_dir", len(out), l.ConfigDir, n)
@@ -171,20 +170,21 @@ func (p Process) runs(n Node) bool {
 	return false
 }
 
-// describeStart records how to restart the process, unless systemd or another user runs it.
-func (p *Process) describeStart(logDir string) {
+// withStart adds how to restart the process, unless systemd or another user runs it.
+func (p Process) withStart(logDir string) Process {
 	env := procList(p.PID, "environ")
 	program, err1 := os.Readlink(procFile(p.PID, "exe"))
 	dir, err2 := os.Readlink(procFile(p.PID, "cwd"))
 	var owner syscall.Stat_t
 	if errors.Join(err1, err2, syscall.Stat(procFile(p.PID, ""), &owner)) != nil || int(owner.Uid) != os.Geteuid() || slices.Contains(env, fmt.Sprint("SYSTEMD_EXEC_PID=", p.PID)) {
-		return
+		return p
 	}
 	p.Program, p.Dir, p.Env = strings.TrimSuffix(program, " (deleted)"), dir, env
 	p.Log, _ = os.Readlink(procFile(p.PID, "fd/2")) // checked next
 	if info, err := os.Stat(p.Log); err != nil || !info.Mode().IsRegular() {
 		p.Log = filepath.Join(logDir, p.Name+".log")
 	}
+	return p
 }
 
 // state returns the state of the process, or "" if it has exited.
@@ -277,8 +277,8 @@ func (p Process) start(ctx context.Context) error {
 		return err
 	}
 	select {
-	case <-exited:
-		return fmt.Errorf("it exited after the restart with %s; see %s", cmd.ProcessState, p.Log)
+	case err := <-exited:
+		return errors.Join(fmt.Errorf("it exited after the restart; see %s", p.Log), err)
 	case <-ctx.Done():
 	case <-time.After(startupTime):
 	}

@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"io"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -148,7 +149,7 @@ func (r *Result) newChart(title string) chart {
 	for i, f := range r.Faults {
 		b := band{X: r.x(f.Began), Width: max(r.x(f.Ended)-r.x(f.Began), 1.5), Title: fmt.Sprintf("%d. %s", i+1, f.Label())}
 		if b.X >= free {
-			b.Number, free = fmt.Sprint(i+1), b.X+labelWidth
+			b.Number, free = strconv.Itoa(i+1), b.X+labelWidth
 		}
 		c.Faults = append(c.Faults, b)
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"parley/chaos/canary"
@@ -198,7 +199,7 @@ func (e *Experiment) checkOptions(hasFinalState bool) check.Options {
 	return o
 }
 
-func formatCount(n int64) string { return fmt.Sprint(n) }
+func formatCount(n int64) string { return strconv.FormatInt(n, 10) }
 
 func withinBudget[T cmp.Ordered](name string, value, limit T, format func(T) string) check.Result {
 	out := check.Result{Name: name, Verdict: check.OK, Examined: 1, First: format(value) + ", with a budget of " + format(limit)}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -176,9 +177,10 @@ func remedy(dir string) string {
 }
 
 // Text lists what was repaired and what is still broken.
-func (l *Leftovers) Text() (text string) {
+func (l *Leftovers) Text() string {
+	var b strings.Builder
 	for _, r := range l.Reverted {
-		text += "repaired: " + r + "\n"
+		fmt.Fprintln(&b, "repaired:", r)
 	}
-	return text + report.Statement(l.Broken, l.Remedy)
+	return b.String() + report.Statement(l.Broken, l.Remedy)
 }

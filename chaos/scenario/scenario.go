@@ -3,7 +3,7 @@ package scenario
 
 import (
 	_ "embed" // for the example
-	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -149,7 +149,7 @@ const All Count = -1
 func (s Selector) String() string {
 	leader := ""
 	if s.Leader != nil {
-		leader = fmt.Sprint(*s.Leader)
+		leader = strconv.FormatBool(*s.Leader)
 	}
 	var set []string
 	for _, f := range [][2]string{

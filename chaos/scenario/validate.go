@@ -69,7 +69,7 @@ func (v *validator) locate(path string) (at *token.Token) {
 }
 
 func between[T cmp.Ordered](v *validator, path string, value, low, high T) {
-	if value < low || value > high || value != value { //nolint:staticcheck // NaN differs from itself
+	if cmp.Less(value, low) || value > high { // NaN is less than any number
 		v.add(path, "must be between %v and %v", low, high)
 	}
 }

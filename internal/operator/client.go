@@ -90,14 +90,7 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 	first := int(f.first.Load())
 	for i := range f.urls {
 		at := (first + i) % len(f.urls)
-		req := r.Clone(r.Context())
-		scheme, host, _ := strings.Cut(strings.TrimSuffix(f.urls[at], "/"), "://") // validated by New
-		req.URL.Scheme, req.URL.Host, req.Host = scheme, host, host
-		if r.Body != nil && !stream { // use a new reader: after an early response, the previous one may still be in use
-			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(sent)), nil }
-			req.Body, _ = req.GetBody()
-		}
-		res, err := f.next.RoundTrip(req)
+		res, err := f.next.RoundTrip(addressTo(f.urls[at], r, sent))
 		if err == nil && (!isUnavailable(res) || stream || i == len(f.urls)-1) {
 			return res, nil
 		}
@@ -116,6 +109,18 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	return nil, last
+}
+
+// addressTo returns a copy of r for one node. body is r's body, unless that is streamed.
+func addressTo(url string, r *http.Request, body []byte) *http.Request {
+	req := r.Clone(r.Context())
+	scheme, host, _ := strings.Cut(strings.TrimSuffix(url, "/"), "://") // validated by New
+	req.URL.Scheme, req.URL.Host, req.Host = scheme, host, host
+	if r.Body != nil && r.GetBody != nil { // use a new reader: after an early response, the previous one may still be in use
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+		req.Body, _ = req.GetBody()
+	}
+	return req
 }
 
 // isUnavailable reports whether the node rejected the request as unavailable, without applying it.
