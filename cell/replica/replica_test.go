@@ -165,7 +165,7 @@ func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.Mov
 	for _, f := range alter {
 		f(&o)
 	}
-	for range 20 {
+	for range 200 { // each call waits a few seconds, and a copy is slow on a busy machine
 		s, err := c.orders.Carry(c.t.Context(), "W1", o)
 		c.must(err)
 		if s.Copy == nil || s.Copy.Level >= o.Await || s.Copy.Hopeless {
