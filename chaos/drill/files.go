@@ -69,7 +69,7 @@ func (w *cluster) adjusted(d Drill) *scenario.Drill {
 	f.Budgets.ClosedSockets = nil // a busy machine delays heartbeats
 	f.Faults = slices.Clone(f.Faults)
 	for i := range f.Faults {
-		f.Faults[i].Repeat = w.rounds(f.Faults[i].Repeat)
+		f.Faults[i].Repeat, f.Faults[i].Timeout = w.rounds(f.Faults[i].Repeat), 3*moveTimeout
 	}
 	return &f
 }
