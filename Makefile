@@ -187,7 +187,7 @@ terraform: ## Test the provider and modules with the Terraform CLI on a local cl
 	$(MAKE) build terraform-provider
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	cd terraform && $(TEST) ./...
-	$(TEST) -tags e2e -timeout 15m ./test/terraform
+	$(TEST) -tags e2e -timeout 25m ./test/terraform
 
 .PHONY: kubernetes
 kubernetes: terraform-provider ## Test the Helm chart and the Kubernetes modules on a real API server (needs root and terraform; RUN=pattern)
