@@ -121,7 +121,7 @@ func (w *cluster) trySpareCell(ctx context.Context) error {
 	} else if !refused {
 		w.reportViolation("rollback", false, "the old binary started on the upgraded data directory of %s", name)
 	}
-	if err := errors.Join(w.killAndWipe(name), os.Rename(backup, dir)); err != nil {
+	if err := errors.Join(w.kill(name), os.RemoveAll(dir), os.Rename(backup, dir)); err != nil {
 		return err
 	}
 	return w.start(ctx, name)
