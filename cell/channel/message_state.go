@@ -164,7 +164,7 @@ func (c *openChannel) acquireState(id topology.MessageID) *cachedState {
 		}
 		s = &cachedState{id: id, loaded: make(chan struct{})}
 		t.states[id] = s
-		if v := t.view(); !c.sh.group.spawn(func() { c.loadState(s, &v) }) {
+		if v := t.view(); !c.sh.group.Go(func() { c.loadState(s, &v) }) {
 			s.err = notOwner(c.sh.id)
 			close(s.loaded)
 		}

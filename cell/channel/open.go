@@ -91,7 +91,7 @@ func (sh *shard) acquireRecovered(ctx context.Context, ref topology.ChannelRef) 
 	c := sh.channels[ref]
 	if c == nil {
 		c = &openChannel{sh: sh, ref: ref, opened: make(chan struct{}), recovered: make(chan struct{})}
-		if !sh.group.spawn(func() { sh.open(c) }) {
+		if !sh.group.Go(func() { sh.open(c) }) {
 			sh.mu.Unlock()
 			return nil, notOwner(sh.id)
 		}

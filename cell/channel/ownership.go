@@ -231,7 +231,7 @@ func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error 
 		if c != nil {
 			c.recordAcquired(sh.id, sh.token, s.cfg.ID)
 		}
-		g.spawn(sh.recoverDirty)
+		g.Go(sh.recoverDirty)
 		if g.ctx.Err() != nil { // Run is shutting down and may have missed this shard
 			sh.close("stopped")
 		}

@@ -73,7 +73,7 @@ func newCommitPipeline(ctx context.Context, s *Server, g *runGroup, concurrency 
 
 // start launches deriveLoop and emitLoop. It returns false if the server is shutting down.
 func (cp *commitPipeline) start() bool {
-	return cp.group.spawn(cp.deriveLoop) && cp.group.spawn(cp.emitLoop)
+	return cp.group.Go(cp.deriveLoop) && cp.group.Go(cp.emitLoop)
 }
 
 // notify does a non-blocking send on a channel of capacity 1.
@@ -165,7 +165,7 @@ func (cp *commitPipeline) startWorker(class int) bool {
 	if queue.active == queue.limit {
 		return true
 	}
-	if !cp.group.spawn(func() { cp.runWorker(class) }) {
+	if !cp.group.Go(func() { cp.runWorker(class) }) {
 		return false
 	}
 	queue.active++

@@ -13,6 +13,7 @@ import (
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/workerpool"
 )
 
 // Server is a channel server. It implements Peer. Its methods accept and return only plain values,
@@ -58,28 +59,9 @@ type Server struct {
 
 // runGroup tracks the goroutines that Run must wait for.
 type runGroup struct {
-	ctx     context.Context //nolint:containedctx // Run's context; shared work must not be canceled along with one request
-	mu      sync.Mutex
-	stopped bool
-	wg      sync.WaitGroup
-}
+	workerpool.Pool
 
-// spawn runs fn in a goroutine. It returns false if the group has been stopped.
-func (g *runGroup) spawn(fn func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.stopped {
-		return false
-	}
-	g.wg.Go(fn)
-	return true
-}
-
-func (g *runGroup) stopAndWait() {
-	g.mu.Lock()
-	g.stopped = true
-	g.mu.Unlock()
-	g.wg.Wait()
+	ctx context.Context //nolint:containedctx // Run's context; shared work must not be canceled along with one request
 }
 
 // New validates its arguments and returns a Server. It performs no I/O.
@@ -135,14 +117,15 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if c := s.peers.Load(); c != nil {
 		c.Add(s)
 	}
-	g.spawn(func() { s.ownershipLoop(ctx, ready) })
-	g.spawn(func() { s.beaconLoop(ctx) })
-	g.spawn(func() { s.maintenanceLoop(ctx) })
-	g.spawn(func() { s.memberLoadLoop(ctx) })
+	g.Go(func() { s.ownershipLoop(ctx, ready) })
+	g.Go(func() { s.beaconLoop(ctx) })
+	g.Go(func() { s.maintenanceLoop(ctx) })
+	g.Go(func() { s.memberLoadLoop(ctx) })
 	<-ctx.Done()
 	s.crashed.Store(failpoint.Crashed(ctx))
 	s.closeAll()
-	g.stopAndWait()
+	g.Close()
+	g.Wait()
 	s.closeAll() // shards acquired during shutdown
 	if c := s.peers.Load(); c != nil && !s.crashed.Load() {
 		c.wakeAll()

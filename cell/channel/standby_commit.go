@@ -63,7 +63,7 @@ func (cp *commitPipeline) park(ds []*parkedDraft) {
 	cp.mu.Unlock()
 	for _, d := range ds {
 		d.entry = cp.s.parking.add(d.channel.ref.Place, d.changes)
-		if !cp.group.spawn(func() { cp.confirmDraft(d) }) {
+		if !cp.group.Go(func() { cp.confirmDraft(d) }) {
 			cp.discard(d, notOwner(d.channel.sh.id))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
+	"parley/internal/workerpool"
 )
 
 // Channels is the part of channel.Cluster that a Manager needs besides adopting changes.
@@ -50,7 +51,8 @@ type Manager struct {
 	metrics *managerMetrics
 	probe   probe
 	lanes   lanes
-	slots   chan struct{} // limits concurrent recoveries
+	slots   chan struct{}   // limits concurrent recoveries
+	stores  workerpool.Pool // stores the items of confirmation requests
 
 	mu         sync.Mutex
 	ctx        context.Context //nolint:containedctx // Run's context, because passes outlive their request; nil outside Run
@@ -82,6 +84,7 @@ func (m *Manager) Run(ctx context.Context, ready func()) error {
 	m.ctx = nil
 	m.mu.Unlock()
 	m.work.Wait()
+	m.stores.Close()
 	return nil
 }
 

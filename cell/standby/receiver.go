@@ -39,7 +39,10 @@ func (m *Manager) serveConfirmations(w http.ResponseWriter, r *http.Request) {
 	}
 	results := make(chan result, len(items))
 	for i, it := range items {
-		go func() { results <- resultOf(i, m.store(r.Context(), peer.Cell, it)) }()
+		store := func() { results <- resultOf(i, m.store(r.Context(), peer.Cell, it)) }
+		if !m.stores.Go(store) {
+			go store() // requests are served until the listener closes, which may be after Run
+		}
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	streamResults(w, results, len(items))
