@@ -1,6 +1,7 @@
 package pebbledb_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -306,13 +307,17 @@ func TestLog_NearlyFullDisk(t *testing.T) {
 	if !problem.Is(err, problem.Full) || rev > 200 {
 		t.Fatalf("after %d posts: %v; want kind full", rev-1, err)
 	}
+	probe := in.Store().(interface{ ProbeWrite(context.Context) error })
+	if err := probe.ProbeWrite(t.Context()); !problem.Is(err, problem.Full) {
+		t.Fatalf("the write probe returned %v, so the cell would not fail over", err)
+	}
 	claim(t, in.Store(), 1)
 	seal := msglog.Seal{Channel: ref, Above: rev - 1, Time: msglog.Time(2, 0)}
 	if err := in.Store().Repair(t.Context(), ref.Shard(), 2, []msglog.Seal{seal}); err != nil {
 		t.Fatalf("Repair: %v", err)
 	}
 	usage(1 << 30)
-	if err := appendRow(t, in.Store(), 2, rev); err != nil {
+	if err := errors.Join(probe.ProbeWrite(t.Context()), appendRow(t, in.Store(), 2, rev)); err != nil {
 		t.Fatalf("after freeing space: %v", err)
 	}
 	if rows, err := in.Store().Tail(t.Context(), ref, rev, 10); err != nil || len(rows) != 1 {
