@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
 
 	"parley/chaos/canary"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -30,28 +31,32 @@ func move(ctx context.Context, api API, moves ...*controlv1.Migration) error {
 	return plan.Run(ctx, func(int, int, *controlv1.Migration) {})
 }
 
+// canaryConcurrency is the number of canaries that one fault moves or fails over at a time.
+const canaryConcurrency = 4
+
 // eachCanary retries an action on every canary, and takes its results as the evidence.
 func (j *injection) eachCanary(ctx context.Context, act func(before, now *controlv1.Workspace) (string, error)) error {
-	var seen []string
-	for _, id := range j.Canaries {
-		var before *controlv1.Workspace
-		err := canary.Retry(ctx, canary.Recoverable, func() error {
-			now, err := canary.Get(ctx, j.API, id)
-			if err != nil {
+	seen := make([]string, len(j.Canaries))
+	var all errgroup.Group
+	all.SetLimit(canaryConcurrency)
+	for i, id := range j.Canaries {
+		all.Go(func() error {
+			var before *controlv1.Workspace
+			return canary.Retry(ctx, canary.Recoverable, func() error {
+				now, err := canary.Get(ctx, j.API, id)
+				if err != nil {
+					return err
+				}
+				before = cmp.Or(before, now)
+				seen[i], err = act(before, now)
 				return err
-			}
-			before = cmp.Or(before, now)
-			result, err := act(before, now)
-			if err == nil && result != "" {
-				seen = append(seen, result)
-			}
-			return err
+			})
 		})
-		if err != nil {
-			return err
-		}
 	}
-	j.evidence = strings.Join(seen, "; ")
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	j.evidence = strings.Join(slices.DeleteFunc(seen, func(s string) bool { return s == "" }), "; ")
 	return nil
 }
 
@@ -63,12 +68,32 @@ func (j *injection) moveCanaries(ctx context.Context) error {
 			}
 			return fmt.Sprintf("%s moved from %s to %s", w.GetSlug(), before.GetCell(), j.To), nil
 		}
-		to, err := j.destination(ctx, w)
+		m, err := j.nextMove(ctx, w)
 		if err == nil {
-			err = move(ctx, j.API, &controlv1.Migration{Workspace: w.GetId(), Slug: w.GetSlug(), From: w.GetCell(), To: to})
+			err = move(ctx, j.API, m)
 		}
-		return fmt.Sprintf("%s moved from %s to %s", w.GetSlug(), w.GetCell(), to), err
+		return fmt.Sprintf("%s moved from %s to %s", w.GetSlug(), m.GetFrom(), m.GetTo()), err
 	})
+}
+
+// nextMove returns the move of w to wait for. A fault that names no destination shares a running move,
+// because a timeline may start moves faster than a growing canary can be copied.
+func (j *injection) nextMove(ctx context.Context, w *controlv1.Workspace) (*controlv1.Migration, error) {
+	if j.To == "" && j.ToRegion == "" {
+		moves, err := listing.Migrations(ctx, j.API, w.GetId())
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(moves, isUndecided); i >= 0 {
+			return moves[i], nil
+		}
+	}
+	to, err := j.destination(ctx, w)
+	return &controlv1.Migration{Workspace: w.GetId(), Slug: w.GetSlug(), From: w.GetCell(), To: to}, err
+}
+
+func isUndecided(m *controlv1.Migration) bool {
+	return m.GetPhase() == "copying" || m.GetPhase() == "switching"
 }
 
 // destination returns the fault's cell or, going round the cells by name, the next one that accepts w.
@@ -158,7 +183,7 @@ func (j *injection) contents(ctx context.Context) (map[string][]string, error) {
 	}
 	moves, err := listing.Migrations(ctx, j.API, "")
 	for _, m := range moves {
-		if (m.GetPhase() == "copying" || m.GetPhase() == "switching") && (isTarget(m.GetFrom()) || isTarget(m.GetTo())) {
+		if isUndecided(m) && (isTarget(m.GetFrom()) || isTarget(m.GetTo())) {
 			return nil, fmt.Errorf("move %d of workspace %s has not finished", m.GetNumber(), m.GetSlug())
 		}
 	}
