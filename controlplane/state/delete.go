@@ -101,7 +101,7 @@ func (s *State) cellInUse(cell string) error {
 	}
 	live, deleting := s.slugsOf(func(w Workspace) bool { return w.Cell == cell })
 	if len(live) > 0 {
-		return problem.New(problem.Conflict, "cell %s is in use by %s; delete its workspaces first: parley workspace delete %s", cell, formatNames("workspace", live), live[0])
+		return problem.New(problem.Conflict, "cell %s is in use by %s; move its workspaces first: parley cell drain %[1]s", cell, formatNames("workspace", live))
 	}
 	return problem.New(problem.Conflict, "cell %s has not yet acknowledged the deletion of %s; try again or, if the cell is permanently lost, run: parley workspace delete %s --cell-destroyed",
 		cell, formatNames("workspace", deleting), deleting[0])

@@ -135,14 +135,14 @@ func TestWhatIsInTheWay(t *testing.T) {
 			t.Errorf("%s %s:\n%s\nwant\n%s", typ, id, got, want)
 		}
 	}
-	check(state.DeleteCell, "a", "cell a is in use by workspace one; delete its workspaces first: parley workspace delete one")
+	check(state.DeleteCell, "a", "cell a is in use by workspace one; move its workspaces first: parley cell drain a")
 	check(state.DeleteRegion, "eu", "region eu is in use by workspace one, and by cells a, b, c; first run: parley workspace delete one, then parley cell delete a")
 	for i, slug := range []string{"q", "r", "s", "t"} {
 		if err := s.Apply(uint64(8+i), entry(t, state.CreateWorkspace, workspace(w2[:26]+strings.ToUpper(slug), slug, "c", ""))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	check(state.DeleteCell, "c", "cell c is in use by workspaces q, r, s and 1 more; delete its workspaces first: parley workspace delete q")
+	check(state.DeleteCell, "c", "cell c is in use by workspaces q, r, s and 1 more; move its workspaces first: parley cell drain c")
 	if err := s.Apply(12, entry(t, state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1})); err != nil {
 		t.Fatal(err)
 	}
