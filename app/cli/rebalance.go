@@ -19,8 +19,9 @@ func rebalanceCommand() *cobra.Command {
 		Use: "rebalance", Short: "Balance load across the cells of each region", Args: exactArgs(),
 		Long: "Print a plan of workspace moves that evens out the load within each region. Nothing changes until\n" +
 			"you pass the plan's ID to --apply, which runs exactly that plan. Plans expire after one hour.\n\n" +
-			"Cells are compared by connections, posts per second and searches per second over about the last\n" +
-			"minute. A relative load of 1 is the region's mean, weighted by capacity if every cell declares one.",
+			"Cells are compared by stored bytes, and by connections, posts, searches and deliveries over about\n" +
+			"the last minute. A relative load of 1 is the region's mean, weighted by capacity if every cell\n" +
+			"declares one.",
 	}
 	batch := &batchFlags{}
 	f := cmd.Flags()

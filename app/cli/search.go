@@ -31,7 +31,7 @@ func searchCommand() *cobra.Command {
 			"  on:yesterday        during a day, a month or a year\n" +
 			"  in:@ann             in your direct conversation with a user\n" +
 			"  is:dm is:thread     direct messages, thread replies\n" +
-			"  has:link            also has:pin, has:reaction and has::tada:\n\n" + userAuthHelp,
+			"  has:link            also has:file, has:image, has:pin, has:reaction and has::tada:\n\n" + userAuthHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usage("%s requires a QUERY argument; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())

@@ -28,7 +28,7 @@ type Rebuild interface {
 }
 
 type searchIn struct {
-	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03, on:today, in:@name, has:link, has:pin, has:reaction, has::tada:, is:thread, is:dm"`
+	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03, on:today, in:@name, has:link, has:file, has:image, has:pin, has:reaction, has::tada:, is:thread, is:dm"`
 	Zone    string             `query:"tz" maxLength:"64" doc:"IANA time zone of the dates in q and before; defaults to UTC"`
 	Channel topology.ChannelID `query:"channel_id" doc:"search only this channel"`
 	Before  string             `query:"before" doc:"return only messages older than this message ID, date or time"`

@@ -1,8 +1,8 @@
 # Prometheus for Parley: `prometheus --config.file=prometheus.yml --storage.tsdb.retention.time=35d`.
 # The pause budget covers 30 days, so the default retention of 15 days is too short.
 #
-# Each process serves /metrics on its `admin` address. List these addresses in targets/, with the
-# region and cell labels that rules and dashboards group by. Prometheus reloads them automatically.
+# Each process serves /metrics on its `metrics_listen` address. List these addresses in targets/, with
+# the region and cell labels that rules and dashboards group by. Prometheus reloads them automatically.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

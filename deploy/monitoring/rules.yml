@@ -284,5 +284,5 @@ groups:
         for: 3m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} ({{ $labels.job }}) is not responding. Redundancy is reduced; a single-process cell has no failover."
+          summary: "{{ $labels.instance }} ({{ $labels.job }}) is not responding. Redundancy is reduced; a single-process cell is down, and only its workspaces with a standby fail over."
           runbook_url: docs/runbooks/process-down.md

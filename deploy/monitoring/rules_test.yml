@@ -79,7 +79,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: parley-cell, instance: cell-1, region: eu, cell: eu-1}
             exp_annotations:
-              summary: "cell-1 (parley-cell) is not responding. Redundancy is reduced; a single-process cell has no failover."
+              summary: "cell-1 (parley-cell) is not responding. Redundancy is reduced; a single-process cell is down, and only its workspaces with a standby fail over."
               runbook_url: docs/runbooks/process-down.md
       - eval_time: 15m
         alertname: ParleyMoveStuck
