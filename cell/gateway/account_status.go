@@ -36,17 +36,17 @@ func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 	g.statusVersion.Add(1)
 	g.watcher.invalidate(userKey{p, id}, staleProfile)
 	if id == "" {
-		g.spawn(g.recheckAccounts)
+		g.tasks.spawn(g.recheckAccounts)
 		return
 	}
-	if u := g.user(userKey{p, id}); u != nil {
-		g.spawn(func(ctx context.Context) {
+	if u := g.users.find(userKey{p, id}); u != nil {
+		g.tasks.spawn(func(ctx context.Context) {
 			for {
 				account, err := g.loadAccount(ctx, u)
 				if err == nil {
 					u.applyAccount(account)
 				}
-				if err == nil || problem.Is(err, problem.NotFound) || !g.waitToRetry(ctx, "check account status", err) {
+				if err == nil || problem.Is(err, problem.NotFound) || !g.tasks.waitToRetry(ctx, "check account status", err) {
 					return
 				}
 			}
@@ -69,23 +69,15 @@ func (g *Gateway) changedAccounts(ctx context.Context, p topology.Place) ([]dire
 
 // recheckAccounts rechecks the sessions of every user whose account status has ever changed.
 func (g *Gateway) recheckAccounts(ctx context.Context) {
-	places := map[topology.Place]struct{}{}
-	g.mu.Lock()
-	for _, us := range g.users {
-		for _, u := range us {
-			places[u.key.Place] = struct{}{}
-		}
-	}
-	g.mu.Unlock()
-	for p := range places {
+	for p := range g.users.byPlace() {
 		all, err := g.changedAccounts(ctx, p)
 		for ; err != nil; all, err = g.changedAccounts(ctx, p) {
-			if !g.waitToRetry(ctx, "list account status changes", err) {
+			if !g.tasks.waitToRetry(ctx, "list account status changes", err) {
 				return
 			}
 		}
 		for _, account := range all {
-			if u := g.user(userKey{p, account.ID}); u != nil {
+			if u := g.users.find(userKey{p, account.ID}); u != nil {
 				u.applyAccount(account)
 			}
 		}

@@ -40,7 +40,7 @@ func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
 	if err := g.sendListChanges(ctx, u, live); err != nil {
 		return err
 	}
-	g.flush()
+	g.peers.flush()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return g.reconcileSubscriptions(ctx, u, live)
@@ -89,33 +89,23 @@ func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*s
 		switch {
 		case len(missing) == 0, m.Direct: // applyListChange subscribes to conversations
 		case m.JoinedRev == 0: // the join has not reached the channel log yet
-			g.scheduleResync(u)
+			g.users.scheduleResync(u)
 		default:
-			g.spawn(func(ctx context.Context) { g.subscribeAfterJoin(ctx, u, missing, m) })
+			g.tasks.spawn(func(ctx context.Context) { g.subscribeAfterJoin(ctx, u, missing, m) })
 		}
 	}
 	for _, s := range live {
 		for _, f := range s.followersExcept(in) {
-			g.spawn(func(ctx context.Context) { g.unsubscribeAfterLeave(ctx, u, s, f) })
+			g.tasks.spawn(func(ctx context.Context) { g.unsubscribeAfterLeave(ctx, u, s, f) })
 		}
 	}
 	return nil
 }
 
-// acquireOpenSlot waits for a slot in openSem. It returns false if ctx is done first.
-func (g *Gateway) acquireOpenSlot(ctx context.Context) (release func(), ok bool) {
-	select {
-	case g.openSem <- struct{}{}:
-		return func() { <-g.openSem }, true
-	case <-ctx.Done():
-		return nil, false
-	}
-}
-
 // subscribeAfterJoin subscribes sessions to a channel that their user has joined, starting with the
 // join event.
 func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session, m directory.Membership) {
-	release, ok := g.acquireOpenSlot(ctx)
+	release, ok := g.limiter.acquireOpenSlot(ctx)
 	if !ok {
 		return
 	}
@@ -125,7 +115,7 @@ func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session
 	fs, err := g.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
 	if err != nil {
 		g.log.Warn("failed to subscribe to joined channel; will retry", "channel", string(m.Channel), "err", err)
-		g.scheduleResync(u)
+		g.users.scheduleResync(u)
 		return
 	}
 	f := fs[0]
@@ -156,7 +146,7 @@ func (g *Gateway) unsubscribeAfterLeave(ctx context.Context, u *user, s *session
 	}
 	if err := g.unsubscribeIfNotMember(ctx, s, f); err != nil && s.ctx.Err() == nil {
 		g.log.Warn("failed to unsubscribe former member from channel; will retry", "channel", string(f.ref.Channel), "err", err)
-		g.scheduleResync(u)
+		g.users.scheduleResync(u)
 	}
 	s.peer.flush()
 }
@@ -365,15 +355,7 @@ func (g *Gateway) compareURevs(ctx context.Context) {
 		return // a comparison is already running, and a later tick will repeat it
 	}
 	defer g.comparing.Store(false)
-	byPlace := map[topology.Place][]*user{}
-	g.mu.Lock()
-	for _, us := range g.users {
-		for _, u := range us {
-			byPlace[u.key.Place] = append(byPlace[u.key.Place], u)
-		}
-	}
-	g.mu.Unlock()
-	for p, us := range byPlace {
+	for p, us := range g.users.byPlace() {
 		for part := range slices.Chunk(us, urevBatchSize) {
 			if err := g.compareURevBatch(ctx, p, part); err != nil {
 				g.log.Warn("failed to compare user revisions; will retry at the next check", "workspace", string(p.Workspace), "err", err)
@@ -405,7 +387,7 @@ func (g *Gateway) compareURevBatch(ctx context.Context, p topology.Place, us []*
 	}
 	for _, u := range us {
 		if slices.ContainsFunc(u.allSessions(), func(s *session) bool { return s.isLive() && s.currentURev() < urevs[u.key.id] }) {
-			g.syncUser(u)
+			u.requestSync()
 		}
 	}
 	return nil

@@ -70,7 +70,7 @@ func (s *session) applyClose(c listChange) (listChange, error) {
 	defer cancel()
 	if err := s.g.sendReadStates(ctx, s.user, map[topology.ChannelID]struct{}{c.Channel: {}}, false); err != nil && s.ctx.Err() == nil {
 		s.g.log.Warn("failed to send the read state of a closed conversation; will retry", "channel", string(c.Channel), "err", err)
-		s.g.handleNotice(s.user, router.Notice{Kind: router.NoticeReadState, Channel: c.Channel})
+		s.user.handleNotice(router.Notice{Kind: router.NoticeReadState, Channel: c.Channel})
 	}
 	return c, nil
 }

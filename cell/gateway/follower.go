@@ -180,8 +180,8 @@ func (f *follower) emit(e event) {
 		f.unsubscribeUser(u)
 	}
 	for _, u := range e.joined {
-		if member := f.g.user(userKey{f.ref.Place, u}); member != nil {
-			f.g.syncUser(member)
+		if member := f.g.users.find(userKey{f.ref.Place, u}); member != nil {
+			member.requestSync()
 		}
 	}
 }
@@ -199,14 +199,14 @@ func (f *follower) advanceTo(rev topology.Rev) {
 // unsubscribeUser unsubscribes a user's sessions at the current rev (G2). The caller must hold
 // f.mu.
 func (f *follower) unsubscribeUser(u topology.UserID) {
-	member := f.g.user(userKey{f.ref.Place, u})
+	member := f.g.users.find(userKey{f.ref.Place, u})
 	if member == nil {
 		return
 	}
 	for _, s := range member.allSessions() {
 		f.unsubscribe(s)
 	}
-	f.g.syncUser(member) // the user may have rejoined
+	member.requestSync() // the user may have rejoined
 }
 
 // unsubscribeAll unsubscribes every session. Users are notified separately, as the directory
@@ -288,7 +288,7 @@ func (f *follower) repair(target topology.Rev) {
 	f.mu.Unlock()
 	if run {
 		f.g.metrics.repairs.Inc()
-		f.g.spawn(f.runRepair)
+		f.g.tasks.spawn(f.runRepair)
 	}
 }
 
@@ -313,7 +313,7 @@ func (f *follower) runRepair(ctx context.Context) {
 			err = problem.New(problem.Unavailable, "rev %d is not in the channel log yet", rev+1)
 		}
 		if err != nil {
-			if !f.g.waitToRetry(ctx, "repair event gap", err) {
+			if !f.g.tasks.waitToRetry(ctx, "repair event gap", err) {
 				return // the gateway is shutting down
 			}
 			continue
@@ -325,7 +325,7 @@ func (f *follower) runRepair(ctx context.Context) {
 			}
 		}
 		f.mu.Unlock()
-		f.g.flush()
+		f.g.peers.flush()
 	}
 }
 
@@ -346,7 +346,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 		for s := range gr.sessions {
 			s.peer.send(f.lane, s.timeline, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 			f.remove(s, gr)
-			f.g.spawn(func(context.Context) {
+			f.g.tasks.spawn(func(context.Context) {
 				joined, err := f.restart(s, "the gateway was too far behind", false)
 				s.finishSubscribe(f, joined, err)
 			})

@@ -8,7 +8,6 @@ import (
 	"parley/cell/channel"
 	"parley/cell/router"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
 )
@@ -98,8 +97,8 @@ func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*fo
 	}
 	// Subscribe before reading the heads so that no event is missed.
 	for _, f := range fresh {
-		g.bus.Follow(router.ChannelTopic(f.ref.Channel))
-		g.bus.Follow(router.TypingTopic(f.ref.Channel))
+		g.topics.Follow(router.ChannelTopic(f.ref.Channel))
+		g.topics.Follow(router.TypingTopic(f.ref.Channel))
 	}
 	g.refreshHeads(append(waiting, fresh...)...)
 	for i, f := range out {
@@ -126,8 +125,8 @@ func (g *Gateway) dropIdleFollowers(now time.Time) {
 				continue
 			}
 			delete(byChannel, id) // the lock orders the Unfollow calls before a new follower subscribes
-			g.bus.Unfollow(router.ChannelTopic(id))
-			g.bus.Unfollow(router.TypingTopic(id))
+			g.topics.Unfollow(router.ChannelTopic(id))
+			g.topics.Unfollow(router.TypingTopic(id))
 		}
 	}
 }
@@ -137,8 +136,8 @@ func (r *followers) unfollow(g *Gateway, id topology.ChannelID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.shards[topology.ShardOf(id)][id] == nil {
-		g.bus.Unfollow(router.ChannelTopic(id))
-		g.bus.Unfollow(router.TypingTopic(id))
+		g.topics.Unfollow(router.ChannelTopic(id))
+		g.topics.Unfollow(router.TypingTopic(id))
 	}
 }
 
@@ -168,7 +167,7 @@ func (g *Gateway) refreshHeads(fs ...*follower) {
 	}
 	q.mu.Unlock()
 	for _, s := range start {
-		g.spawn(func(ctx context.Context) { g.drainHeadQueue(ctx, s) })
+		g.tasks.spawn(func(ctx context.Context) { g.drainHeadQueue(ctx, s) })
 	}
 }
 
@@ -200,7 +199,7 @@ func (g *Gateway) drainHeadQueue(ctx context.Context, s topology.Shard) {
 		if err == nil {
 			continue
 		}
-		if !g.waitToRetry(ctx, "fetch channel heads", err) {
+		if !g.tasks.waitToRetry(ctx, "fetch channel heads", err) {
 			return
 		}
 		g.headQueue.mu.Lock()
@@ -247,16 +246,4 @@ func (g *Gateway) fetchHeads(ctx context.Context, fs []*follower) ([]channel.Hea
 		refs[i] = f.ref
 	}
 	return g.deps.Servers.Heads(ctx, refs)
-}
-
-// retryDelay is the delay between attempts of operations that are retried indefinitely.
-const retryDelay = 250 * time.Millisecond
-
-// waitToRetry logs err and sleeps for retryDelay. It returns false if ctx is done.
-func (g *Gateway) waitToRetry(ctx context.Context, op string, err error) bool {
-	if ctx.Err() != nil {
-		return false
-	}
-	g.log.Warn("operation failed; will retry", "what", op, "err", err)
-	return sleep.For(ctx, retryDelay) == nil
 }

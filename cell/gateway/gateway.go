@@ -18,7 +18,7 @@
 //	   timeline results in a reset.
 //	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
-// Lock order: a lane's catch-up lock, follower.mu, Gateway.mu, user.mu, session.mu, peer.mu.
+// Lock order: a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu, session.mu, peer.mu.
 // followers.mu and presenceState.mu are held on their own.
 package gateway
 
@@ -27,9 +27,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -103,7 +100,6 @@ func (c Config) withDefaults() Config {
 
 const (
 	heartbeatInterval = 10 * time.Second // how often clients must ping
-	openingMax        = 256              // concurrent session opens; further opens wait
 	postsMax          = 64               // in-flight requests per session; further requests are rejected
 	requestTimeout    = 8 * time.Second  // timeout of each request made for a session
 	pollInterval      = 2 * time.Second  // for shards without beacons; a poll takes one request per 500 channels
@@ -170,27 +166,18 @@ type Gateway struct {
 	metrics      *metrics
 	links        *link.Server
 	eventRevs    *revs.Paths
-	openSem      chan struct{} // limits concurrent session opens and new subscriptions
-	timeSliceSem chan struct{} // limits sessions actively running setup; nil means unlimited
 	logReadSem   chan struct{} // limits concurrent log reads
 	readStateSem chan struct{} // limits concurrent read state loads for resumed sessions
 
-	ctx        context.Context //nolint:containedctx // set by Run, for goroutines started by incoming frames
-	bus        router.Attachment
-	wg         sync.WaitGroup
-	workers    workerPool
+	tasks      *taskGroup
+	topics     *routerTopics
+	workers    *workerPool
+	peers      *peerSet
+	admission  *admission
+	limiter    *setupLimiter
+	users      *userRegistry
 	deliveries deliveryCounts
 	burst      reconnectBurst
-
-	mu            sync.Mutex
-	peers         map[*peer]struct{}
-	users         map[topology.UserID][]*user  // several per ID only if a workspace has moved back to this cell
-	sessionCounts map[topology.WorkspaceID]int // sessions per workspace
-	needsResync   map[*user]struct{}           // users whose channel lists are synced on the next tick
-	sessions      int
-	draining      bool
-	stopped       bool          // spawn starts no more goroutines
-	sessionClosed chan struct{} // closed and replaced whenever a session closes
 
 	followers     followers
 	headQueue     headQueue
@@ -203,6 +190,9 @@ type Gateway struct {
 	postsInFlight atomic.Int64  // total over all links
 	deadlines     sharedDeadline
 }
+
+// routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
+type routerTopics struct{ router.Attachment }
 
 // New validates its arguments and returns a gateway. It performs no I/O.
 func New(cfg Config, deps Deps) (*Gateway, error) {
@@ -224,18 +214,18 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g := &Gateway{
 		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)), eventRevs: eventRevs(),
-		openSem: make(chan struct{}, openingMax), logReadSem: make(chan struct{}, logReadConcurrency), readStateSem: make(chan struct{}, readStateConcurrency),
-		peers: map[*peer]struct{}{}, users: map[topology.UserID][]*user{}, sessionCounts: map[topology.WorkspaceID]int{}, needsResync: map[*user]struct{}{},
-		sessionClosed: make(chan struct{}), workers: workerPool{tasks: make(chan func(context.Context))},
+		logReadSem: make(chan struct{}, logReadConcurrency), readStateSem: make(chan struct{}, readStateConcurrency),
+		topics: &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
 	}
-	if cfg.TurnsMax > 0 {
-		g.timeSliceSem = make(chan struct{}, cfg.TurnsMax)
-	}
+	g.tasks = &taskGroup{log: g.log}
+	g.workers = newWorkerPool(g.tasks)
+	g.users = newUserRegistry(g.topics, func(u *user) { g.tasks.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) }) })
 	g.pages.init(cfg.CatchUpBytes)
 	g.presence.init()
 	g.watcher = newPresenceWatcher(g)
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
+	g.admission = newAdmission(cfg.SessionsMax, g.metrics.sessions)
 	g.links, err = link.NewServer(link.ServerConfig{
 		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
@@ -248,26 +238,20 @@ func (g *Gateway) LinkAddr() string { return g.links.Addr() }
 
 // Run serves links until ctx is done, then closes them and waits for all goroutines.
 func (g *Gateway) Run(ctx context.Context, ready func()) error {
-	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	g.ctx = workCtx
-	g.bus = g.deps.Bus.Attach(receiver{g})
-	g.bus.Follow(router.BeaconTopic)
-	g.bus.Follow(router.MovesTopic)
-	g.bus.Follow(router.MembersTopic)
-	g.bus.Follow(router.ArrivalsTopic)
+	g.tasks.start(ctx)
+	g.topics.Attachment = g.deps.Bus.Attach(receiver{g})
+	g.topics.Follow(router.BeaconTopic)
+	g.topics.Follow(router.MovesTopic)
+	g.topics.Follow(router.MembersTopic)
+	g.topics.Follow(router.ArrivalsTopic)
 	g.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
-	g.spawn(g.maintenanceLoop)
-	g.spawn(g.presenceLoop)
-	g.spawn(g.watcher.run)
+	g.tasks.spawn(g.maintenanceLoop)
+	g.tasks.spawn(g.presenceLoop)
+	g.tasks.spawn(g.watcher.run)
 	err := g.links.Run(ctx, ready)
-	g.mu.Lock()
-	g.stopped = true
-	g.mu.Unlock()
-	cancel()
-	g.wg.Wait()
-	g.bus.Close()
+	g.tasks.stop()
+	g.topics.Close()
 	if failpoint.Crashed(ctx) {
 		return err
 	}
@@ -279,69 +263,27 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	return err
 }
 
-// spawn runs do in a goroutine that Run cancels and waits for. It does nothing once the gateway has
-// stopped.
-func (g *Gateway) spawn(do func(ctx context.Context)) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.stopped {
-		return
-	}
-	g.wg.Go(func() { do(g.ctx) })
-}
-
 // Drain rejects new sessions and asks the edges to move existing ones to other gateways. It returns
 // when no sessions remain, DrainAfter has elapsed or ctx is done. The caller should deregister the
 // gateway first.
 func (g *Gateway) Drain(ctx context.Context) error {
-	g.mu.Lock()
-	g.draining = true
-	g.mu.Unlock()
-	for _, p := range g.allPeers() {
+	g.admission.startDraining()
+	for _, p := range g.peers.all() {
 		p.sendDraining()
 	}
-	t := time.NewTimer(g.cfg.DrainAfter)
-	defer t.Stop()
-	for {
-		g.mu.Lock()
-		n, closed := g.sessions, g.sessionClosed
-		g.mu.Unlock()
-		if n == 0 {
-			return nil
-		}
-		select {
-		case <-closed:
-		case <-t.C:
-			return problem.New(problem.Unavailable, "drain timed out with %d sessions still open", n)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	return g.admission.waitUntilDrained(ctx, g.cfg.DrainAfter)
 }
 
 // Busiest returns the session counts of the limit workspaces that have the most sessions on this
 // gateway.
-func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int {
-	g.mu.Lock()
-	all := maps.Clone(g.sessionCounts)
-	g.mu.Unlock()
-	by := slices.SortedFunc(maps.Keys(all), func(a, b topology.WorkspaceID) int { return all[b] - all[a] })
-	for _, ws := range by[min(limit, len(by)):] {
-		delete(all, ws)
-	}
-	return all
-}
+func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int { return g.users.busiest(limit) }
 
 // DrainDeliveryCounts returns the number of event deliveries per workspace since the previous call. An event
 // counts once for each session that received it.
 func (g *Gateway) DrainDeliveryCounts() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
 
 // Connections returns the number of open sessions.
-func (g *Gateway) Connections() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.sessions
-}
+func (g *Gateway) Connections() int { return g.admission.count() }
 
 // Frames returns the counter of events sent to groups since the gateway was created.
 //
@@ -355,42 +297,11 @@ func (g *Gateway) accept(h frame.Hello, id pki.Identity) (frame.Welcome, link.Ha
 	if id.Name != string(h.Edge) || id.Region != h.Region { // an impostor could otherwise close another edge's links
 		return frame.Welcome{}, nil, problem.New(problem.Denied, "the edge identifies as %s in region %s, but its certificate is for %s in region %s", h.Edge, h.Region, id.Name, id.Region)
 	}
-	p := newPeer(g, h)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.stopped {
+	if g.tasks.isStopped() {
 		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway is shutting down")
 	}
-	for old := range g.peers {
-		if old.edge == p.edge && old.incarnation < p.incarnation {
-			old.close(problem.New(problem.Conflict, "the edge has restarted and opened a new link"))
-		}
-	}
-	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, p, nil
-}
-
-// addPeer registers an established link.
-func (g *Gateway) addPeer(p *peer) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.peers[p] = struct{}{}
-}
-
-func (g *Gateway) allPeers() []*peer {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	out := make([]*peer, 0, len(g.peers))
-	for p := range g.peers {
-		out = append(out, p)
-	}
-	return out
-}
-
-// flush flushes the queued frames on every link.
-func (g *Gateway) flush() {
-	for _, p := range g.allPeers() {
-		p.flush()
-	}
+	g.peers.closeSuperseded(h.Edge, h.Incarnation)
+	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, newPeer(g, h), nil
 }
 
 // tickInterval is the interval of periodic maintenance.
@@ -409,17 +320,11 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		now := g.deps.Now()
 		g.pollSilentShards(now)
 		g.dropIdleFollowers(now)
-		g.resyncUsers()
+		g.users.runResyncs()
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now
-			g.spawn(g.compareURevs)
-			g.spawn(g.announceAllMoves)
+			g.tasks.spawn(g.compareURevs)
+			g.tasks.spawn(g.announceAllMoves)
 		}
 	}
-}
-
-func (g *Gateway) isDraining() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.draining
 }

@@ -35,10 +35,10 @@ func (g *Gateway) handleMembersNotice(payload []byte) error {
 	if f == nil {
 		return nil
 	}
-	g.spawn(func(context.Context) { // a large channel must not delay the router's receiver
+	g.tasks.spawn(func(context.Context) { // a large channel must not delay the router's receiver
 		for _, s := range f.sessions() {
-			if u := g.user(userKey{s.place, s.open.User}); u != nil {
-				g.handleNotice(u, n)
+			if u := g.users.find(userKey{s.place, s.open.User}); u != nil {
+				u.handleNotice(n)
 			}
 		}
 	})

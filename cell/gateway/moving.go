@@ -82,7 +82,7 @@ func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
 	if err != nil || !hasLeft(w) && w.State != directory.StateClosing {
 		return
 	}
-	for _, p := range g.allPeers() {
+	for _, p := range g.peers.all() {
 		s := p.newestSession(ws)
 		switch {
 		case s == nil:
@@ -98,13 +98,9 @@ func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
 // a router notice was lost.
 func (g *Gateway) announceAllMoves(ctx context.Context) {
 	all := map[topology.WorkspaceID]struct{}{}
-	g.mu.Lock()
-	for _, us := range g.users {
-		for _, u := range us {
-			all[u.key.Workspace] = struct{}{}
-		}
+	for _, u := range g.users.all() {
+		all[u.key.Workspace] = struct{}{}
 	}
-	g.mu.Unlock()
 	for ws := range all {
 		if w, err := g.deps.Directory.Serving(ctx, ws); err == nil && hasLeft(w) {
 			g.announceMove(ctx, ws)

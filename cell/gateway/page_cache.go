@@ -73,7 +73,7 @@ func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after
 		pg = &page{done: make(chan struct{})}
 		ps.entries[key] = pg
 		ps.perChannel[ref]++
-		g.spawn(func(ctx context.Context) {
+		g.tasks.spawn(func(ctx context.Context) {
 			pg.events, pg.err = g.readLog(ctx, ref, after)
 			ps.add(key, pg)
 			close(pg.done)

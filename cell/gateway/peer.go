@@ -157,8 +157,8 @@ func (p *peer) find(id topology.SessionID) *session {
 // Frames implements link.Handler. It never blocks; slow operations run in separate goroutines.
 func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	if p.conn.Swap(c) == nil {
-		p.g.addPeer(p)
-		if p.g.isDraining() {
+		p.g.peers.add(p)
+		if p.g.admission.isDraining() {
 			p.sendDraining()
 		}
 	}
@@ -223,21 +223,10 @@ func (p *peer) open(f frame.Open) {
 	}
 	s := newSession(p, f)
 	g := p.g
-	g.mu.Lock()
-	full, draining := g.sessions >= g.cfg.SessionsMax, g.draining
-	if !full && !draining {
-		g.sessions++
-	}
-	g.mu.Unlock()
-	if full || draining {
-		r := frame.Refused{Session: f.Session, Kind: problem.Exhausted, Detail: "the gateway has reached its session limit", RetryMS: retryMS}
-		if draining {
-			r.Kind, r.Detail = problem.Unavailable, "the gateway is shutting down"
-		}
-		p.sendControl(r)
+	if reason := g.admission.admit(); reason != nil {
+		p.sendControl(frame.Refused{Session: f.Session, Kind: reason.Kind, Detail: reason.Msg, RetryMS: retryMS})
 		return
 	}
-	g.metrics.sessions.Inc()
 	p.mu.Lock()
 	dead := p.dead
 	p.sessions[f.Session] = s
@@ -246,7 +235,7 @@ func (p *peer) open(f frame.Open) {
 		s.close()
 		return
 	}
-	g.spawn(s.start)
+	g.tasks.spawn(s.start)
 }
 
 // retryMS is how long an edge should wait before retrying a refused session, in milliseconds.
@@ -264,8 +253,6 @@ func (p *peer) Closed(_ *link.Conn, err error) {
 	for _, s := range all {
 		s.close()
 	}
-	p.g.mu.Lock()
-	delete(p.g.peers, p)
-	p.g.mu.Unlock()
+	p.g.peers.remove(p)
 	p.g.log.Info("link closed", "edge", string(p.edge), "sessions", len(all), "err", err)
 }

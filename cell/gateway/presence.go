@@ -64,7 +64,7 @@ func (g *Gateway) markPresenceDirty(key userKey) {
 
 // statusOf computes a user's status from the user's sessions on this gateway.
 func (g *Gateway) statusOf(key userKey) presence.Status {
-	u := g.user(key)
+	u := g.users.find(key)
 	if u == nil {
 		return presence.Offline
 	}
@@ -137,17 +137,10 @@ func (p *presenceState) hasWritten() bool {
 
 // allPresence returns the status of every user on this gateway.
 func (g *Gateway) allPresence() []presence.Change {
-	var keys []userKey
-	g.mu.Lock()
-	for _, us := range g.users {
-		for _, u := range us {
-			keys = append(keys, u.key)
-		}
-	}
-	g.mu.Unlock()
-	out := make([]presence.Change, len(keys))
-	for i, key := range keys {
-		out[i] = presence.Change{Place: key.Place, User: key.id, Status: g.statusOf(key)}
+	users := g.users.all()
+	out := make([]presence.Change, len(users))
+	for i, u := range users {
+		out[i] = presence.Change{Place: u.key.Place, User: u.key.id, Status: g.statusOf(u.key)}
 	}
 	return out
 }
@@ -199,10 +192,10 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 	p.mu.Unlock()
 	for ws, hasUsers := range followed { // outside the lock, because the router may be slow
 		if hasUsers {
-			g.bus.Follow(router.PresenceTopic(ws))
+			g.topics.Follow(router.PresenceTopic(ws))
 			g.watcher.invalidate(userKey{Place: byWorkspace[ws][0].Place}, staleStatus) // changes before Follow were missed
 		} else {
-			g.bus.Unfollow(router.PresenceTopic(ws))
+			g.topics.Unfollow(router.PresenceTopic(ws))
 		}
 	}
 	for ws, cs := range byWorkspace {
@@ -291,7 +284,7 @@ func (g *Gateway) sendPresenceUpdates(ctx context.Context) {
 		}
 	}
 	if len(byPlace) > 0 {
-		g.flush()
+		g.peers.flush()
 	}
 }
 

@@ -97,7 +97,7 @@ func (w *presenceWatcher) sendPending(ctx context.Context) {
 			}
 		}
 	}
-	w.g.flush()
+	w.g.peers.flush()
 }
 
 // send sends the pending events. The batch goes last, so that its profile versions do not make the

@@ -60,7 +60,7 @@ func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 	h := &g.presence.store
 	byPlace := map[topology.Place][]*session{}
 	groupSessions := func() {
-		for _, s := range g.allSessions() {
+		for _, s := range g.users.liveSessions() {
 			byPlace[s.place] = append(byPlace[s.place], s)
 		}
 	}
@@ -79,8 +79,8 @@ func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 	switch {
 	case wentDown:
 		g.log.Warn("presence store is unavailable; reporting presence as unknown")
-		g.resetPresence(g.allSessions(), presence.Unknown)
-		g.flush()
+		g.resetPresence(g.users.liveSessions(), presence.Unknown)
+		g.peers.flush()
 	case recovered:
 		g.log.Info("presence store recovered")
 		groupSessions()
@@ -94,7 +94,7 @@ func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 		for _, place := range batch {
 			g.resyncPresence(ctx, place, byPlace[place])
 		}
-		g.flush()
+		g.peers.flush()
 	}
 }
 
@@ -118,25 +118,6 @@ func (g *Gateway) resetPresence(ss []*session, status presence.Status) {
 		delete(g.presence.snapshots, s)
 		s.sendPresenceEvent(payload)
 	}
-}
-
-// allSessions returns the live sessions of all users.
-func (g *Gateway) allSessions() []*session {
-	g.mu.Lock()
-	var users []*user
-	for _, us := range g.users {
-		users = append(users, us...)
-	}
-	g.mu.Unlock()
-	var out []*session
-	for _, u := range users {
-		for _, s := range u.allSessions() {
-			if s.isLive() {
-				out = append(out, s)
-			}
-		}
-	}
-	return out
 }
 
 // presenceSnapshot records the statuses sent to new sessions, including later updates. It
@@ -191,7 +172,7 @@ func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 	})
 	if unavailable { // these sessions are resynced with all others when the store recovers
 		g.resetPresence(pending, presence.Unknown)
-		g.flush()
+		g.peers.flush()
 		return
 	}
 	byPlace := map[topology.Place][]*session{}
@@ -209,7 +190,7 @@ func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 		cancel()
 	}
 	if len(byPlace) > 0 {
-		g.flush()
+		g.peers.flush()
 	}
 }
 

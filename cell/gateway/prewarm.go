@@ -8,7 +8,6 @@ import (
 
 	"parley/cell/router"
 	"parley/internal/sleep"
-	"parley/internal/topology"
 )
 
 // When a workspace moves to this cell, hundreds of sessions open simultaneously, and each blocks
@@ -42,26 +41,16 @@ func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	var work errgroup.Group
 	work.SetLimit(subscribeConcurrency)
 	for _, t := range topics {
-		work.Go(func() error { g.bus.Follow(t); return nil })
+		work.Go(func() error { g.topics.Follow(t); return nil })
 	}
 	_ = work.Wait() // the goroutines always return nil
 	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}
 	for _, u := range as.Users {
-		g.unsubscribeUserIfIdle(u)
+		g.users.unsubscribeIfIdle(u)
 	}
 	for _, ch := range chs {
 		g.followers.unfollow(g, ch)
-	}
-}
-
-// unsubscribeUserIfIdle unsubscribes from a user's topic if the user has no session on this
-// gateway.
-func (g *Gateway) unsubscribeUserIfIdle(id topology.UserID) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.users[id]) == 0 {
-		g.bus.Unfollow(router.UserTopic(id))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"parley/cell/router"
 	"parley/internal/topology"
+	"parley/internal/wire/frame"
 )
 
 // topics records subscriptions.
@@ -58,8 +59,8 @@ func TestPrewarm(t *testing.T) {
 		place := topology.Place{Workspace: "W1", Generation: 7}
 		bus := &topics{all: map[string]bool{}}
 		g := &Gateway{
-			deps: Deps{Directory: channelsOf{all: []topology.ChannelID{"C1", "C2"}}}, bus: bus, log: slog.New(slog.DiscardHandler),
-			users: map[topology.UserID][]*user{},
+			deps: Deps{Directory: channelsOf{all: []topology.ChannelID{"C1", "C2"}}}, topics: &routerTopics{bus}, log: slog.New(slog.DiscardHandler),
+			users: newUserRegistry(bus, nil),
 		}
 		go g.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
 		of := func(us []topology.UserID, chs []topology.ChannelID) (want []string) {
@@ -76,9 +77,7 @@ func TestPrewarm(t *testing.T) {
 		if got, want := bus.now(), of([]topology.UserID{"U1", "U2"}, []topology.ChannelID{"C1", "C2"}); !slices.Equal(got, want) {
 			t.Errorf("subscriptions = %q, want %q", got, want)
 		}
-		g.mu.Lock()
-		g.users["U1"] = []*user{{}}
-		g.mu.Unlock()
+		g.users.register(&session{place: place, open: frame.Open{User: "U1"}})
 		g.followers.acquire(g, topology.ChannelRef{Place: place, Channel: "C1"})
 		<-time.After(prewarmTTL + time.Second)
 		if got, want := bus.now(), of([]topology.UserID{"U1"}, []topology.ChannelID{"C1"}); !slices.Equal(got, want) {

@@ -22,7 +22,7 @@ func (r receiver) Deliver(ms []router.Message) {
 			r.g.log.Warn("dropped invalid router message", "topic", m.Topic, "err", err)
 		}
 	}
-	r.g.flush()
+	r.g.peers.flush()
 }
 
 // Lost implements router.Receiver. Any message may have been dropped, so it rechecks all heads,
@@ -34,8 +34,8 @@ func (r receiver) Lost() {
 	for i := range topology.Shards {
 		g.refreshHeads(g.followers.ofShard(topology.Shard(i))...)
 	}
-	g.spawn(g.compareURevs)
-	g.spawn(g.announceAllMoves)
+	g.tasks.spawn(g.compareURevs)
+	g.tasks.spawn(g.announceAllMoves)
 }
 
 const channelPrefix, userPrefix, typingSuffix, presencePrefix = "channel:", "user:", ":typing", "presence:"
@@ -54,13 +54,13 @@ func (g *Gateway) handleMessage(m router.Message) error {
 		return g.handleMembersNotice(m.Payload)
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
-		g.spawn(func(ctx context.Context) { g.announceMove(ctx, ws) })
+		g.tasks.spawn(func(ctx context.Context) { g.announceMove(ctx, ws) })
 	case m.Topic == router.ArrivalsTopic:
 		as, err := router.DecodeArrivals(m.Payload)
 		if err != nil {
 			return err
 		}
-		g.spawn(func(ctx context.Context) { g.prewarm(ctx, as) })
+		g.tasks.spawn(func(ctx context.Context) { g.prewarm(ctx, as) })
 	case strings.HasPrefix(m.Topic, presencePrefix):
 		return g.handlePresence(m.Payload)
 	case strings.HasPrefix(m.Topic, userPrefix):
@@ -68,8 +68,8 @@ func (g *Gateway) handleMessage(m router.Message) error {
 		if err != nil {
 			return err
 		}
-		for _, u := range g.usersByID(topology.UserID(m.Topic[len(userPrefix):])) {
-			g.handleNotice(u, n)
+		for _, u := range g.users.byID(topology.UserID(m.Topic[len(userPrefix):])) {
+			u.handleNotice(n)
 		}
 	case strings.HasSuffix(m.Topic, typingSuffix):
 		id := strings.TrimSuffix(m.Topic[len(channelPrefix):], typingSuffix)
@@ -137,7 +137,7 @@ func (g *Gateway) handleBeacons(bs []router.Beacon) {
 		return
 	}
 	// The events may still be in flight, so wait before repairing.
-	g.spawn(func(ctx context.Context) {
+	g.tasks.spawn(func(ctx context.Context) {
 		if sleep.For(ctx, g.cfg.BeaconGrace) == nil {
 			for f, rev := range behind {
 				f.repair(rev)

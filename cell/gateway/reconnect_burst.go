@@ -15,31 +15,6 @@ type reconnectBurst struct {
 	idle   chan struct{} // closed when active reaches 0; nil if there are no waiters
 }
 
-// timeSlice is the longest that a session holds a slot in timeSliceSem, so that a blocked session
-// does not delay others.
-const timeSlice = 5 * time.Millisecond
-
-// acquireTimeSlice limits the number of sessions that run setup concurrently. With embedded stores,
-// setup is CPU-bound, and while all cores are busy the Go runtime polls the network only 100 times
-// per second. Opening hundreds of sessions concurrently would therefore delay every event and
-// response.
-func (g *Gateway) acquireTimeSlice(ctx context.Context) (done func()) {
-	if g.timeSliceSem == nil {
-		return func() {}
-	}
-	select {
-	case g.timeSliceSem <- struct{}{}:
-	case <-ctx.Done():
-		return func() {}
-	}
-	release := sync.OnceFunc(func() { <-g.timeSliceSem })
-	t := time.AfterFunc(timeSlice, release)
-	return func() {
-		t.Stop()
-		release()
-	}
-}
-
 // burstWaitTimeout limits how long background work yields, because sessions may keep opening
 // indefinitely.
 const burstWaitTimeout = time.Second

@@ -38,7 +38,7 @@ func (s *session) post(f frame.Post) {
 	s.posts[f.Channel] = append(queue, f)
 	s.mu.Unlock()
 	if !busy {
-		s.g.submit(func(ctx context.Context) { s.drainPosts(ctx, f.Channel) })
+		s.g.workers.submit(func(ctx context.Context) { s.drainPosts(ctx, f.Channel) })
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *session) markRead(f frame.MarkRead) {
 		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
 		return
 	}
-	s.g.spawn(func(ctx context.Context) {
+	s.g.tasks.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		_, err := s.g.deps.Unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)

@@ -64,7 +64,7 @@ func newSession(p *peer, f frame.Open) *session {
 	if s.expectsCursors() {
 		s.cursors, s.cursorsDone = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
 	}
-	s.ctx, s.cancel = context.WithCancel(p.g.ctx)
+	s.ctx, s.cancel = context.WithCancel(p.g.tasks.ctx)
 	return s
 }
 
@@ -113,13 +113,10 @@ func (s *session) close() {
 	if s.batchedPresence.Load() {
 		g.watcher.subscribe(s, nil)
 	}
-	g.unregisterSession(s)
-	g.metrics.sessions.Dec()
-	g.mu.Lock()
-	g.sessions--
-	close(g.sessionClosed)
-	g.sessionClosed = make(chan struct{})
-	g.mu.Unlock()
+	if u := g.users.unregister(s); u != nil {
+		g.markPresenceDirty(u.key)
+	}
+	g.admission.release()
 }
 
 // channels returns the channels that the session subscribes to.
@@ -158,7 +155,7 @@ func (s *session) start(context.Context) {
 	for errors.Is(err, errCutoverPending) {
 		state, err = s.withOpenSlot(s.handshake)
 		if errors.Is(err, errCutoverPending) {
-			err = s.waitForCutover(err) // wait without holding a slot in openSem
+			err = s.waitForCutover(err) // wait without holding an open slot
 		}
 	}
 	defer func() {
@@ -202,16 +199,15 @@ func (s *session) awaitCursors(leaveBurst func()) {
 	}
 }
 
-// withOpenSlot calls open while holding a slot in openSem and a time slice.
+// withOpenSlot calls open while holding an open slot and a time slice.
 func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, error) {
-	select {
-	case s.g.openSem <- struct{}{}:
-		defer func() { <-s.g.openSem }()
-		defer s.g.acquireTimeSlice(s.ctx)()
-		return open()
-	case <-s.ctx.Done():
+	release, ok := s.g.limiter.acquireOpenSlot(s.ctx)
+	if !ok {
 		return helloState{}, s.ctx.Err()
 	}
+	defer release()
+	defer s.g.limiter.acquireTimeSlice(s.ctx)()
+	return open()
 }
 
 // refuse reports err to the edge and closes the session.
@@ -229,7 +225,7 @@ func (s *session) refuse(err error) {
 
 // notifyMoved notifies the edge that this cell does not serve the workspace at the session's epoch.
 func (s *session) notifyMoved() {
-	ctx, cancel := context.WithTimeout(s.g.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(s.g.tasks.ctx, requestTimeout)
 	defer cancel()
 	f := frame.Moved{Workspace: s.open.Workspace}
 	if w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace); err == nil && w.State != directory.StateDeleted {
@@ -263,7 +259,8 @@ func (s *session) handshake() (helloState, error) {
 	if err := s.checkAccountStatus(ctx); err != nil {
 		return helloState{}, err
 	}
-	s.g.registerSession(s) // subscribe to notices before reading the channel list, so that no change is missed
+	s.g.users.register(s) // subscribe to notices before reading the channel list, so that no change is missed
+	s.g.markPresenceDirty(s.user.key)
 	if version != s.g.statusVersion.Load() {
 		if err := s.checkAccountStatus(ctx); err != nil {
 			return helloState{}, err
@@ -410,7 +407,7 @@ func (s *session) finishCatchUp() error {
 	if s.expectsCursors() {
 		return s.sendAllReadStates()
 	}
-	s.g.syncUser(s.user) // pick up channels joined or left during catch-up
+	s.user.requestSync() // pick up channels joined or left during catch-up
 	return nil
 }
 

@@ -174,7 +174,7 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 		events = upTo(events, f.currentRev())
 		left, err := s.deliverPaced(f, events, m)
 		if left {
-			f.g.syncUser(s.user) // the user may have rejoined
+			s.user.requestSync() // the user may have rejoined
 		}
 		if left || err != nil {
 			return false, err
@@ -209,7 +209,7 @@ func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, r
 	case !ok || (sizeOf(events) > handoffBytesMax && !force):
 		return joinBehind, slices.Clone(events), nil
 	case s.deliver(f, events, m) < len(events):
-		f.g.syncUser(s.user) // the user may have rejoined
+		s.user.requestSync() // the user may have rejoined
 		return joinAborted, nil, nil
 	case !f.join(s, resumed):
 		return joinAborted, nil, nil

@@ -19,8 +19,9 @@ type userKey struct {
 
 // user is the state shared by one user's sessions on this gateway.
 type user struct {
-	key  userKey
-	lane int
+	key         userKey
+	lane        int
+	startWorker func(*user) // starts the goroutine that handles the dirty state below; must not block
 
 	mu            sync.Mutex
 	sessions      []*session                       // usually only a few
@@ -38,117 +39,24 @@ type user struct {
 // readStateBatch is the number of read states that are sent per lock of a lane.
 const readStateBatch = 100
 
-// registerSession adds a session to its user and subscribes to the user's notices.
-func (g *Gateway) registerSession(s *session) {
-	key := userKey{s.place, s.open.User}
-	g.mu.Lock()
-	u := g.userLocked(key)
-	if u == nil {
-		u = &user{key: key, lane: s.lane}
-		g.users[key.id] = append(g.users[key.id], u)
-	}
-	u.mu.Lock()
-	s.mu.Lock()
-	s.user = u
-	if !s.closed && !slices.Contains(u.sessions, s) { // the handshake may be repeated after waiting for a cutover
-		u.sessions = append(u.sessions, s)
-		g.sessionCounts[key.Workspace]++
-	}
-	s.mu.Unlock()
-	u.mu.Unlock()
-	g.removeUserIfIdle(u)
-	g.mu.Unlock()
-	g.subscribeUser(key.id)
-	g.markPresenceDirty(key)
-}
-
-// subscribeUser subscribes to a user's notices. Every session calls it, so that none proceeds
-// before the subscription is active. The router may be slow, so no lock is held; if the user
-// disconnects in the meantime, the subscription is removed again.
-func (g *Gateway) subscribeUser(id topology.UserID) {
-	g.bus.Follow(router.UserTopic(id))
-	g.unsubscribeUserIfIdle(id)
-}
-
-// unregisterSession removes a closed session from its user.
-func (g *Gateway) unregisterSession(s *session) {
-	s.mu.Lock()
-	u := s.user
-	s.mu.Unlock()
-	if u == nil {
-		return
-	}
-	g.mu.Lock()
-	u.mu.Lock()
-	before := len(u.sessions)
-	u.sessions = slices.DeleteFunc(u.sessions, func(other *session) bool { return other == s })
-	if g.sessionCounts[u.key.Workspace] -= before - len(u.sessions); g.sessionCounts[u.key.Workspace] <= 0 {
-		delete(g.sessionCounts, u.key.Workspace)
-	}
-	u.mu.Unlock()
-	g.removeUserIfIdle(u)
-	g.mu.Unlock()
-	g.markPresenceDirty(u.key)
-}
-
-// removeUserIfIdle removes a user that has no sessions. The caller must hold g.mu.
-func (g *Gateway) removeUserIfIdle(u *user) {
-	u.mu.Lock()
-	gone := len(u.sessions) == 0
-	u.mu.Unlock()
-	if !gone {
-		return
-	}
-	id := u.key.id
-	g.users[id] = slices.DeleteFunc(g.users[id], func(other *user) bool { return other == u })
-	delete(g.needsResync, u)
-	if len(g.users[id]) == 0 {
-		delete(g.users, id)
-		g.bus.Unfollow(router.UserTopic(id))
-	}
-}
-
-func (g *Gateway) userLocked(key userKey) *user {
-	for _, u := range g.users[key.id] {
-		if u.key == key {
-			return u
-		}
-	}
-	return nil
-}
-
-// user returns the user's state, or nil if the user has no sessions on this gateway.
-func (g *Gateway) user(key userKey) *user {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.userLocked(key)
-}
-
-// usersByID returns the user's state for each workspace generation.
-func (g *Gateway) usersByID(id topology.UserID) []*user {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return slices.Clone(g.users[id])
-}
-
 func (u *user) allSessions() []*session {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.Clone(u.sessions)
 }
 
-// syncUser schedules a sync of the user's channel list.
-func (g *Gateway) syncUser(u *user) {
-	g.wakeUser(u, func() { u.listDirty = true })
+// requestSync schedules a sync of the user's channel list.
+func (u *user) requestSync() {
+	u.wake(func() { u.listDirty = true })
 }
 
 // handleNotice schedules the update that a router notice calls for.
-func (g *Gateway) handleNotice(u *user, n router.Notice) {
+func (u *user) handleNotice(n router.Notice) {
 	switch n.Kind {
 	case router.NoticeURev:
-		g.syncUser(u)
+		u.requestSync()
 	case router.NoticeReadState, router.NoticeThread, router.NoticeInbox:
-		g.wakeUser(u, func() { u.queueNotice(n) })
+		u.wake(func() { u.queueNotice(n) })
 	case router.NoticeEvent:
 		u.sendTransient([]byte(n.Event))
 	}
@@ -166,16 +74,16 @@ func (u *user) sendTransient(payload []byte) {
 	}
 }
 
-// wakeUser calls markDirty under u.mu and starts the user's worker goroutine unless it is already
+// wake calls markDirty under u.mu and starts the user's worker goroutine unless it is already
 // running.
-func (g *Gateway) wakeUser(u *user, markDirty func()) {
+func (u *user) wake(markDirty func()) {
 	u.mu.Lock()
 	markDirty()
 	start := !u.working
 	u.working = true
 	u.mu.Unlock()
 	if start {
-		g.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) })
+		u.startWorker(u)
 	}
 }
 
@@ -193,7 +101,7 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 		var err error
 		if list {
 			if err = g.syncChannelList(ctx, u); err != nil {
-				g.syncUser(u) // retry before the next tick, because a new conversation's messages wait for this
+				u.requestSync() // retry before the next tick, because a new conversation's messages wait for this
 			}
 		}
 		if readErr := g.sendStateEvents(ctx, u, reads, all); readErr != nil {
@@ -205,30 +113,10 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 			u.mu.Unlock()
 			err = readErr
 		}
-		g.flush()
-		if err != nil && !g.waitToRetry(ctx, "sync channel list and read states", err) {
+		g.peers.flush()
+		if err != nil && !g.tasks.waitToRetry(ctx, "sync channel list and read states", err) {
 			return
 		}
-	}
-}
-
-// scheduleResync marks the user's channel list to be synced again on the next tick.
-func (g *Gateway) scheduleResync(u *user) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.userLocked(u.key) == u {
-		g.needsResync[u] = struct{}{}
-	}
-}
-
-// resyncUsers syncs the users marked by scheduleResync.
-func (g *Gateway) resyncUsers() {
-	g.mu.Lock()
-	us := g.needsResync
-	g.needsResync = map[*user]struct{}{}
-	g.mu.Unlock()
-	for u := range us {
-		g.syncUser(u)
 	}
 }
 
@@ -288,7 +176,7 @@ func (s *session) loadReadStates(ctx context.Context) ([][]byte, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	s.g.syncUser(s.user)
+	s.user.requestSync()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return s.g.loadAllStateEvents(ctx, s.user.key)
@@ -309,7 +197,7 @@ func (s *session) sendAllReadStates() error {
 	}
 	if err != nil { // the session is already live, so retry in the background
 		s.g.log.Warn("failed to load read states; will retry", "user", string(s.open.User), "err", err)
-		s.g.wakeUser(s.user, func() { s.user.allReadsDirty = true })
+		s.user.wake(func() { s.user.allReadsDirty = true })
 		return nil
 	}
 	for part := range slices.Chunk(states, readStateBatch) {

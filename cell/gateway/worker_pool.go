@@ -11,19 +11,24 @@ const maxIdleWorkers = 256
 // workerPool reuses the goroutines that process posts. A new goroutine has to grow its stack twice
 // on the commit path, which costs as much as encoding the message.
 type workerPool struct {
-	tasks chan func(ctx context.Context)
-	idle  atomic.Int64
+	tasks   *taskGroup
+	handoff chan func(ctx context.Context) // unbuffered; idle workers receive from it
+	idle    atomic.Int64
 }
 
-// submit is like spawn but reuses an idle worker if there is one. Use it for short, frequent tasks.
-func (g *Gateway) submit(task func(ctx context.Context)) {
+func newWorkerPool(tasks *taskGroup) *workerPool {
+	return &workerPool{tasks: tasks, handoff: make(chan func(context.Context))}
+}
+
+// submit is like taskGroup.spawn but reuses an idle worker if there is one. Use it for short, frequent tasks.
+func (p *workerPool) submit(task func(ctx context.Context)) {
 	select {
-	case g.workers.tasks <- task:
+	case p.handoff <- task:
 		return
 	default: // no idle worker
 	}
-	g.spawn(func(ctx context.Context) {
-		for task := task; task != nil; task = g.workers.next(ctx) {
+	p.tasks.spawn(func(ctx context.Context) {
+		for task := task; task != nil; task = p.next(ctx) {
 			task(ctx)
 		}
 	})
@@ -36,7 +41,7 @@ func (p *workerPool) next(ctx context.Context) func(ctx context.Context) {
 		return nil
 	}
 	select {
-	case task := <-p.tasks:
+	case task := <-p.handoff:
 		return task
 	case <-ctx.Done():
 		return nil
