@@ -112,7 +112,7 @@ func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session
 	defer release()
 	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	fs, err := g.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
+	fs, err := g.followers.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
 	if err != nil {
 		g.log.Warn("failed to subscribe to joined channel; will retry", "channel", string(m.Channel), "err", err)
 		g.users.scheduleResync(u)
@@ -152,7 +152,7 @@ func (g *Gateway) unsubscribeAfterLeave(ctx context.Context, u *user, s *session
 }
 
 func (g *Gateway) unsubscribeIfNotMember(ctx context.Context, s *session, f *follower) error {
-	heads, err := g.fetchHeads(ctx, []*follower{f})
+	heads, err := f.deps.logs.heads(ctx, []*follower{f})
 	if err != nil {
 		return err
 	}

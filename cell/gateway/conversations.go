@@ -90,7 +90,7 @@ func (s *session) position(ch topology.ChannelID, fallback topology.Rev) topolog
 func (s *session) withFollower(ch topology.ChannelID, do func(f *follower) error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	fs, err := s.g.follow(ctx, []topology.ChannelRef{{Place: s.place, Channel: ch}})
+	fs, err := s.g.followers.follow(ctx, []topology.ChannelRef{{Place: s.place, Channel: ch}})
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (s *session) replayClosed(ch topology.ChannelID, at, end topology.Rev) erro
 	}
 	return s.withFollower(ch, func(f *follower) error {
 		for at < end {
-			events, err := s.g.readLog(s.ctx, f.ref, at)
+			events, err := f.deps.logs.read(s.ctx, f.ref, at)
 			switch {
 			case problem.Is(err, problem.Conflict):
 				s.reset(f.ref.Channel, end, "the cursor is too old")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"parley/cell/change"
 	"parley/cell/channel"
@@ -19,13 +20,13 @@ import (
 // follower tails one channel on behalf of all sessions on this gateway. It has a single position in
 // the log and, for each link, a group of the sessions that have caught up to that position.
 type follower struct {
-	g          *Gateway
+	deps       *followerDeps
 	ref        topology.ChannelRef
 	lane       int
 	ready      chan struct{} // closed when rev is known
 	deliveries *atomic.Int64 // events delivered to sessions; shared by all followers of the workspace
 
-	refCount  atomic.Int64 // goes from 0 to 1 only while followers.mu is held
+	refCount  atomic.Int64 // goes from 0 to 1 only while followerSet.mu is held
 	idleSince atomic.Int64 // when refCount reached 0, in Unix ns
 
 	mu        sync.Mutex
@@ -37,6 +38,17 @@ type follower struct {
 	groups    map[groupKey]*group
 	recent    []event // most recent events, contiguous and ending at rev
 	bytes     int     // total payload size of recent
+}
+
+// followerDeps holds the dependencies that all followers share.
+type followerDeps struct {
+	now     func() time.Time
+	metrics *metrics
+	tasks   *taskGroup
+	logs    *logReader
+	pages   *pageCache
+	users   *userRegistry
+	peers   *peerSet
 }
 
 // groupKey identifies a follower's group. The sessions of a group share the bytes of each event, so
@@ -93,7 +105,7 @@ func (e *event) deletesMessage() bool {
 // was deleted, or when it has missed events that may include a deletion. The caller must hold f.mu.
 func (f *follower) dropCached() {
 	f.recent, f.bytes = nil, 0
-	f.g.pages.evict(f.ref)
+	f.deps.pages.evict(f.ref)
 }
 
 // Limits of a follower's buffer of recent events, sized to cover the events that arrive during one
@@ -107,7 +119,7 @@ func (f *follower) retain() { f.refCount.Add(1) }
 
 func (f *follower) release() {
 	if f.refCount.Add(-1) == 0 {
-		f.idleSince.Store(f.g.deps.Now().UnixNano())
+		f.idleSince.Store(f.deps.now().UnixNano())
 	}
 }
 
@@ -168,7 +180,7 @@ func (f *follower) emit(e event) {
 	delivered := 0
 	for key, gr := range f.groups {
 		key.peer.send(f.lane, key.timeline, frame.GroupFrame{Group: gr.id, From: from, To: e.rev, Payload: e.payload})
-		f.g.metrics.frames.Inc()
+		f.deps.metrics.frames.Inc()
 		delivered += len(gr.sessions)
 	}
 	f.deliveries.Add(int64(delivered))
@@ -180,7 +192,7 @@ func (f *follower) emit(e event) {
 		f.unsubscribeUser(u)
 	}
 	for _, u := range e.joined {
-		if member := f.g.users.find(userKey{f.ref.Place, u}); member != nil {
+		if member := f.deps.users.find(userKey{f.ref.Place, u}); member != nil {
 			member.requestSync()
 		}
 	}
@@ -199,7 +211,7 @@ func (f *follower) advanceTo(rev topology.Rev) {
 // unsubscribeUser unsubscribes a user's sessions at the current rev (G2). The caller must hold
 // f.mu.
 func (f *follower) unsubscribeUser(u topology.UserID) {
-	member := f.g.users.find(userKey{f.ref.Place, u})
+	member := f.deps.users.find(userKey{f.ref.Place, u})
 	if member == nil {
 		return
 	}
@@ -287,13 +299,10 @@ func (f *follower) repair(target topology.Rev) {
 	}
 	f.mu.Unlock()
 	if run {
-		f.g.metrics.repairs.Inc()
-		f.g.tasks.spawn(f.runRepair)
+		f.deps.metrics.repairs.Inc()
+		f.deps.tasks.spawn(f.runRepair)
 	}
 }
-
-// pageSize is the number of changes fetched per log read.
-const pageSize = 200
 
 func (f *follower) runRepair(ctx context.Context) {
 	for {
@@ -305,7 +314,7 @@ func (f *follower) runRepair(ctx context.Context) {
 			return
 		}
 		f.mu.Unlock()
-		es, err := f.g.readLog(ctx, f.ref, rev)
+		es, err := f.deps.logs.read(ctx, f.ref, rev)
 		switch {
 		case problem.Is(err, problem.Conflict):
 			err = f.skipToHead(ctx)
@@ -313,7 +322,7 @@ func (f *follower) runRepair(ctx context.Context) {
 			err = problem.New(problem.Unavailable, "rev %d is not in the channel log yet", rev+1)
 		}
 		if err != nil {
-			if !f.g.tasks.waitToRetry(ctx, "repair event gap", err) {
+			if !f.deps.tasks.waitToRetry(ctx, "repair event gap", err) {
 				return // the gateway is shutting down
 			}
 			continue
@@ -325,14 +334,14 @@ func (f *follower) runRepair(ctx context.Context) {
 			}
 		}
 		f.mu.Unlock()
-		f.g.peers.flush()
+		f.deps.peers.flush()
 	}
 }
 
 // skipToHead jumps to the channel's head when the missing events have been truncated from the log.
 // Each session whose user is still a member gets a reset event.
 func (f *follower) skipToHead(ctx context.Context) error {
-	heads, err := f.g.fetchHeads(ctx, []*follower{f})
+	heads, err := f.deps.logs.heads(ctx, []*follower{f})
 	if err != nil {
 		return err
 	}
@@ -346,7 +355,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 		for s := range gr.sessions {
 			s.peer.send(f.lane, s.timeline, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 			f.remove(s, gr)
-			f.g.tasks.spawn(func(context.Context) {
+			f.deps.tasks.spawn(func(context.Context) {
 				joined, err := f.restart(s, "the gateway was too far behind", false)
 				s.finishSubscribe(f, joined, err)
 			})

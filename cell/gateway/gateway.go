@@ -19,7 +19,7 @@
 //	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
 // Lock order: a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu, session.mu, peer.mu.
-// followers.mu and presenceState.mu are held on their own.
+// followerSet.mu and presenceState.mu are held on their own.
 package gateway
 
 import (
@@ -166,29 +166,26 @@ type Gateway struct {
 	metrics      *metrics
 	links        *link.Server
 	eventRevs    *revs.Paths
-	logReadSem   chan struct{} // limits concurrent log reads
 	readStateSem chan struct{} // limits concurrent read state loads for resumed sessions
 
-	tasks      *taskGroup
-	topics     *routerTopics
-	workers    *workerPool
-	peers      *peerSet
-	admission  *admission
-	limiter    *setupLimiter
-	users      *userRegistry
-	deliveries deliveryCounts
-	burst      reconnectBurst
+	tasks     *taskGroup
+	topics    *routerTopics
+	workers   *workerPool
+	peers     *peerSet
+	admission *admission
+	limiter   *setupLimiter
+	users     *userRegistry
+	burst     reconnectBurst
 
-	followers     followers
-	headQueue     headQueue
-	pages         pageCache
-	beacons       beaconTracker
 	presence      presenceState
 	watcher       *presenceWatcher
 	comparing     atomic.Bool
 	statusVersion atomic.Uint64 // incremented on every account status change
 	postsInFlight atomic.Int64  // total over all links
 	deadlines     sharedDeadline
+	followers     *followerSet
+	gaps          *gapDetector
+	prewarmer     *prewarmer
 }
 
 // routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
@@ -214,18 +211,23 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g := &Gateway{
 		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)), eventRevs: eventRevs(),
-		logReadSem: make(chan struct{}, logReadConcurrency), readStateSem: make(chan struct{}, readStateConcurrency),
-		topics: &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
+		readStateSem: make(chan struct{}, readStateConcurrency),
+		topics:       &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
 	}
 	g.tasks = &taskGroup{log: g.log}
 	g.workers = newWorkerPool(g.tasks)
 	g.users = newUserRegistry(g.topics, func(u *user) { g.tasks.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) }) })
-	g.pages.init(cfg.CatchUpBytes)
 	g.presence.init()
 	g.watcher = newPresenceWatcher(g)
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.admission = newAdmission(cfg.SessionsMax, g.metrics.sessions)
+	logs := newLogReader(deps.Servers)
+	g.followers = newFollowerSet(g.topics, &followerDeps{
+		now: deps.Now, metrics: g.metrics, tasks: g.tasks, logs: logs, pages: newPageCache(cfg.CatchUpBytes, logs, g.tasks), users: g.users, peers: g.peers,
+	})
+	g.gaps = &gapDetector{cfg: cfg, now: deps.Now, tasks: g.tasks, followers: g.followers}
+	g.prewarmer = &prewarmer{log: g.log, dir: deps.Directory, topics: g.topics, users: g.users, followers: g.followers}
 	g.links, err = link.NewServer(link.ServerConfig{
 		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
@@ -244,7 +246,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.topics.Follow(router.MovesTopic)
 	g.topics.Follow(router.MembersTopic)
 	g.topics.Follow(router.ArrivalsTopic)
-	g.beacons.start(g.deps.Now())
+	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
 	g.tasks.spawn(g.maintenanceLoop)
 	g.tasks.spawn(g.presenceLoop)
@@ -280,7 +282,9 @@ func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int { return g.use
 
 // DrainDeliveryCounts returns the number of event deliveries per workspace since the previous call. An event
 // counts once for each session that received it.
-func (g *Gateway) DrainDeliveryCounts() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
+func (g *Gateway) DrainDeliveryCounts() map[topology.WorkspaceID]int64 {
+	return g.followers.deliveries.drain()
+}
 
 // Connections returns the number of open sessions.
 func (g *Gateway) Connections() int { return g.admission.count() }
@@ -318,8 +322,8 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		case <-t.C:
 		}
 		now := g.deps.Now()
-		g.pollSilentShards(now)
-		g.dropIdleFollowers(now)
+		g.gaps.pollSilentShards(now)
+		g.followers.dropIdle(now)
 		g.users.runResyncs()
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now

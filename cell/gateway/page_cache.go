@@ -8,34 +8,12 @@ import (
 	"parley/internal/topology"
 )
 
-// logReadConcurrency limits concurrent log reads.
-const logReadConcurrency = 64
-
-// readLog reads a page of events after the given rev from the channel log.
-func (g *Gateway) readLog(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	select {
-	case g.logReadSem <- struct{}{}:
-		defer func() { <-g.logReadSem }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	es, err := g.deps.Servers.Changes(ctx, ref, after, pageSize)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]event, len(es))
-	for i, e := range es {
-		out[i] = eventOf(e)
-	}
-	return out, nil
-}
-
 // pageCache caches log reads. Sessions that fail over from a crashed gateway mostly have the same
 // cursors and so read the same pages. A page goes stale only when a message is deleted.
 type pageCache struct {
 	bytesMax int
+	logs     *logReader
+	tasks    *taskGroup
 
 	mu         sync.Mutex
 	entries    map[pageKey]*page
@@ -56,30 +34,27 @@ type page struct {
 	bytes  int
 }
 
-func (p *pageCache) init(bytesMax int) {
-	p.bytesMax = bytesMax
-	p.entries = map[pageKey]*page{}
-	p.perChannel = map[topology.ChannelRef]int{}
+func newPageCache(bytesMax int, logs *logReader, tasks *taskGroup) *pageCache {
+	return &pageCache{bytesMax: bytesMax, logs: logs, tasks: tasks, entries: map[pageKey]*page{}, perChannel: map[topology.ChannelRef]int{}}
 }
 
-// cachedPage returns a page of events after the given rev. Concurrent and recent requests for the
+// get returns a page of events after the given rev. Concurrent and recent requests for the
 // same page share one log read. The result is empty only at the channel's head.
-func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
+func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
 	key := pageKey{ref, after}
-	ps := &g.pages
-	ps.mu.Lock()
-	pg := ps.entries[key]
+	p.mu.Lock()
+	pg := p.entries[key]
 	if pg == nil {
 		pg = &page{done: make(chan struct{})}
-		ps.entries[key] = pg
-		ps.perChannel[ref]++
-		g.tasks.spawn(func(ctx context.Context) {
-			pg.events, pg.err = g.readLog(ctx, ref, after)
-			ps.add(key, pg)
+		p.entries[key] = pg
+		p.perChannel[ref]++
+		p.tasks.spawn(func(ctx context.Context) {
+			pg.events, pg.err = p.logs.read(ctx, ref, after)
+			p.add(key, pg)
 			close(pg.done)
 		})
 	}
-	ps.mu.Unlock()
+	p.mu.Unlock()
 	select {
 	case <-pg.done:
 		return pg.events, pg.err

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,14 +22,23 @@ const (
 	subscribeConcurrency = 64
 )
 
+// prewarmer prepares the gateway for the users of an incoming workspace.
+type prewarmer struct {
+	log       *slog.Logger
+	dir       Directory
+	topics    router.Attachment
+	users     *userRegistry
+	followers *followerSet
+}
+
 // prewarm warms the directory cache and subscribes to topics for users who are about to connect.
 // After prewarmTTL it removes the subscriptions that are unused.
-func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
+func (p *prewarmer) prewarm(ctx context.Context, as router.Arrivals) {
 	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-	chs, err := g.deps.Directory.Foresee(callCtx, as.Place, as.Users)
+	chs, err := p.dir.Foresee(callCtx, as.Place, as.Users)
 	cancel()
 	if err != nil {
-		g.log.Info("failed to prefetch users of incoming workspace", "workspace", string(as.Workspace), "err", err)
+		p.log.Info("failed to prefetch users of incoming workspace", "workspace", string(as.Workspace), "err", err)
 		return
 	}
 	topics := make([]string, 0, len(as.Users)+2*len(chs))
@@ -41,16 +51,16 @@ func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	var work errgroup.Group
 	work.SetLimit(subscribeConcurrency)
 	for _, t := range topics {
-		work.Go(func() error { g.topics.Follow(t); return nil })
+		work.Go(func() error { p.topics.Follow(t); return nil })
 	}
 	_ = work.Wait() // the goroutines always return nil
 	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}
 	for _, u := range as.Users {
-		g.users.unsubscribeIfIdle(u)
+		p.users.unsubscribeIfIdle(u)
 	}
 	for _, ch := range chs {
-		g.followers.unfollow(g, ch)
+		p.followers.unfollow(ch)
 	}
 }

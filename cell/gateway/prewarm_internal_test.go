@@ -58,11 +58,11 @@ func TestPrewarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		place := topology.Place{Workspace: "W1", Generation: 7}
 		bus := &topics{all: map[string]bool{}}
-		g := &Gateway{
-			deps: Deps{Directory: channelsOf{all: []topology.ChannelID{"C1", "C2"}}}, topics: &routerTopics{bus}, log: slog.New(slog.DiscardHandler),
-			users: newUserRegistry(bus, nil),
+		p := &prewarmer{
+			log: slog.New(slog.DiscardHandler), dir: channelsOf{all: []topology.ChannelID{"C1", "C2"}}, topics: bus,
+			users: newUserRegistry(bus, nil), followers: newFollowerSet(bus, &followerDeps{}),
 		}
-		go g.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
+		go p.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
 		of := func(us []topology.UserID, chs []topology.ChannelID) (want []string) {
 			for _, u := range us {
 				want = append(want, router.UserTopic(u))
@@ -77,8 +77,8 @@ func TestPrewarm(t *testing.T) {
 		if got, want := bus.now(), of([]topology.UserID{"U1", "U2"}, []topology.ChannelID{"C1", "C2"}); !slices.Equal(got, want) {
 			t.Errorf("subscriptions = %q, want %q", got, want)
 		}
-		g.users.register(&session{place: place, open: frame.Open{User: "U1"}})
-		g.followers.acquire(g, topology.ChannelRef{Place: place, Channel: "C1"})
+		p.users.register(&session{place: place, open: frame.Open{User: "U1"}})
+		p.followers.acquire(topology.ChannelRef{Place: place, Channel: "C1"})
 		<-time.After(prewarmTTL + time.Second)
 		if got, want := bus.now(), of([]topology.UserID{"U1"}, []topology.ChannelID{"C1"}); !slices.Equal(got, want) {
 			t.Errorf("subscriptions after a minute = %q, want %q", got, want)

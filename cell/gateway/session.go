@@ -275,7 +275,7 @@ func (s *session) handshake() (helloState, error) {
 		return helloState{}, err
 	}
 	state := helloState{revs: make([]topology.Rev, len(refs)), urev: urev}
-	if state.fs, err = s.g.follow(ctx, refs); err != nil {
+	if state.fs, err = s.g.followers.follow(ctx, refs); err != nil {
 		return helloState{}, err
 	}
 	for i, f := range state.fs {

@@ -128,7 +128,7 @@ func (f *follower) waitForRev(ctx context.Context, c topology.Rev) (ahead bool, 
 		case fetched && c > head:
 			return true, nil
 		case !fetched:
-			heads, err := f.g.fetchHeads(ctx, []*follower{f})
+			heads, err := f.deps.logs.heads(ctx, []*follower{f})
 			if err != nil {
 				return false, err
 			}
@@ -161,7 +161,7 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 			return result == joinDone, err
 		}
 		if len(events) == 0 {
-			events, err = f.g.cachedPage(s.ctx, f.ref, c)
+			events, err = f.deps.pages.get(s.ctx, f.ref, c)
 		}
 		switch {
 		case problem.Is(err, problem.Conflict):
@@ -240,7 +240,7 @@ func sizeOf(es []event) int {
 func (s *session) deliver(f *follower, es []event, m directory.Membership) int {
 	for i, e := range es {
 		s.send(frame.SessionFrame{Channel: f.ref.Channel, From: e.rev, To: e.rev, Payload: e.payload})
-		f.g.metrics.caughtUp.Inc()
+		f.deps.metrics.caughtUp.Inc()
 		if e.rev > m.JoinedRev && e.removesUser(s.open.User) {
 			s.recordLeave(f.ref.Channel, e.rev)
 			return i
