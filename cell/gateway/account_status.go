@@ -34,7 +34,7 @@ func (s *session) checkAccountStatus(ctx context.Context) error {
 // profile changes. An empty id means that any user may have changed.
 func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 	g.statusVersion.Add(1)
-	g.watcher.invalidate(userKey{p, id}, staleProfile)
+	g.presence.watcher.invalidate(userKey{p, id}, staleProfile)
 	if id == "" {
 		g.tasks.spawn(g.recheckAccounts)
 		return

@@ -19,7 +19,7 @@
 //	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
 // Lock order: a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu, session.mu, peer.mu.
-// followerSet.mu and presenceState.mu are held on their own.
+// followerSet.mu and the presence locks are held on their own.
 package gateway
 
 import (
@@ -177,8 +177,6 @@ type Gateway struct {
 	users     *userRegistry
 	burst     reconnectBurst
 
-	presence      presenceState
-	watcher       *presenceWatcher
 	comparing     atomic.Bool
 	statusVersion atomic.Uint64 // incremented on every account status change
 	postsInFlight atomic.Int64  // total over all links
@@ -186,6 +184,7 @@ type Gateway struct {
 	followers     *followerSet
 	gaps          *gapDetector
 	prewarmer     *prewarmer
+	presence      *presenceService
 }
 
 // routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
@@ -209,16 +208,15 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
+	deps.Log = deps.Log.With("gateway", string(cfg.ID))
 	g := &Gateway{
-		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)), eventRevs: eventRevs(),
+		cfg: cfg, deps: deps, log: deps.Log, eventRevs: eventRevs(),
 		readStateSem: make(chan struct{}, readStateConcurrency),
 		topics:       &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
 	}
 	g.tasks = &taskGroup{log: g.log}
 	g.workers = newWorkerPool(g.tasks)
 	g.users = newUserRegistry(g.topics, func(u *user) { g.tasks.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) }) })
-	g.presence.init()
-	g.watcher = newPresenceWatcher(g)
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.admission = newAdmission(cfg.SessionsMax, g.metrics.sessions)
@@ -228,6 +226,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	})
 	g.gaps = &gapDetector{cfg: cfg, now: deps.Now, tasks: g.tasks, followers: g.followers}
 	g.prewarmer = &prewarmer{log: g.log, dir: deps.Directory, topics: g.topics, users: g.users, followers: g.followers}
+	g.presence = newPresenceService(cfg, deps, g.topics, g.users, g.followers, g.peers, &g.burst)
 	g.links, err = link.NewServer(link.ServerConfig{
 		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
@@ -249,8 +248,8 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
 	g.tasks.spawn(g.maintenanceLoop)
-	g.tasks.spawn(g.presenceLoop)
-	g.tasks.spawn(g.watcher.run)
+	g.tasks.spawn(g.presence.run)
+	g.tasks.spawn(g.presence.watcher.run)
 	err := g.links.Run(ctx, ready)
 	g.tasks.stop()
 	g.topics.Close()

@@ -195,7 +195,7 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 		}
 	case frame.PresenceSubscribe:
 		if s := p.find(f.Session); s != nil {
-			s.subscribePresence(f.Users)
+			p.g.presence.watcher.handleSubscribe(s, f.Users)
 		}
 	case frame.Post:
 		if s := p.find(f.Session); s != nil {

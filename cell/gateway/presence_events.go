@@ -85,7 +85,7 @@ func (w *presenceWatcher) sendPending(ctx context.Context) {
 	if len(w.unsent) == 0 {
 		return
 	}
-	now := w.g.deps.Now()
+	now := w.now()
 	for sub := range w.unsent {
 		s := sub.session
 		if c := s.peer.conn.Load(); c == nil || c.Pending(s.lane) < presenceBacklogBytes {
@@ -93,11 +93,11 @@ func (w *presenceWatcher) sendPending(ctx context.Context) {
 			if err := w.applyVisibility(ctx, sub); err == nil {
 				sub.send(now)
 			} else if ctx.Err() == nil { // the events stay pending until recheckVisibility
-				w.g.log.Warn("failed to check which users a guest may see; will retry", "workspace", string(s.place.Workspace), "err", err)
+				w.log.Warn("failed to check which users a guest may see; will retry", "workspace", string(s.place.Workspace), "err", err)
 			}
 		}
 	}
-	w.g.peers.flush()
+	w.peers.flush()
 }
 
 // send sends the pending events. The batch goes last, so that its profile versions do not make the

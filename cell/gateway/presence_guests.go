@@ -87,7 +87,7 @@ func absentStatus(u *watchedUser) presence.Status {
 }
 
 func (w *presenceWatcher) visibleUsers(ctx context.Context, sub *subscriber) (map[topology.UserID]bool, error) {
-	dir, ok := w.g.deps.Directory.(guestDirectory)
+	dir, ok := w.dir.(guestDirectory)
 	if !ok {
 		return nil, errors.New("the directory does not support guests")
 	}

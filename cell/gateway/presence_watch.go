@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -24,8 +25,14 @@ const (
 // subscribers, so its cost depends on what clients display and not on the size of the workspace.
 // Other goroutines only queue input; run owns all other state.
 type presenceWatcher struct {
-	g    *Gateway
-	wake chan struct{}
+	now       func() time.Time
+	log       *slog.Logger
+	dir       Directory
+	store     presence.Store
+	health    *storeHealth
+	connected *userRegistry
+	peers     *peerSet
+	wake      chan struct{}
 
 	mu       sync.Mutex                     // no other lock is acquired while it is held
 	requests map[*session][]topology.UserID // the latest subscription of each session
@@ -45,22 +52,23 @@ const (
 	staleProfile                       // from the directory
 )
 
-func newPresenceWatcher(g *Gateway) *presenceWatcher {
+func newPresenceWatcher(deps Deps, health *storeHealth, connected *userRegistry, peers *peerSet) *presenceWatcher {
 	return &presenceWatcher{
-		g: g, wake: make(chan struct{}, 1), requests: map[*session][]topology.UserID{}, invalid: map[userKey]staleness{},
+		now: deps.Now, log: deps.Log, dir: deps.Directory, store: deps.Presence, health: health, connected: connected, peers: peers,
+		wake: make(chan struct{}, 1), requests: map[*session][]topology.UserID{}, invalid: map[userKey]staleness{},
 		users: map[userKey]*watchedUser{}, subscribers: map[*session]*subscriber{}, unsent: map[*subscriber]struct{}{},
 	}
 }
 
-// subscribePresence replaces the session's subscription and ends its single-user presence events.
-func (s *session) subscribePresence(users []topology.UserID) {
+// handleSubscribe replaces the session's subscription and ends its single-user presence events.
+func (w *presenceWatcher) handleSubscribe(s *session, users []topology.UserID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || !s.helloSent {
 		return
 	}
 	if subscribed := s.batchedPresence.Swap(true); subscribed || len(users) > 0 {
-		s.g.watcher.subscribe(s, users)
+		w.subscribe(s, users)
 	}
 }
 
@@ -92,7 +100,7 @@ func (w *presenceWatcher) invalidate(key userKey, what staleness) {
 func (w *presenceWatcher) run(ctx context.Context) {
 	tick := time.NewTicker(presenceInterval)
 	defer tick.Stop()
-	refreshed := w.g.deps.Now()
+	refreshed := w.now()
 	var retry <-chan time.Time
 	for {
 		select {
@@ -102,7 +110,7 @@ func (w *presenceWatcher) run(ctx context.Context) {
 		case <-w.wake:
 			w.refresh(ctx, w.applyRequests())
 		case <-tick.C:
-			if now := w.g.deps.Now(); now.Sub(refreshed) >= watchRefreshInterval {
+			if now := w.now(); now.Sub(refreshed) >= watchRefreshInterval {
 				refreshed = now
 				w.invalidate(userKey{}, staleStatus)
 				for _, sub := range w.subscribers {
@@ -179,7 +187,7 @@ func (w *presenceWatcher) dueUsers() (due []*watchedUser) {
 	invalid := w.invalid
 	w.invalid = map[userKey]staleness{}
 	w.mu.Unlock()
-	now, all := w.g.deps.Now(), invalid[userKey{}]
+	now, all := w.now(), invalid[userKey{}]
 	for key, u := range w.users {
 		u.stale |= all | invalid[userKey{Place: key.Place}] | invalid[key]
 		if u.stale != 0 || u.expired(now) {
@@ -197,7 +205,7 @@ func (w *presenceWatcher) refresh(ctx context.Context, users []*watchedUser) {
 	}
 	w.load(ctx, users, staleStatus, w.loadStatuses)
 	w.load(ctx, users, staleProfile, w.loadProfiles)
-	now := w.g.deps.Now()
+	now := w.now()
 	for _, u := range users {
 		if events := u.update(&w.dnd, now); events != 0 {
 			for sub := range u.subscribers {
@@ -222,7 +230,7 @@ func (w *presenceWatcher) load(ctx context.Context, users []*watchedUser, what s
 		for part := range slices.Chunk(ids, presenceBatch) {
 			if err := read(callCtx, place, part); err != nil {
 				if ctx.Err() == nil {
-					w.g.log.Warn("failed to load presence for subscribers; will retry", "workspace", string(place.Workspace), "err", err)
+					w.log.Warn("failed to load presence for subscribers; will retry", "workspace", string(place.Workspace), "err", err)
 				}
 				return
 			}
@@ -234,20 +242,20 @@ func (w *presenceWatcher) load(ctx context.Context, users []*watchedUser, what s
 }
 
 func (w *presenceWatcher) loadStatuses(ctx context.Context, place topology.Place, ids []topology.UserID) error {
-	if w.g.presence.storeUnavailable() { // checkPresenceStore invalidates all users on recovery
+	if w.health.isUnavailable() { // presenceNotifier.checkStore invalidates all users on recovery
 		for _, id := range ids {
 			w.users[userKey{place, id}].status = presence.Unknown
 		}
 		return nil
 	}
-	statuses, err := w.g.deps.Presence.Read(ctx, place, ids)
+	statuses, err := w.store.Read(ctx, place, ids)
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
 		key, status := userKey{place, id}, statuses[id]
 		if status != presence.Online { // the store lags behind this gateway's own sessions
-			status = max(status, w.g.statusOf(key))
+			status = max(status, w.connected.statusOf(key))
 		}
 		w.users[key].status = status
 	}
@@ -255,7 +263,7 @@ func (w *presenceWatcher) loadStatuses(ctx context.Context, place topology.Place
 }
 
 func (w *presenceWatcher) loadProfiles(ctx context.Context, place topology.Place, ids []topology.UserID) error {
-	accounts, err := w.g.deps.Directory.UsersByID(ctx, place, ids)
+	accounts, err := w.dir.UsersByID(ctx, place, ids)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (r receiver) Deliver(ms []router.Message) {
 func (r receiver) Lost() {
 	g := r.g
 	g.metrics.lost.Inc()
-	g.watcher.invalidate(userKey{}, staleStatus)
+	g.presence.watcher.invalidate(userKey{}, staleStatus)
 	for i := range topology.Shards {
 		g.followers.refreshShard(topology.Shard(i))
 	}
@@ -58,7 +58,7 @@ func (g *Gateway) handleMessage(m router.Message) error {
 		}
 		g.tasks.spawn(func(ctx context.Context) { g.prewarmer.prewarm(ctx, as) })
 	case strings.HasPrefix(m.Topic, presencePrefix):
-		return g.handlePresence(m.Payload)
+		return g.presence.handleMessage(m.Payload)
 	case strings.HasPrefix(m.Topic, userPrefix):
 		n, err := router.DecodeNotice(m.Payload)
 		if err != nil {

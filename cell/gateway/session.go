@@ -111,10 +111,10 @@ func (s *session) close() {
 	s.peer.mu.Unlock()
 	g := s.g
 	if s.batchedPresence.Load() {
-		g.watcher.subscribe(s, nil)
+		g.presence.watcher.subscribe(s, nil)
 	}
 	if u := g.users.unregister(s); u != nil {
-		g.markPresenceDirty(u.key)
+		g.presence.writer.markDirty(u.key)
 	}
 	g.admission.release()
 }
@@ -260,7 +260,7 @@ func (s *session) handshake() (helloState, error) {
 		return helloState{}, err
 	}
 	s.g.users.register(s) // subscribe to notices before reading the channel list, so that no change is missed
-	s.g.markPresenceDirty(s.user.key)
+	s.g.presence.writer.markDirty(s.user.key)
 	if version != s.g.statusVersion.Load() {
 		if err := s.checkAccountStatus(ctx); err != nil {
 			return helloState{}, err
@@ -362,7 +362,7 @@ func (s *session) catchUp(state helloState) error {
 	s.mu.Lock()
 	s.live = true
 	s.mu.Unlock()
-	s.g.presence.queueSnapshot(s)
+	s.g.presence.notifier.queueSnapshot(s)
 	return nil
 }
 
@@ -488,7 +488,7 @@ func (s *session) setActive(active bool) {
 	key, known := userKey{s.place, s.open.User}, s.user != nil
 	s.mu.Unlock()
 	if known {
-		s.g.markPresenceDirty(key)
+		s.g.presence.writer.markDirty(key)
 	}
 }
 
@@ -502,6 +502,6 @@ func (s *session) setAway(p directory.Profile) {
 	key, changed := userKey{s.place, s.open.User}, s.away != was
 	s.mu.Unlock()
 	if changed {
-		s.g.markPresenceDirty(key)
+		s.g.presence.writer.markDirty(key)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"parley/cell/presence"
 	"parley/cell/router"
 	"parley/internal/topology"
 )
@@ -194,4 +195,23 @@ func (r *userRegistry) runResyncs() {
 	for u := range us {
 		u.requestSync()
 	}
+}
+
+// statusOf computes a user's presence from the user's sessions on this gateway.
+func (r *userRegistry) statusOf(key userKey) presence.Status {
+	u := r.find(key)
+	if u == nil {
+		return presence.Offline
+	}
+	status := presence.Offline
+	for _, s := range u.allSessions() {
+		s.mu.Lock()
+		if s.idle || s.away {
+			status = max(status, presence.Away)
+		} else {
+			status = presence.Online
+		}
+		s.mu.Unlock()
+	}
+	return status
 }
