@@ -4,23 +4,35 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-// checkAccountStatus verifies that the session's user exists and is active. The edge checks whether
+// accountChecker keeps sessions consistent with the status, role and profile of their users.
+type accountChecker struct {
+	now     func() time.Time
+	dir     Directory
+	tasks   *taskGroup
+	users   *userRegistry
+	watcher *presenceWatcher
+	version atomic.Uint64 // incremented on every account status change
+}
+
+// check verifies that the session's user exists and is active. The edge checks whether
 // the token has been revoked; see chat.Hello.
-func (s *session) checkAccountStatus(ctx context.Context) error {
-	account, err := s.g.deps.Directory.User(ctx, s.place, s.open.User)
+func (a *accountChecker) check(ctx context.Context, s *session) error {
+	account, err := a.dir.User(ctx, s.place, s.open.User)
 	switch {
 	case problem.Is(err, problem.NotFound):
 		return problem.New(problem.Unauthentic, "the token's user is not in this workspace")
 	case err != nil:
 		return err
 	case account.Inactive:
-		return account.Admits(s.g.deps.Now())
+		return account.Admits(a.now())
 	}
 	s.setAway(account.Profile)
 	s.setRole(account)
@@ -30,23 +42,23 @@ func (s *session) checkAccountStatus(ctx context.Context) error {
 	return nil
 }
 
-// onAccountStatusChange closes the user's sessions that are no longer authorized, and applies
+// onChange closes the user's sessions that are no longer authorized, and applies
 // profile changes. An empty id means that any user may have changed.
-func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
-	g.statusVersion.Add(1)
-	g.presence.watcher.invalidate(userKey{p, id}, staleProfile)
+func (a *accountChecker) onChange(p topology.Place, id topology.UserID) {
+	a.version.Add(1)
+	a.watcher.invalidate(userKey{p, id}, staleProfile)
 	if id == "" {
-		g.tasks.spawn(g.recheckAccounts)
+		a.tasks.spawn(a.recheckAll)
 		return
 	}
-	if u := g.users.find(userKey{p, id}); u != nil {
-		g.tasks.spawn(func(ctx context.Context) {
+	if u := a.users.find(userKey{p, id}); u != nil {
+		a.tasks.spawn(func(ctx context.Context) {
 			for {
-				account, err := g.loadAccount(ctx, u)
+				account, err := a.loadAccount(ctx, u)
 				if err == nil {
 					u.applyAccount(account)
 				}
-				if err == nil || problem.Is(err, problem.NotFound) || !g.tasks.waitToRetry(ctx, "check account status", err) {
+				if err == nil || problem.Is(err, problem.NotFound) || !a.tasks.waitToRetry(ctx, "check account status", err) {
 					return
 				}
 			}
@@ -54,30 +66,30 @@ func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 	}
 }
 
-func (g *Gateway) loadAccount(ctx context.Context, u *user) (directory.User, error) {
+func (a *accountChecker) loadAccount(ctx context.Context, u *user) (directory.User, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return g.deps.Directory.User(ctx, u.key.Place, u.key.id)
+	return a.dir.User(ctx, u.key.Place, u.key.id)
 }
 
 // changedAccounts returns the workspace's users whose account status has ever changed.
-func (g *Gateway) changedAccounts(ctx context.Context, p topology.Place) ([]directory.User, error) {
+func (a *accountChecker) changedAccounts(ctx context.Context, p topology.Place) ([]directory.User, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return g.deps.Directory.Standings(ctx, p)
+	return a.dir.Standings(ctx, p)
 }
 
-// recheckAccounts rechecks the sessions of every user whose account status has ever changed.
-func (g *Gateway) recheckAccounts(ctx context.Context) {
-	for p := range g.users.byPlace() {
-		all, err := g.changedAccounts(ctx, p)
-		for ; err != nil; all, err = g.changedAccounts(ctx, p) {
-			if !g.tasks.waitToRetry(ctx, "list account status changes", err) {
+// recheckAll rechecks the sessions of every user whose account status has ever changed.
+func (a *accountChecker) recheckAll(ctx context.Context) {
+	for p := range a.users.byPlace() {
+		all, err := a.changedAccounts(ctx, p)
+		for ; err != nil; all, err = a.changedAccounts(ctx, p) {
+			if !a.tasks.waitToRetry(ctx, "list account status changes", err) {
 				return
 			}
 		}
 		for _, account := range all {
-			if u := g.users.find(userKey{p, account.ID}); u != nil {
+			if u := a.users.find(userKey{p, account.ID}); u != nil {
 				u.applyAccount(account)
 			}
 		}

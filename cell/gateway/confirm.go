@@ -22,8 +22,8 @@ var (
 // awaitConfirmed waits until the workspace's standby has the urevs that have been read so far (G6).
 // After an automatic failover, another change would reuse an unconfirmed urev, and a client that had
 // received it would skip that change. The caller must not hold anything that other workspaces need.
-func (g *Gateway) awaitConfirmed(ctx context.Context, p topology.Place) error {
-	c, ok := g.deps.Directory.(confirmer)
+func awaitConfirmed(ctx context.Context, dir Directory, p topology.Place) error {
+	c, ok := dir.(confirmer)
 	if !ok || failpoint.Mutant(failpoint.EarlyURev) {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (s *session) sendConfirmedHello(state helloState, leaveBurst func()) error 
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	defer time.AfterFunc(slowConfirmation, leaveBurst).Stop()
-	if err := s.g.awaitConfirmed(ctx, s.place); err != nil {
+	if err := awaitConfirmed(ctx, s.g.deps.Directory, s.place); err != nil {
 		return err
 	}
 	s.sendHello(state)

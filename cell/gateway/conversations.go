@@ -62,15 +62,16 @@ func (s *session) applyClose(c listChange) (listChange, error) {
 		return c, err
 	}
 	if reopened {
-		return s.g.describeChange(s.ctx, s.place, c.UserChange, true)
+		return s.g.lists.describeChange(s.ctx, s.place, c.UserChange, true)
 	}
 	// "lost" can overtake the last messages, which use another lane, and the connection can break in
 	// between. The unread count precedes it on the same lane, so the client still learns of them.
 	ctx, cancel := context.WithTimeout(s.ctx, closeReadStateTimeout)
 	defer cancel()
-	if err := s.g.sendReadStates(ctx, s.user, map[topology.ChannelID]struct{}{c.Channel: {}}, false); err != nil && s.ctx.Err() == nil {
+	notice := router.Notice{Kind: router.NoticeReadState, Channel: c.Channel}
+	if err := s.g.states.send(ctx, s.user, map[router.Notice]struct{}{notice: {}}, false); err != nil && s.ctx.Err() == nil {
 		s.g.log.Warn("failed to send the read state of a closed conversation; will retry", "channel", string(c.Channel), "err", err)
-		s.user.handleNotice(router.Notice{Kind: router.NoticeReadState, Channel: c.Channel})
+		s.user.handleNotice(notice)
 	}
 	return c, nil
 }
@@ -152,7 +153,7 @@ func (s *session) replayClosed(ch topology.ChannelID, at, end topology.Rev) erro
 	if at >= end {
 		return nil
 	}
-	if _, err := s.g.describeChannel(s.ctx, s.place, ch); problem.Is(err, problem.NotFound) {
+	if _, err := s.g.lists.describeChannel(s.ctx, s.place, ch); problem.Is(err, problem.NotFound) {
 		return nil // an imported conversation was deleted, and its log may be gone
 	}
 	return s.withFollower(ch, func(f *follower) error {

@@ -160,13 +160,12 @@ type Deps struct {
 // Gateway serves client sessions to edges. Create it with New and call Run once. For a graceful
 // shutdown, call Drain before canceling Run's context.
 type Gateway struct {
-	cfg          Config
-	deps         Deps
-	log          *slog.Logger
-	metrics      *metrics
-	links        *link.Server
-	eventRevs    *revs.Paths
-	readStateSem chan struct{} // limits concurrent read state loads for resumed sessions
+	cfg       Config
+	deps      Deps
+	log       *slog.Logger
+	metrics   *metrics
+	links     *link.Server
+	eventRevs *revs.Paths
 
 	tasks     *taskGroup
 	topics    *routerTopics
@@ -177,14 +176,17 @@ type Gateway struct {
 	users     *userRegistry
 	burst     reconnectBurst
 
-	comparing     atomic.Bool
-	statusVersion atomic.Uint64 // incremented on every account status change
-	postsInFlight atomic.Int64  // total over all links
+	postsInFlight atomic.Int64 // total over all links
 	deadlines     sharedDeadline
 	followers     *followerSet
 	gaps          *gapDetector
-	prewarmer     *prewarmer
 	presence      *presenceService
+	lists         *listReader
+	states        *stateSender
+	accounts      *accountChecker
+	urevs         *urevChecker
+	moves         *moveAnnouncer
+	receiver      *receiver
 }
 
 // routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
@@ -211,12 +213,13 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	deps.Log = deps.Log.With("gateway", string(cfg.ID))
 	g := &Gateway{
 		cfg: cfg, deps: deps, log: deps.Log, eventRevs: eventRevs(),
-		readStateSem: make(chan struct{}, readStateConcurrency),
-		topics:       &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
+		lists: &listReader{dir: deps.Directory}, states: newStateSender(deps),
+		topics: &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
 	}
 	g.tasks = &taskGroup{log: g.log}
 	g.workers = newWorkerPool(g.tasks)
-	g.users = newUserRegistry(g.topics, func(u *user) { g.tasks.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) }) })
+	worker := &userWorker{tasks: g.tasks, states: g.states, peers: g.peers}
+	g.users = newUserRegistry(g.topics, worker.start)
 	var err, metricsErr error
 	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.admission = newAdmission(cfg.SessionsMax, g.metrics.sessions)
@@ -225,8 +228,18 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		now: deps.Now, metrics: g.metrics, tasks: g.tasks, logs: logs, pages: newPageCache(cfg.CatchUpBytes, logs, g.tasks), users: g.users, peers: g.peers,
 	})
 	g.gaps = &gapDetector{cfg: cfg, now: deps.Now, tasks: g.tasks, followers: g.followers}
-	g.prewarmer = &prewarmer{log: g.log, dir: deps.Directory, topics: g.topics, users: g.users, followers: g.followers}
+	warmer := &prewarmer{log: g.log, dir: deps.Directory, topics: g.topics, users: g.users, followers: g.followers}
 	g.presence = newPresenceService(cfg, deps, g.topics, g.users, g.followers, g.peers, &g.burst)
+	worker.lists = &listSyncer{
+		leaveGrace: cfg.LeaveGrace, log: g.log, dir: deps.Directory, tasks: g.tasks, limiter: g.limiter, lists: g.lists, users: g.users, followers: g.followers, peers: g.peers,
+	}
+	g.accounts = &accountChecker{now: deps.Now, dir: deps.Directory, tasks: g.tasks, users: g.users, watcher: g.presence.watcher}
+	g.urevs = &urevChecker{log: g.log, dir: deps.Directory, users: g.users}
+	g.moves = &moveAnnouncer{cell: cfg.Cell, dir: deps.Directory, tasks: g.tasks, users: g.users, peers: g.peers}
+	g.receiver = &receiver{
+		log: g.log, lost: g.metrics.lost, tasks: g.tasks, peers: g.peers, users: g.users, followers: g.followers,
+		gaps: g.gaps, urevs: g.urevs, moves: g.moves, prewarmer: warmer, presence: g.presence,
+	}
 	g.links, err = link.NewServer(link.ServerConfig{
 		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
@@ -240,13 +253,13 @@ func (g *Gateway) LinkAddr() string { return g.links.Addr() }
 // Run serves links until ctx is done, then closes them and waits for all goroutines.
 func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.tasks.start(ctx)
-	g.topics.Attachment = g.deps.Bus.Attach(receiver{g})
+	g.topics.Attachment = g.deps.Bus.Attach(g.receiver)
 	g.topics.Follow(router.BeaconTopic)
 	g.topics.Follow(router.MovesTopic)
 	g.topics.Follow(router.MembersTopic)
 	g.topics.Follow(router.ArrivalsTopic)
 	g.gaps.beacons.start(g.deps.Now())
-	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
+	defer g.deps.Directory.OnStanding(g.accounts.onChange)()
 	g.tasks.spawn(g.maintenanceLoop)
 	g.tasks.spawn(g.presence.run)
 	g.tasks.spawn(g.presence.watcher.run)
@@ -326,8 +339,8 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		g.users.runResyncs()
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now
-			g.tasks.spawn(g.compareURevs)
-			g.tasks.spawn(g.announceAllMoves)
+			g.tasks.spawn(g.urevs.compareAll)
+			g.tasks.spawn(g.moves.announceAll)
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
-	"parley/internal/wire/frame"
 )
 
 // errCutoverPending means that the session's workspace is moving to or from this cell and the
@@ -55,67 +54,10 @@ func (s *session) servedAfterCutover(ctx context.Context) bool {
 // stillServes reports whether this cell still serves the workspace, waiting for any cutover to
 // finish. Callers use it to validate a read or write that has just completed. For example, a read
 // position may have been written after the target cell copied the read positions.
-func (g *Gateway) stillServes(ctx context.Context, p topology.Place) (bool, error) {
-	w, err := g.deps.Directory.Serving(ctx, p.Workspace)
+func stillServes(ctx context.Context, dir Directory, p topology.Place) (bool, error) {
+	w, err := dir.Serving(ctx, p.Workspace)
 	if err == nil && !w.Open() {
-		w, err = g.deps.Directory.Settled(ctx, p.Workspace)
+		w, err = dir.Settled(ctx, p.Workspace)
 	}
 	return w.Open() && w.Place() == p, err
-}
-
-// ownerOf returns the cell that owns the workspace according to its directory row.
-func (g *Gateway) ownerOf(w directory.Workspace) topology.CellID {
-	if w.Owner != "" {
-		return w.Owner
-	}
-	return g.cfg.Cell
-}
-
-// hasLeft reports whether another cell serves the workspace. The source of a swap is its standby.
-func hasLeft(w directory.Workspace) bool { return w.State == directory.StateMoved || w.IsStandby() }
-
-// announceMove notifies the edges if the workspace has moved, or is about to move, to another cell.
-func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	w, err := g.deps.Directory.Workspace(ctx, ws)
-	if err != nil || !hasLeft(w) && w.State != directory.StateClosing {
-		return
-	}
-	for _, p := range g.peers.all() {
-		s := p.newestSession(ws)
-		switch {
-		case s == nil:
-		case w.State == directory.StateClosing:
-			p.sendMoving(frame.Moving{Workspace: ws, Cell: w.Reader})
-		default:
-			p.sendMoved(s, frame.Moved{Workspace: ws, Epoch: w.Epoch, Cell: w.Owner})
-		}
-	}
-}
-
-// announceAllMoves announces every moved workspace that still has sessions on this gateway, in case
-// a router notice was lost.
-func (g *Gateway) announceAllMoves(ctx context.Context) {
-	all := map[topology.WorkspaceID]struct{}{}
-	for _, u := range g.users.all() {
-		all[u.key.Workspace] = struct{}{}
-	}
-	for ws := range all {
-		if w, err := g.deps.Directory.Serving(ctx, ws); err == nil && hasLeft(w) {
-			g.announceMove(ctx, ws)
-		}
-	}
-}
-
-// newestSession returns the workspace's most recently opened session on this link, or nil.
-func (p *peer) newestSession(ws topology.WorkspaceID) (newest *session) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, s := range p.sessions {
-		if s.open.Workspace == ws && (newest == nil || s.number > newest.number) {
-			newest = s
-		}
-	}
-	return newest
 }

@@ -2,74 +2,88 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/router"
 	"parley/internal/topology"
 )
 
-// receiver implements router.Receiver for the gateway.
-type receiver struct{ g *Gateway }
+// receiver implements router.Receiver. It passes each message to the part that handles its topic.
+type receiver struct {
+	log       *slog.Logger
+	lost      prometheus.Counter
+	tasks     *taskGroup
+	peers     *peerSet
+	users     *userRegistry
+	followers *followerSet
+	gaps      *gapDetector
+	urevs     *urevChecker
+	moves     *moveAnnouncer
+	prewarmer *prewarmer
+	presence  *presenceService
+}
 
 // Deliver implements router.Receiver.
-func (r receiver) Deliver(ms []router.Message) {
+func (r *receiver) Deliver(ms []router.Message) {
 	for _, m := range ms {
-		if err := r.g.handleMessage(m); err != nil {
-			r.g.log.Warn("dropped invalid router message", "topic", m.Topic, "err", err)
+		if err := r.handleMessage(m); err != nil {
+			r.log.Warn("dropped invalid router message", "topic", m.Topic, "err", err)
 		}
 	}
-	r.g.peers.flush()
+	r.peers.flush()
 }
 
 // Lost implements router.Receiver. Any message may have been dropped, so it rechecks all heads,
 // urevs and moves (G3).
-func (r receiver) Lost() {
-	g := r.g
-	g.metrics.lost.Inc()
-	g.presence.watcher.invalidate(userKey{}, staleStatus)
+func (r *receiver) Lost() {
+	r.lost.Inc()
+	r.presence.watcher.invalidate(userKey{}, staleStatus)
 	for i := range topology.Shards {
-		g.followers.refreshShard(topology.Shard(i))
+		r.followers.refreshShard(topology.Shard(i))
 	}
-	g.tasks.spawn(g.compareURevs)
-	g.tasks.spawn(g.announceAllMoves)
+	r.tasks.spawn(r.urevs.compareAll)
+	r.tasks.spawn(r.moves.announceAll)
 }
 
 const channelPrefix, userPrefix, typingSuffix, presencePrefix = "channel:", "user:", ":typing", "presence:"
 
-func (g *Gateway) handleMessage(m router.Message) error {
+func (r *receiver) handleMessage(m router.Message) error {
 	switch {
 	case m.Event != nil:
-		g.handleEvent(*m.Event)
+		r.handleEvent(*m.Event)
 	case m.Topic == router.BeaconTopic:
 		bs, err := router.DecodeBeacons(m.Payload)
 		if err != nil {
 			return err
 		}
-		g.gaps.handleBeacons(bs)
+		r.gaps.handleBeacons(bs)
 	case m.Topic == router.MembersTopic:
-		return g.handleMembersNotice(m.Payload)
+		return r.handleMembersNotice(m.Payload)
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
-		g.tasks.spawn(func(ctx context.Context) { g.announceMove(ctx, ws) })
+		r.tasks.spawn(func(ctx context.Context) { r.moves.announce(ctx, ws) })
 	case m.Topic == router.ArrivalsTopic:
 		as, err := router.DecodeArrivals(m.Payload)
 		if err != nil {
 			return err
 		}
-		g.tasks.spawn(func(ctx context.Context) { g.prewarmer.prewarm(ctx, as) })
+		r.tasks.spawn(func(ctx context.Context) { r.prewarmer.prewarm(ctx, as) })
 	case strings.HasPrefix(m.Topic, presencePrefix):
-		return g.presence.handleMessage(m.Payload)
+		return r.presence.handleMessage(m.Payload)
 	case strings.HasPrefix(m.Topic, userPrefix):
 		n, err := router.DecodeNotice(m.Payload)
 		if err != nil {
 			return err
 		}
-		for _, u := range g.users.byID(topology.UserID(m.Topic[len(userPrefix):])) {
+		for _, u := range r.users.byID(topology.UserID(m.Topic[len(userPrefix):])) {
 			u.handleNotice(n)
 		}
 	case strings.HasSuffix(m.Topic, typingSuffix):
 		id := strings.TrimSuffix(m.Topic[len(channelPrefix):], typingSuffix)
-		if f := g.followers.byID(topology.ChannelID(id)); f != nil {
+		if f := r.followers.byID(topology.ChannelID(id)); f != nil {
 			f.typing(topology.UserID(m.Payload))
 		}
 	default:
@@ -77,13 +91,33 @@ func (g *Gateway) handleMessage(m router.Message) error {
 		if err != nil {
 			return err
 		}
-		g.handleEvent(e)
+		r.handleEvent(e)
 	}
 	return nil
 }
 
-func (g *Gateway) handleEvent(e router.Event) {
-	if f := g.followers.find(e.Channel); f != nil {
+func (r *receiver) handleEvent(e router.Event) {
+	if f := r.followers.find(e.Channel); f != nil {
 		f.handleEvent(e)
 	}
+}
+
+// handleMembersNotice passes a notice to every user who subscribes to its channel.
+func (r *receiver) handleMembersNotice(payload []byte) error {
+	n, err := router.DecodeNotice(payload)
+	if err != nil {
+		return err
+	}
+	f := r.followers.byID(n.Channel)
+	if f == nil {
+		return nil
+	}
+	r.tasks.spawn(func(context.Context) { // a large channel must not delay the router's receiver
+		for _, s := range f.sessions() {
+			if u := r.users.find(userKey{s.place, s.open.User}); u != nil {
+				u.handleNotice(n)
+			}
+		}
+	})
+	return nil
 }

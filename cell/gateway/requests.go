@@ -122,7 +122,7 @@ func (s *session) markRead(f frame.MarkRead) {
 			_, err = s.g.deps.Unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
 		}
 		if err == nil {
-			if serving, _ := s.g.stillServes(ctx, s.place); !serving {
+			if serving, _ := stillServes(ctx, s.g.deps.Directory, s.place); !serving {
 				err = errMoved()
 			}
 		}

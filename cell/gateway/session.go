@@ -213,7 +213,7 @@ func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, err
 // refuse reports err to the edge and closes the session.
 func (s *session) refuse(err error) {
 	if problem.Is(err, problem.Moved) {
-		s.notifyMoved()
+		s.g.moves.notifyMoved(s)
 	} else {
 		s.peer.sendControl(frame.Refused{
 			Session: s.open.Session, Kind: problem.KindOf(err), Detail: problem.Show(err), RetryMS: retryMS,
@@ -221,17 +221,6 @@ func (s *session) refuse(err error) {
 	}
 	s.peer.flush()
 	s.close()
-}
-
-// notifyMoved notifies the edge that this cell does not serve the workspace at the session's epoch.
-func (s *session) notifyMoved() {
-	ctx, cancel := context.WithTimeout(s.g.tasks.ctx, requestTimeout)
-	defer cancel()
-	f := frame.Moved{Workspace: s.open.Workspace}
-	if w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace); err == nil && w.State != directory.StateDeleted {
-		f.Epoch, f.Cell = w.Epoch, s.g.ownerOf(w)
-	}
-	s.peer.sendMoved(s, f)
 }
 
 // helloState holds the followers acquired for a session and the revs sent in its hello.
@@ -255,14 +244,14 @@ func (s *session) handshake() (helloState, error) {
 	s.mu.Lock()
 	s.place, s.timeline = w.Place(), w.Timeline
 	s.mu.Unlock()
-	version := s.g.statusVersion.Load()
-	if err := s.checkAccountStatus(ctx); err != nil {
+	version := s.g.accounts.version.Load()
+	if err := s.g.accounts.check(ctx, s); err != nil {
 		return helloState{}, err
 	}
 	s.g.users.register(s) // subscribe to notices before reading the channel list, so that no change is missed
 	s.g.presence.writer.markDirty(s.user.key)
-	if version != s.g.statusVersion.Load() {
-		if err := s.checkAccountStatus(ctx); err != nil {
+	if version != s.g.accounts.version.Load() {
+		if err := s.g.accounts.check(ctx, s); err != nil {
 			return helloState{}, err
 		}
 	}
@@ -395,6 +384,10 @@ func (s *session) addInterruptedJoins(gained map[topology.ChannelID]bool, member
 	return err
 }
 
+// readStateDelay postpones unread badges for sessions that came from another gateway. Their clients
+// already have recent counts, and new messages take priority.
+const readStateDelay = 500 * time.Millisecond
+
 // finishCatchUp sends low-priority state after yielding to other sessions that are opening.
 func (s *session) finishCatchUp() error {
 	s.g.burst.wait(s.ctx)
@@ -405,7 +398,7 @@ func (s *session) finishCatchUp() error {
 		return nil //nolint:nilerr // the session is closed
 	}
 	if s.expectsCursors() {
-		return s.sendAllReadStates()
+		return s.g.states.sendAllReadStates(s)
 	}
 	s.user.requestSync() // pick up channels joined or left during catch-up
 	return nil
