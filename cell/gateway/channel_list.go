@@ -104,7 +104,7 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	s.urev = at
 	s.mu.Unlock()
 	for at < now {
-		changes, in, err := s.g.lists.changesOf(s.ctx, userKey{s.place, s.open.User}, at)
+		changes, in, err := s.deps.lists.changesOf(s.ctx, userKey{s.place, s.open.User}, at)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 			break
 		}
 		for _, c := range changes {
-			change, err := s.g.lists.describeChange(s.ctx, s.place, c, in[c.Channel])
+			change, err := s.deps.lists.describeChange(s.ctx, s.place, c, in[c.Channel])
 			if err == nil {
 				err = s.applyListChange(change, cursors)
 			}

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"time"
 
 	"parley/cell/directory"
 	"parley/internal/failpoint"
@@ -28,20 +27,4 @@ func awaitConfirmed(ctx context.Context, dir Directory, p topology.Place) error 
 		return nil
 	}
 	return c.AwaitConfirmed(ctx, p)
-}
-
-// slowConfirmation is how long a session that waits for a standby counts as part of a reconnect burst,
-// to which the background work of all workspaces yields.
-const slowConfirmation = 100 * time.Millisecond
-
-// sendConfirmedHello sends the hello once the standby has confirmed its urev.
-func (s *session) sendConfirmedHello(state helloState, leaveBurst func()) error {
-	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
-	defer cancel()
-	defer time.AfterFunc(slowConfirmation, leaveBurst).Stop()
-	if err := awaitConfirmed(ctx, s.g.deps.Directory, s.place); err != nil {
-		return err
-	}
-	s.sendHello(state)
-	return nil
 }

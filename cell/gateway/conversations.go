@@ -62,15 +62,15 @@ func (s *session) applyClose(c listChange) (listChange, error) {
 		return c, err
 	}
 	if reopened {
-		return s.g.lists.describeChange(s.ctx, s.place, c.UserChange, true)
+		return s.deps.lists.describeChange(s.ctx, s.place, c.UserChange, true)
 	}
 	// "lost" can overtake the last messages, which use another lane, and the connection can break in
 	// between. The unread count precedes it on the same lane, so the client still learns of them.
 	ctx, cancel := context.WithTimeout(s.ctx, closeReadStateTimeout)
 	defer cancel()
 	notice := router.Notice{Kind: router.NoticeReadState, Channel: c.Channel}
-	if err := s.g.states.send(ctx, s.user, map[router.Notice]struct{}{notice: {}}, false); err != nil && s.ctx.Err() == nil {
-		s.g.log.Warn("failed to send the read state of a closed conversation; will retry", "channel", string(c.Channel), "err", err)
+	if err := s.deps.states.send(ctx, s.user, map[router.Notice]struct{}{notice: {}}, false); err != nil && s.ctx.Err() == nil {
+		s.deps.log.Warn("failed to send the read state of a closed conversation; will retry", "channel", string(c.Channel), "err", err)
 		s.user.handleNotice(notice)
 	}
 	return c, nil
@@ -91,7 +91,7 @@ func (s *session) position(ch topology.ChannelID, fallback topology.Rev) topolog
 func (s *session) withFollower(ch topology.ChannelID, do func(f *follower) error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	fs, err := s.g.followers.follow(ctx, []topology.ChannelRef{{Place: s.place, Channel: ch}})
+	fs, err := s.deps.followers.follow(ctx, []topology.ChannelRef{{Place: s.place, Channel: ch}})
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *session) replayClosed(ch topology.ChannelID, at, end topology.Rev) erro
 	if at >= end {
 		return nil
 	}
-	if _, err := s.g.lists.describeChannel(s.ctx, s.place, ch); problem.Is(err, problem.NotFound) {
+	if _, err := s.deps.lists.describeChannel(s.ctx, s.place, ch); problem.Is(err, problem.NotFound) {
 		return nil // an imported conversation was deleted, and its log may be gone
 	}
 	return s.withFollower(ch, func(f *follower) error {
@@ -219,7 +219,7 @@ func (s *session) catchUpConversations(state helloState, members map[topology.Ch
 func (s *session) subscribeWithoutCursor(m directory.Membership) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	later, err := s.g.deps.Directory.UserChanges(ctx, s.place, s.open.User, s.currentURev(), changesMax)
+	later, err := s.deps.dir.UserChanges(ctx, s.place, s.open.User, s.currentURev(), changesMax)
 	if err != nil || slices.ContainsFunc(later, func(c directory.UserChange) bool { return c.Channel == m.Channel }) {
 		return err // m describes a later period; applyListChange will subscribe
 	}
@@ -233,7 +233,7 @@ func (s *session) catchUpClosed(starts, cursors map[topology.ChannelID]topology.
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	all, err := s.g.deps.Directory.AllChannelsOf(ctx, s.place, s.open.User)
+	all, err := s.deps.dir.AllChannelsOf(ctx, s.place, s.open.User)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,9 @@
 //	   timeline results in a reset.
 //	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
-// Lock order: a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu, session.mu, peer.mu.
-// followerSet.mu and the presence locks are held on their own.
+// Lock order: user.readStateMu, a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu,
+// session.mu, peer.mu. beaconTracker.mu precedes follower.mu and followerSet.mu. The other types
+// acquire no lock of this package while they hold their own, except that pageCache starts a task.
 package gateway
 
 import (
@@ -27,7 +28,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -46,7 +46,6 @@ import (
 	"parley/internal/tracing"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
-	"parley/internal/wire/revs"
 )
 
 // Config holds a gateway's settings. Zero fields use the defaults shown in brackets.
@@ -160,37 +159,26 @@ type Deps struct {
 // Gateway serves client sessions to edges. Create it with New and call Run once. For a graceful
 // shutdown, call Drain before canceling Run's context.
 type Gateway struct {
-	cfg       Config
-	deps      Deps
-	log       *slog.Logger
-	metrics   *metrics
-	links     *link.Server
-	eventRevs *revs.Paths
+	cfg     Config
+	deps    Deps
+	metrics *metrics
+	links   *link.Server
+	tasks   *taskGroup
+	topics  *routerTopics
 
-	tasks     *taskGroup
-	topics    *routerTopics
-	workers   *workerPool
 	peers     *peerSet
 	admission *admission
-	limiter   *setupLimiter
 	users     *userRegistry
-	burst     reconnectBurst
+	followers *followerSet
+	gaps      *gapDetector
+	urevs     *urevChecker
+	accounts  *accountChecker
+	moves     *moveAnnouncer
+	presence  *presenceService
 
-	postsInFlight atomic.Int64 // total over all links
-	deadlines     sharedDeadline
-	followers     *followerSet
-	gaps          *gapDetector
-	presence      *presenceService
-	lists         *listReader
-	states        *stateSender
-	accounts      *accountChecker
-	urevs         *urevChecker
-	moves         *moveAnnouncer
-	receiver      *receiver
+	receiver *receiver // handles router messages
+	peerDeps *peerDeps // handles frames from edges
 }
-
-// routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
-type routerTopics struct{ router.Attachment }
 
 // New validates its arguments and returns a gateway. It performs no I/O.
 func New(cfg Config, deps Deps) (*Gateway, error) {
@@ -211,37 +199,11 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	deps.Log = deps.Log.With("gateway", string(cfg.ID))
-	g := &Gateway{
-		cfg: cfg, deps: deps, log: deps.Log, eventRevs: eventRevs(),
-		lists: &listReader{dir: deps.Directory}, states: newStateSender(deps),
-		topics: &routerTopics{}, peers: &peerSet{}, limiter: newSetupLimiter(cfg.TurnsMax),
-	}
-	g.tasks = &taskGroup{log: g.log}
-	g.workers = newWorkerPool(g.tasks)
-	worker := &userWorker{tasks: g.tasks, states: g.states, peers: g.peers}
-	g.users = newUserRegistry(g.topics, worker.start)
-	var err, metricsErr error
-	g.metrics, metricsErr = newMetrics(deps.Metrics)
-	g.admission = newAdmission(cfg.SessionsMax, g.metrics.sessions)
-	logs := newLogReader(deps.Servers)
-	g.followers = newFollowerSet(g.topics, &followerDeps{
-		now: deps.Now, metrics: g.metrics, tasks: g.tasks, logs: logs, pages: newPageCache(cfg.CatchUpBytes, logs, g.tasks), users: g.users, peers: g.peers,
-	})
-	g.gaps = &gapDetector{cfg: cfg, now: deps.Now, tasks: g.tasks, followers: g.followers}
-	warmer := &prewarmer{log: g.log, dir: deps.Directory, topics: g.topics, users: g.users, followers: g.followers}
-	g.presence = newPresenceService(cfg, deps, g.topics, g.users, g.followers, g.peers, &g.burst)
-	worker.lists = &listSyncer{
-		leaveGrace: cfg.LeaveGrace, log: g.log, dir: deps.Directory, tasks: g.tasks, limiter: g.limiter, lists: g.lists, users: g.users, followers: g.followers, peers: g.peers,
-	}
-	g.accounts = &accountChecker{now: deps.Now, dir: deps.Directory, tasks: g.tasks, users: g.users, watcher: g.presence.watcher}
-	g.urevs = &urevChecker{log: g.log, dir: deps.Directory, users: g.users}
-	g.moves = &moveAnnouncer{cell: cfg.Cell, dir: deps.Directory, tasks: g.tasks, users: g.users, peers: g.peers}
-	g.receiver = &receiver{
-		log: g.log, lost: g.metrics.lost, tasks: g.tasks, peers: g.peers, users: g.users, followers: g.followers,
-		gaps: g.gaps, urevs: g.urevs, moves: g.moves, prewarmer: warmer, presence: g.presence,
-	}
+	m, metricsErr := newMetrics(deps.Metrics)
+	g := newGateway(cfg, deps, m)
+	var err error
 	g.links, err = link.NewServer(link.ServerConfig{
-		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
+		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: deps.Log, ResetKey: cfg.ResetKey, Net: cfg.Net, Liveness: cfg.Liveness,
 	})
 	return g, errors.Join(append(errs, err, metricsErr)...)
 }
@@ -272,7 +234,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	leaveCtx, done := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer done()
 	if err := g.deps.Presence.Leave(leaveCtx, g.cfg.ID); err != nil {
-		g.log.Warn("failed to release presence lease", "err", err)
+		g.deps.Log.Warn("failed to release presence lease", "err", err)
 	}
 	return err
 }
@@ -317,7 +279,7 @@ func (g *Gateway) accept(h frame.Hello, id pki.Identity) (frame.Welcome, link.Ha
 		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway is shutting down")
 	}
 	g.peers.closeSuperseded(h.Edge, h.Incarnation)
-	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, newPeer(g, h), nil
+	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, newPeer(g.peerDeps, h), nil
 }
 
 // tickInterval is the interval of periodic maintenance.

@@ -38,7 +38,7 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 func (s *session) waitForCutover(cause error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	if _, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace); err != nil {
+	if _, err := s.deps.dir.Settled(ctx, s.open.Workspace); err != nil {
 		return err
 	}
 	return cause
@@ -47,7 +47,7 @@ func (s *session) waitForCutover(cause error) error {
 // servedAfterCutover waits until any cutover is committed or aborted, and reports whether this cell
 // still serves the session's workspace.
 func (s *session) servedAfterCutover(ctx context.Context) bool {
-	w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace)
+	w, err := s.deps.dir.Settled(ctx, s.open.Workspace)
 	return err == nil && w.Serves(s.open.Epoch) && w.Place() == s.place
 }
 

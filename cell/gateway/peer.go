@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,12 +11,13 @@ import (
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
+	"parley/internal/wire/revs"
 )
 
 // peer is the link.Handler for one link from an edge. Session and group state is scoped to that
 // link.
 type peer struct {
-	g            *Gateway
+	deps         *peerDeps
 	edge         topology.EdgeID
 	incarnation  topology.Incarnation
 	conn         atomic.Pointer[link.Conn]      // set by the first call to Frames
@@ -29,9 +31,21 @@ type peer struct {
 	dead     bool
 }
 
-func newPeer(g *Gateway, h frame.Hello) *peer {
+// peerDeps holds the dependencies that all links share.
+type peerDeps struct {
+	drainAfter time.Duration
+	log        *slog.Logger
+	eventRevs  *revs.Paths
+	peers      *peerSet
+	admission  *admission
+	sessions   *sessionLifecycle
+	requests   *requestHandler
+	watcher    *presenceWatcher
+}
+
+func newPeer(deps *peerDeps, h frame.Hello) *peer {
 	p := &peer{
-		g: g, edge: h.Edge, incarnation: h.Incarnation, sessions: map[topology.SessionID]*session{}, moved: map[topology.WorkspaceID]uint64{},
+		deps: deps, edge: h.Edge, incarnation: h.Incarnation, sessions: map[topology.SessionID]*session{}, moved: map[topology.WorkspaceID]uint64{},
 	}
 	for i := range p.catchUpLocks {
 		p.catchUpLocks[i] = make(chan struct{}, 1)
@@ -48,7 +62,7 @@ func (p *peer) close(reason error) {
 }
 
 func (p *peer) sendDraining() {
-	p.sendControl(frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // DrainAfter is positive
+	p.sendControl(frame.Draining{AfterMS: uint64(p.deps.drainAfter.Milliseconds())}) //nolint:gosec // DrainAfter is positive
 	p.flush()
 }
 
@@ -134,17 +148,17 @@ func (p *peer) send(lane int, t topology.Timeline, f frame.Frame) {
 		return
 	}
 	if t != 0 {
-		f = toWire(f, t, p.g.eventRevs)
+		f = toWire(f, t, p.deps.eventRevs)
 	}
 	if err := c.Send(lane, f); err != nil && c.Err() == nil {
-		p.g.log.Warn("failed to send frame", "edge", string(p.edge), "err", err)
+		p.deps.log.Warn("failed to send frame", "edge", string(p.edge), "err", err)
 	}
 }
 
 // flush transmits the queued frames. Under load it delays briefly to batch them with later frames.
 func (p *peer) flush() {
 	if c := p.conn.Load(); c != nil {
-		c.FlushWithin(link.Gather(p.g.postsInFlight.Load()))
+		c.FlushWithin(link.Gather(p.deps.requests.postsInFlight.Load()))
 	}
 }
 
@@ -154,11 +168,28 @@ func (p *peer) find(id topology.SessionID) *session {
 	return p.sessions[id]
 }
 
+// add registers a session. It returns false if the link has closed.
+func (p *peer) add(s *session) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sessions[s.open.Session] = s
+	return !p.dead
+}
+
+// remove unregisters a session, unless another one has taken its ID.
+func (p *peer) remove(s *session) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.sessions[s.open.Session] == s {
+		delete(p.sessions, s.open.Session)
+	}
+}
+
 // Frames implements link.Handler. It never blocks; slow operations run in separate goroutines.
 func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	if p.conn.Swap(c) == nil {
-		p.g.peers.add(p)
-		if p.g.admission.isDraining() {
+		p.deps.peers.add(p)
+		if p.deps.admission.isDraining() {
 			p.sendDraining()
 		}
 	}
@@ -174,7 +205,7 @@ func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 func (p *peer) handleFrame(f frame.Frame) bool {
 	switch f := f.(type) {
 	case frame.Open:
-		p.open(f)
+		p.deps.sessions.open(p, f)
 	case frame.Resume:
 		if s := p.find(f.Session); s != nil {
 			s.resume(f.Cursors, f.Last)
@@ -195,47 +226,24 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 		}
 	case frame.PresenceSubscribe:
 		if s := p.find(f.Session); s != nil {
-			p.g.presence.watcher.handleSubscribe(s, f.Users)
+			p.deps.watcher.handleSubscribe(s, f.Users)
 		}
 	case frame.Post:
 		if s := p.find(f.Session); s != nil {
-			s.post(f)
+			p.deps.requests.post(s, f)
 		}
 	case frame.MarkRead:
 		if s := p.find(f.Session); s != nil {
-			s.markRead(f)
+			p.deps.requests.markRead(s, f)
 		}
 	case frame.Typing:
 		if s := p.find(f.Session); s != nil {
-			s.typing(f.Channel)
+			p.deps.requests.typing(s, f.Channel)
 		}
 	default:
 		return false
 	}
 	return true
-}
-
-// open starts a session. Reusing an open session's ID is a protocol error by the edge; the new
-// session replaces the old one as if Close had been sent.
-func (p *peer) open(f frame.Open) {
-	if old := p.find(f.Session); old != nil {
-		old.close()
-	}
-	s := newSession(p, f)
-	g := p.g
-	if reason := g.admission.admit(); reason != nil {
-		p.sendControl(frame.Refused{Session: f.Session, Kind: reason.Kind, Detail: reason.Msg, RetryMS: retryMS})
-		return
-	}
-	p.mu.Lock()
-	dead := p.dead
-	p.sessions[f.Session] = s
-	p.mu.Unlock()
-	if dead {
-		s.close()
-		return
-	}
-	g.tasks.spawn(s.start)
 }
 
 // retryMS is how long an edge should wait before retrying a refused session, in milliseconds.
@@ -253,6 +261,6 @@ func (p *peer) Closed(_ *link.Conn, err error) {
 	for _, s := range all {
 		s.close()
 	}
-	p.g.peers.remove(p)
-	p.g.log.Info("link closed", "edge", string(p.edge), "sessions", len(all), "err", err)
+	p.deps.peers.remove(p)
+	p.deps.log.Info("link closed", "edge", string(p.edge), "sessions", len(all), "err", err)
 }

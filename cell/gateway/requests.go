@@ -4,19 +4,46 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/channel"
 	"parley/cell/router"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/tracing"
 	"parley/internal/wire/frame"
 )
 
+// requestHandler executes the requests that clients send over their sockets.
+type requestHandler struct {
+	now     func() time.Time
+	dir     Directory
+	servers channel.Servers
+	unread  Unread
+	bus     router.Bus
+	tracer  *tracing.Tracer
+	posts   prometheus.Counter
+	tasks   *taskGroup
+
+	workers       *workerPool
+	deadlines     sharedDeadline
+	postsInFlight atomic.Int64 // total over all links
+}
+
+func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
+	return &requestHandler{
+		now: deps.Now, dir: deps.Directory, servers: deps.Servers, unread: deps.Unread, bus: deps.Bus, tracer: deps.Tracer,
+		posts: posts, tasks: tasks, workers: newWorkerPool(tasks),
+	}
+}
+
 // post queues a client's message. A session's posts to one channel are processed sequentially, in
 // order.
-func (s *session) post(f frame.Post) {
+func (h *requestHandler) post(s *session, f frame.Post) {
 	s.mu.Lock()
 	if s.closed || !s.helloSent { // edges send requests only after Opened
 		s.mu.Unlock()
@@ -30,7 +57,7 @@ func (s *session) post(f frame.Post) {
 		return
 	}
 	s.inFlight++
-	s.g.postsInFlight.Add(1)
+	h.postsInFlight.Add(1)
 	queue, busy := s.posts[f.Channel]
 	if s.posts == nil {
 		s.posts = map[topology.ChannelID][]frame.Post{}
@@ -38,18 +65,18 @@ func (s *session) post(f frame.Post) {
 	s.posts[f.Channel] = append(queue, f)
 	s.mu.Unlock()
 	if !busy {
-		s.g.workers.submit(func(ctx context.Context) { s.drainPosts(ctx, f.Channel) })
+		h.workers.submit(func(ctx context.Context) { h.drainPosts(ctx, s, f.Channel) })
 	}
 }
 
 // drainPosts processes the session's queued posts for a channel. If the session closes, the current
 // post still completes, and the edge retries unacknowledged posts elsewhere.
-func (s *session) drainPosts(ctx context.Context, ch topology.ChannelID) {
+func (h *requestHandler) drainPosts(ctx context.Context, s *session, ch topology.ChannelID) {
 	for {
 		s.mu.Lock()
 		queue := s.posts[ch]
 		if len(queue) == 0 || s.closed {
-			s.g.postsInFlight.Add(-int64(len(queue)))
+			h.postsInFlight.Add(-int64(len(queue)))
 			if delete(s.posts, ch); len(s.posts) == 0 {
 				s.posts = nil
 			}
@@ -59,8 +86,8 @@ func (s *session) drainPosts(ctx context.Context, ch topology.ChannelID) {
 		f := queue[0]
 		s.posts[ch] = queue[1:]
 		s.mu.Unlock()
-		s.postOne(s.g.deadlines.next(ctx, requestTimeout), f)
-		s.g.postsInFlight.Add(-1)
+		h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
+		h.postsInFlight.Add(-1)
 		s.mu.Lock()
 		s.inFlight--
 		s.mu.Unlock()
@@ -93,15 +120,15 @@ func (d *sharedDeadline) next(ctx context.Context, timeout time.Duration) contex
 // then aborted.
 const movedRetryDelay = 5 * time.Millisecond
 
-func (s *session) postOne(ctx context.Context, f frame.Post) {
-	s.g.metrics.posts.Inc()
+func (h *requestHandler) postOne(ctx context.Context, s *session, f frame.Post) {
+	h.posts.Inc()
 	p := channel.Post{
 		Channel: topology.ChannelRef{Place: s.place, Channel: f.Channel}, Author: s.open.User,
-		Root: f.ThreadRoot, Text: f.Text, Key: f.Key, Trace: s.g.deps.Tracer.Join("gateway", f.Trace),
+		Root: f.ThreadRoot, Text: f.Text, Key: f.Key, Trace: h.tracer.Join("gateway", f.Trace),
 	}
-	done, err := s.g.deps.Servers.Post(ctx, p)
+	done, err := h.servers.Post(ctx, p)
 	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
-		done, err = s.g.deps.Servers.Post(ctx, p)
+		done, err = h.servers.Post(ctx, p)
 	}
 	p.Trace.End(err)
 	s.respond(f.Channel, f.Req, s.hideChannel(f.Channel, err), frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
@@ -109,20 +136,20 @@ func (s *session) postOne(ctx context.Context, f frame.Post) {
 
 // markRead updates the user's read position. The user's sessions learn of it through a router
 // notice.
-func (s *session) markRead(f frame.MarkRead) {
+func (h *requestHandler) markRead(s *session, f frame.MarkRead) {
 	if !s.admitRequest() {
 		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
 		return
 	}
-	s.g.tasks.spawn(func(ctx context.Context) {
+	h.tasks.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		_, err := s.g.deps.Unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
+		_, err := h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
 		for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil {
-			_, err = s.g.deps.Unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
+			_, err = h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
 		}
 		if err == nil {
-			if serving, _ := stillServes(ctx, s.g.deps.Directory, s.place); !serving {
+			if serving, _ := stillServes(ctx, h.dir, s.place); !serving {
 				err = errMoved()
 			}
 		}
@@ -173,12 +200,12 @@ const (
 
 // typing publishes a typing event. The session must be subscribed to the channel, which implies
 // membership.
-func (s *session) typing(ch topology.ChannelID) {
+func (h *requestHandler) typing(s *session, ch topology.ChannelID) {
 	if s.followerFor(ch) == nil || !s.isLive() {
 		return
 	}
-	if s.user.allowTyping(ch, s.g.deps.Now()) {
-		s.g.deps.Bus.Publish(router.TypingTopic(ch), []byte(s.open.User))
+	if s.user.allowTyping(ch, h.now()) {
+		h.bus.Publish(router.TypingTopic(ch), []byte(s.open.User))
 	}
 }
 

@@ -2,15 +2,14 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -18,7 +17,7 @@ import (
 
 // session is one attachment of a client's socket to this gateway.
 type session struct {
-	g      *Gateway
+	deps   *sessionDeps
 	peer   *peer
 	open   frame.Open
 	lane   int    // lane for the user's frames
@@ -30,9 +29,9 @@ type session struct {
 	batchedPresence atomic.Bool // the client has subscribed, so it gets no single-user presence events
 
 	mu             sync.Mutex
-	place          topology.Place    // set by start, before the hello is sent
+	place          topology.Place    // set by the handshake, before the hello is sent
 	timeline       topology.Timeline // set with place
-	user           *user             // set by start, before the hello is sent
+	user           *user             // set by the handshake, before the hello is sent
 	helloSent      bool
 	closed         bool
 	idle           bool
@@ -54,17 +53,31 @@ type session struct {
 	inFlight       int                                 // requests awaiting a response
 }
 
+// sessionDeps holds the dependencies that all sessions share.
+type sessionDeps struct {
+	now       func() time.Time
+	log       *slog.Logger
+	metrics   *metrics
+	dir       Directory
+	followers *followerSet
+	lists     *listReader
+	states    *stateSender
+	moves     *moveAnnouncer
+	presence  *presenceWriter
+	onClose   func(*session) // called once, after the session has left its groups and its link
+}
+
 // cursorsMax limits the total number of cursors in a session's resume frames.
 const cursorsMax = 2 * sessionChannelsMax // an edge also sends cursors for channels that the user has left
 
-func newSession(p *peer, f frame.Open) *session {
+func newSession(ctx context.Context, deps *sessionDeps, p *peer, f frame.Open) *session {
 	s := &session{
-		g: p.g, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1),
+		deps: deps, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1),
 	}
 	if s.expectsCursors() {
 		s.cursors, s.cursorsDone = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
 	}
-	s.ctx, s.cancel = context.WithCancel(p.g.tasks.ctx)
+	s.ctx, s.cancel = context.WithCancel(ctx)
 	return s
 }
 
@@ -104,19 +117,8 @@ func (s *session) close() {
 	for _, f := range subs {
 		f.drop(s)
 	}
-	s.peer.mu.Lock()
-	if s.peer.sessions[s.open.Session] == s {
-		delete(s.peer.sessions, s.open.Session)
-	}
-	s.peer.mu.Unlock()
-	g := s.g
-	if s.batchedPresence.Load() {
-		g.presence.watcher.subscribe(s, nil)
-	}
-	if u := g.users.unregister(s); u != nil {
-		g.presence.writer.markDirty(u.key)
-	}
-	g.admission.release()
+	s.peer.remove(s)
+	s.deps.onClose(s)
 }
 
 // channels returns the channels that the session subscribes to.
@@ -146,42 +148,6 @@ func (s *session) send(f frame.SessionFrame) {
 	s.peer.send(lane, s.timeline, f)
 }
 
-// start opens the session and catches it up.
-func (s *session) start(context.Context) {
-	leaveBurst := s.g.burst.enter()
-	defer leaveBurst()
-	var state helloState
-	err := errCutoverPending
-	for errors.Is(err, errCutoverPending) {
-		state, err = s.withOpenSlot(s.handshake)
-		if errors.Is(err, errCutoverPending) {
-			err = s.waitForCutover(err) // wait without holding an open slot
-		}
-	}
-	defer func() {
-		for _, f := range state.fs {
-			f.release()
-		}
-		s.peer.flush()
-	}()
-	if err == nil && state.unconfirmed {
-		err = s.sendConfirmedHello(state, leaveBurst)
-	}
-	if err == nil && s.expectsCursors() {
-		s.awaitCursors(leaveBurst)
-	}
-	if err == nil && s.ctx.Err() == nil {
-		err = s.catchUp(state)
-	}
-	leaveBurst()
-	if err == nil && s.ctx.Err() == nil {
-		err = s.finishCatchUp()
-	}
-	if err != nil && s.ctx.Err() == nil {
-		s.refuse(err)
-	}
-}
-
 // awaitCursors waits until all cursors have arrived. An edge sends its cursors immediately, but a
 // client may be slow, so a session that waits for its client leaves the reconnect burst first.
 func (s *session) awaitCursors(leaveBurst func()) {
@@ -199,21 +165,10 @@ func (s *session) awaitCursors(leaveBurst func()) {
 	}
 }
 
-// withOpenSlot calls open while holding an open slot and a time slice.
-func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, error) {
-	release, ok := s.g.limiter.acquireOpenSlot(s.ctx)
-	if !ok {
-		return helloState{}, s.ctx.Err()
-	}
-	defer release()
-	defer s.g.limiter.acquireTimeSlice(s.ctx)()
-	return open()
-}
-
 // refuse reports err to the edge and closes the session.
 func (s *session) refuse(err error) {
 	if problem.Is(err, problem.Moved) {
-		s.g.moves.notifyMoved(s)
+		s.deps.moves.notifyMoved(s)
 	} else {
 		s.peer.sendControl(frame.Refused{
 			Session: s.open.Session, Kind: problem.KindOf(err), Detail: problem.Show(err), RetryMS: retryMS,
@@ -229,57 +184,6 @@ type helloState struct {
 	revs        []topology.Rev
 	urev        topology.URev
 	unconfirmed bool // the hello is not sent yet, because it must wait for the standby
-}
-
-// handshake authorizes the user and acquires the followers of the user's channels. It sends the hello
-// unless the workspace waits for a standby.
-func (s *session) handshake() (helloState, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
-	defer cancel()
-	dir := s.g.deps.Directory
-	w, err := s.servedWorkspace(ctx, dir.Workspace)
-	if err != nil {
-		return helloState{}, err
-	}
-	s.mu.Lock()
-	s.place, s.timeline = w.Place(), w.Timeline
-	s.mu.Unlock()
-	version := s.g.accounts.version.Load()
-	if err := s.g.accounts.check(ctx, s); err != nil {
-		return helloState{}, err
-	}
-	s.g.users.register(s) // subscribe to notices before reading the channel list, so that no change is missed
-	s.g.presence.writer.markDirty(s.user.key)
-	if version != s.g.accounts.version.Load() {
-		if err := s.g.accounts.check(ctx, s); err != nil {
-			return helloState{}, err
-		}
-	}
-	urev, members, err := dir.ListOf(ctx, s.place, s.open.User)
-	if err != nil {
-		return helloState{}, err
-	}
-	refs, err := channelRefs(s.place, members)
-	if err != nil {
-		return helloState{}, err
-	}
-	state := helloState{revs: make([]topology.Rev, len(refs)), urev: urev}
-	if state.fs, err = s.g.followers.follow(ctx, refs); err != nil {
-		return helloState{}, err
-	}
-	for i, f := range state.fs {
-		state.revs[i] = f.currentRev()
-	}
-	if w, err = s.servedWorkspace(ctx, dir.Serving); err != nil { // if the workspace has moved, the hello could be stale
-		for _, f := range state.fs {
-			f.release()
-		}
-		return helloState{}, err
-	}
-	if state.unconfirmed = w.Waits(); !state.unconfirmed {
-		s.sendHello(state)
-	}
-	return state, nil
 }
 
 func (s *session) sendHello(state helloState) {
@@ -351,7 +255,6 @@ func (s *session) catchUp(state helloState) error {
 	s.mu.Lock()
 	s.live = true
 	s.mu.Unlock()
-	s.g.presence.notifier.queueSnapshot(s)
 	return nil
 }
 
@@ -374,34 +277,14 @@ func (s *session) addInterruptedJoins(gained map[topology.ChannelID]bool, member
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	urev := topology.URev(cursors[chat.UserCursor])
-	changes, err := s.g.deps.Directory.UserChanges(ctx, s.place, s.open.User, urev-min(urev, changesMax), changesMax)
-	since := s.g.deps.Now().Add(-interruptedJoinAge).UnixMicro()
+	changes, err := s.deps.dir.UserChanges(ctx, s.place, s.open.User, urev-min(urev, changesMax), changesMax)
+	since := s.deps.now().Add(-interruptedJoinAge).UnixMicro()
 	for _, c := range changes {
 		if _, ok := members[c.Channel]; ok && c.Kind == directory.Gained && c.At > since {
 			gained[c.Channel] = true
 		}
 	}
 	return err
-}
-
-// readStateDelay postpones unread badges for sessions that came from another gateway. Their clients
-// already have recent counts, and new messages take priority.
-const readStateDelay = 500 * time.Millisecond
-
-// finishCatchUp sends low-priority state after yielding to other sessions that are opening.
-func (s *session) finishCatchUp() error {
-	s.g.burst.wait(s.ctx)
-	if s.open.Rehomed {
-		_ = sleep.For(s.ctx, readStateDelay)
-	}
-	if s.ctx.Err() != nil {
-		return nil //nolint:nilerr // the session is closed
-	}
-	if s.expectsCursors() {
-		return s.g.states.sendAllReadStates(s)
-	}
-	s.user.requestSync() // pick up channels joined or left during catch-up
-	return nil
 }
 
 // ensureSubscribed subscribes to a channel from the given position unless the session is already
@@ -421,7 +304,7 @@ func (s *session) ensureSubscribed(at startPosition) error {
 func (s *session) memberships() (map[topology.ChannelID]directory.Membership, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	ms, err := s.g.deps.Directory.ChannelsOf(ctx, s.place, s.open.User)
+	ms, err := s.deps.dir.ChannelsOf(ctx, s.place, s.open.User)
 	out := make(map[topology.ChannelID]directory.Membership, len(ms))
 	for _, m := range ms {
 		out[m.Channel] = m
@@ -481,7 +364,7 @@ func (s *session) setActive(active bool) {
 	key, known := userKey{s.place, s.open.User}, s.user != nil
 	s.mu.Unlock()
 	if known {
-		s.g.presence.writer.markDirty(key)
+		s.deps.presence.markDirty(key)
 	}
 }
 
@@ -495,6 +378,6 @@ func (s *session) setAway(p directory.Profile) {
 	key, changed := userKey{s.place, s.open.User}, s.away != was
 	s.mu.Unlock()
 	if changed {
-		s.g.presence.writer.markDirty(key)
+		s.deps.presence.markDirty(key)
 	}
 }

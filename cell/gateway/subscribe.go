@@ -86,7 +86,7 @@ func (s *session) finishSubscribe(f *follower, joined bool, err error) {
 func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	row, err := s.g.deps.Directory.Channel(ctx, ref.Place, ref.Channel)
+	row, err := s.deps.dir.Channel(ctx, ref.Place, ref.Channel)
 	return row.Private, err
 }
 
@@ -94,13 +94,13 @@ func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	ms, err := s.g.deps.Directory.ChannelsOf(ctx, s.place, s.open.User)
+	ms, err := s.deps.dir.ChannelsOf(ctx, s.place, s.open.User)
 	if err != nil {
 		return directory.Membership{}, false, err
 	}
 	i := slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
 	if i < 0 { // a user is still a member of a closed conversation
-		if ms, err = s.g.deps.Directory.AllChannelsOf(ctx, s.place, s.open.User); err != nil {
+		if ms, err = s.deps.dir.AllChannelsOf(ctx, s.place, s.open.User); err != nil {
 			return directory.Membership{}, false, err
 		}
 		i = slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
@@ -274,7 +274,7 @@ func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) 
 
 // reset sends an event that makes the client reload the channel. Delivery continues after rev.
 func (s *session) reset(ch topology.ChannelID, rev topology.Rev, reason string) {
-	s.g.metrics.resets.Inc()
+	s.deps.metrics.resets.Inc()
 	s.send(frame.SessionFrame{Channel: ch, To: rev, Payload: chat.Encode(chat.ResetEvent{Type: chat.TypeReset, ChannelID: ch, Rev: rev, Reason: reason})})
 }
 

@@ -112,7 +112,7 @@ func (s *session) storedCursors(state helloState, cursors map[topology.ChannelID
 func (s *session) currentPositions(state helloState) (map[topology.ChannelID]directory.Membership, map[topology.ChannelID]topology.Rev, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	all, err := s.g.deps.Directory.AllChannelsOf(ctx, s.place, s.open.User)
+	all, err := s.deps.dir.AllChannelsOf(ctx, s.place, s.open.User)
 	memberships, starts := make(map[topology.ChannelID]directory.Membership, len(all)), make(map[topology.ChannelID]topology.Rev, len(all))
 	for _, m := range all { // a closed conversation, or a channel that the user has joined since the hello
 		memberships[m.Channel], starts[m.Channel] = m, max(m.ClosedRev, max(m.JoinedRev, 1)-1)
