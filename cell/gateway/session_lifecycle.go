@@ -32,11 +32,11 @@ func (l *sessionLifecycle) open(p *peer, f frame.Open) {
 	if old := p.find(f.Session); old != nil {
 		old.close()
 	}
-	s := newSession(l.tasks.ctx, l.sessionDeps, p, f)
 	if reason := l.admission.admit(); reason != nil {
 		p.sendControl(frame.Refused{Session: f.Session, Kind: reason.Kind, Detail: reason.Msg, RetryMS: retryMS})
 		return
 	}
+	s := newSession(l.tasks.ctx, l.sessionDeps, p, f)
 	if !p.add(s) {
 		s.close()
 		return
