@@ -3,33 +3,36 @@ package gateway
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-// peerSet holds the established links.
+// peerSet holds the established links. It is copied on write, because every batch of events reads it.
 type peerSet struct {
-	mu    sync.Mutex
-	peers []*peer
+	mu    sync.Mutex // serializes writers
+	peers atomic.Pointer[[]*peer]
 }
 
 func (ps *peerSet) add(p *peer) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.peers = append(ps.peers, p)
+	ps.peers.Store(new(append(slices.Clone(ps.all()), p)))
 }
 
 func (ps *peerSet) remove(p *peer) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.peers = slices.DeleteFunc(ps.peers, func(other *peer) bool { return other == p })
+	ps.peers.Store(new(slices.DeleteFunc(slices.Clone(ps.all()), func(other *peer) bool { return other == p })))
 }
 
+// all returns the links. The caller must not modify the slice.
 func (ps *peerSet) all() []*peer {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return slices.Clone(ps.peers)
+	if peers := ps.peers.Load(); peers != nil {
+		return *peers
+	}
+	return nil
 }
 
 // flush flushes the queued frames on every link.
