@@ -26,7 +26,7 @@ type follower struct {
 	ready      chan struct{} // closed when rev is known
 	deliveries *atomic.Int64 // events delivered to sessions; shared by all followers of the workspace
 
-	refCount  atomic.Int64 // goes from 0 to 1 only while followerSet.mu is held
+	refCount  atomic.Int64 // goes from 0 to 1 only while followerShard.mu is held
 	idleSince atomic.Int64 // when refCount reached 0, in Unix ns
 
 	mu        sync.Mutex

@@ -18,9 +18,14 @@ type followerSet struct {
 	topics     router.Attachment
 	heads      *headQueue
 	deliveries deliveryCounts
+	shards     [topology.Shards]followerShard
+}
 
-	mu     sync.RWMutex
-	shards [topology.Shards]map[topology.ChannelID]*follower
+// followerShard holds the followers of one shard. Every event needs its shard's lock, so no scan
+// holds more than one.
+type followerShard struct {
+	mu        sync.RWMutex
+	byChannel map[topology.ChannelID]*follower
 }
 
 func newFollowerSet(topics router.Attachment, deps *followerDeps) *followerSet {
@@ -29,9 +34,7 @@ func newFollowerSet(topics router.Attachment, deps *followerDeps) *followerSet {
 
 // find returns the channel's follower, or nil if there is none.
 func (r *followerSet) find(ref topology.ChannelRef) *follower {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	if f := r.shards[ref.Shard()][ref.Channel]; f != nil && f.ref == ref {
+	if f := r.byID(ref.Channel); f != nil && f.ref == ref {
 		return f
 	}
 	return nil
@@ -39,17 +42,19 @@ func (r *followerSet) find(ref topology.ChannelRef) *follower {
 
 // byID is like find but ignores the workspace and generation.
 func (r *followerSet) byID(ch topology.ChannelID) *follower {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.shards[topology.ShardOf(ch)][ch]
+	sh := &r.shards[topology.ShardOf(ch)]
+	sh.mu.RLock()
+	defer sh.mu.RUnlock()
+	return sh.byChannel[ch]
 }
 
 // ofShard returns the followers of all channels in a shard.
 func (r *followerSet) ofShard(s topology.Shard) []*follower {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	out := make([]*follower, 0, len(r.shards[s]))
-	for _, f := range r.shards[s] {
+	sh := &r.shards[s]
+	sh.mu.RLock()
+	defer sh.mu.RUnlock()
+	out := make([]*follower, 0, len(sh.byChannel))
+	for _, f := range sh.byChannel {
 		out = append(out, f)
 	}
 	return out
@@ -60,22 +65,21 @@ func (r *followerSet) refreshShard(s topology.Shard) { r.heads.refresh(r.ofShard
 
 // acquire returns the channel's follower, creating it if necessary. The caller must release it.
 func (r *followerSet) acquire(ref topology.ChannelRef) (f *follower, fresh bool) {
-	r.mu.RLock()
-	if f = r.shards[ref.Shard()][ref.Channel]; f != nil && f.ref == ref {
+	sh := &r.shards[ref.Shard()]
+	sh.mu.RLock()
+	if f = sh.byChannel[ref.Channel]; f != nil && f.ref == ref {
 		f.retain() // the lock prevents concurrent eviction
 	}
-	r.mu.RUnlock()
+	sh.mu.RUnlock()
 	if f != nil && f.ref == ref {
 		return f, false
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	byChannel := r.shards[ref.Shard()]
-	if byChannel == nil {
-		byChannel = map[topology.ChannelID]*follower{}
-		r.shards[ref.Shard()] = byChannel
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.byChannel == nil {
+		sh.byChannel = map[topology.ChannelID]*follower{}
 	}
-	f = byChannel[ref.Channel]
+	f = sh.byChannel[ref.Channel]
 	if f != nil && f.ref == ref {
 		f.retain()
 		return f, false
@@ -86,7 +90,7 @@ func (r *followerSet) acquire(ref topology.ChannelRef) (f *follower, fresh bool)
 		deps: r.deps, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[groupKey]*group{}, deliveries: r.deliveries.counter(ref.Workspace),
 	}
 	f.retain()
-	byChannel[ref.Channel] = f
+	sh.byChannel[ref.Channel] = f
 	return f, true
 }
 
@@ -128,25 +132,27 @@ func (r *followerSet) follow(ctx context.Context, refs []topology.ChannelRef) ([
 
 // dropIdle evicts followers that have been unreferenced for followerIdleTTL.
 func (r *followerSet) dropIdle(now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, byChannel := range r.shards {
-		for id, f := range byChannel {
+	for i := range r.shards {
+		sh := &r.shards[i]
+		sh.mu.Lock()
+		for id, f := range sh.byChannel {
 			if f.refCount.Load() > 0 || now.Sub(time.Unix(0, f.idleSince.Load())) <= followerIdleTTL {
 				continue
 			}
-			delete(byChannel, id) // the lock orders the Unfollow calls before a new follower subscribes
+			delete(sh.byChannel, id) // the lock orders the Unfollow calls before a new follower subscribes
 			r.topics.Unfollow(router.ChannelTopic(id))
 			r.topics.Unfollow(router.TypingTopic(id))
 		}
+		sh.mu.Unlock()
 	}
 }
 
 // unfollow unsubscribes from a channel's topics if the channel has no follower.
 func (r *followerSet) unfollow(id topology.ChannelID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.shards[topology.ShardOf(id)][id] == nil {
+	sh := &r.shards[topology.ShardOf(id)]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.byChannel[id] == nil {
 		r.topics.Unfollow(router.ChannelTopic(id))
 		r.topics.Unfollow(router.TypingTopic(id))
 	}

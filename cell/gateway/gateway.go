@@ -19,7 +19,7 @@
 //	G6 A session receives no urev that the workspace's standby has not confirmed.
 //
 // Lock order: user.readStateMu, a lane's catch-up lock, follower.mu, userRegistry.mu, user.mu,
-// session.mu, peer.mu. beaconTracker.mu precedes follower.mu and followerSet.mu. The other types
+// session.mu, peer.mu. beaconTracker.mu precedes follower.mu and followerShard.mu. The other types
 // acquire no lock of this package while they hold their own, except that pageCache starts a task.
 package gateway
 
