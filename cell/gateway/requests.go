@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,40 +59,44 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	}
 	s.inFlight++
 	h.postsInFlight.Add(1)
-	queue, busy := s.posts[f.Channel]
-	if s.posts == nil {
-		s.posts = map[topology.ChannelID][]frame.Post{}
-	}
-	s.posts[f.Channel] = append(queue, f)
+	busy := s.oldestPost(f.Channel) >= 0
+	s.posts = append(s.posts, f)
 	s.mu.Unlock()
 	if !busy {
-		h.workers.submit(func(ctx context.Context) { h.drainPosts(ctx, s, f.Channel) })
+		h.workers.submit(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
 	}
 }
 
-// drainPosts processes the session's queued posts for a channel. If the session closes, the current
-// post still completes, and the edge retries unacknowledged posts elsewhere.
-func (h *requestHandler) drainPosts(ctx context.Context, s *session, ch topology.ChannelID) {
-	for {
-		s.mu.Lock()
-		queue := s.posts[ch]
-		if len(queue) == 0 || s.closed {
-			h.postsInFlight.Add(-int64(len(queue)))
-			if delete(s.posts, ch); len(s.posts) == 0 {
-				s.posts = nil
-			}
-			s.mu.Unlock()
-			return
+// drainPosts processes f and then the session's later posts to the same channel. If the session
+// closes, the current post still completes, and the edge retries unacknowledged posts elsewhere.
+func (h *requestHandler) drainPosts(ctx context.Context, s *session, f frame.Post) {
+	for more := true; more; f, more = s.finishPost(f.Channel) {
+		if !s.isClosed() {
+			h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
 		}
-		f := queue[0]
-		s.posts[ch] = queue[1:]
-		s.mu.Unlock()
-		h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
 		h.postsInFlight.Add(-1)
-		s.mu.Lock()
-		s.inFlight--
-		s.mu.Unlock()
 	}
+}
+
+// finishPost removes the oldest post to a channel and returns the next one, if there is one.
+func (s *session) finishPost(ch topology.ChannelID) (next frame.Post, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inFlight--
+	i := s.oldestPost(ch)
+	if s.posts = slices.Delete(s.posts, i, i+1); len(s.posts) == 0 {
+		s.posts = nil
+	}
+	if i = s.oldestPost(ch); i < 0 {
+		return frame.Post{}, false
+	}
+	return s.posts[i], true
+}
+
+// oldestPost returns the index in s.posts of the first post to a channel, or -1. The caller must hold
+// s.mu.
+func (s *session) oldestPost(ch topology.ChannelID) int {
+	return slices.IndexFunc(s.posts, func(f frame.Post) bool { return f.Channel == ch })
 }
 
 // sharedDeadline lets requests that start at about the same time share one timeout context. A timer

@@ -90,6 +90,44 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 	}
 }
 
+func TestGateway_BlockedPostDelaysOnlyItsChannel(t *testing.T) {
+	c := newCell(t)
+	us := c.people(1)
+	c.channel("C1", false, us[0])
+	c.channel("C2", false, us[0])
+	s := c.edge(c.gateway("gw"), 1).open(us[0], nil)
+	s.live("C1")
+	gate := make(chan struct{})
+	unblock := sync.OnceFunc(func() { close(gate) })
+	defer unblock()
+	c.servers.tap(func(t *tappedServers) {
+		t.post = func(_ context.Context, p channel.Post) {
+			if p.Channel.Channel == "C1" {
+				<-gate
+			}
+		}
+	})
+	const posts = 3
+	for i := range uint64(posts) {
+		s.post(10+i, "C1", "blocked")
+		s.post(20+i, "C2", "not blocked")
+	}
+	inOrder := func(ch topology.ChannelID, first uint64) {
+		t.Helper()
+		var last topology.Seq
+		for i := range uint64(posts) {
+			a := s.answer(first + i)
+			if a.Channel != ch || a.Kind == "" && a.Seq <= last { // a post may time out on a slow machine
+				t.Fatalf("response to post %d in %s, after seq %d: %+v", i+1, ch, last, a)
+			}
+			last = max(last, a.Seq)
+		}
+	}
+	inOrder("C2", 20)
+	unblock()
+	inOrder("C1", 10)
+}
+
 func TestGateway_ReadStateReachesAllSessions(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
