@@ -2,13 +2,13 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"parley/cell/router"
 	"parley/internal/sleep"
-	"parley/internal/topology"
 )
 
 // When a workspace moves to this cell, hundreds of sessions open simultaneously, and each blocks
@@ -22,14 +22,23 @@ const (
 	subscribeConcurrency = 64
 )
 
+// prewarmer prepares the gateway for the users of an incoming workspace.
+type prewarmer struct {
+	log       *slog.Logger
+	dir       Directory
+	topics    router.Attachment
+	users     *userRegistry
+	followers *followerSet
+}
+
 // prewarm warms the directory cache and subscribes to topics for users who are about to connect.
 // After prewarmTTL it removes the subscriptions that are unused.
-func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
+func (p *prewarmer) prewarm(ctx context.Context, as router.Arrivals) {
 	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-	chs, err := g.deps.Directory.Foresee(callCtx, as.Place, as.Users)
+	chs, err := p.dir.Foresee(callCtx, as.Place, as.Users)
 	cancel()
 	if err != nil {
-		g.log.Info("failed to prefetch users of incoming workspace", "workspace", string(as.Workspace), "err", err)
+		p.log.Info("failed to prefetch users of incoming workspace", "workspace", string(as.Workspace), "err", err)
 		return
 	}
 	topics := make([]string, 0, len(as.Users)+2*len(chs))
@@ -42,26 +51,16 @@ func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	var work errgroup.Group
 	work.SetLimit(subscribeConcurrency)
 	for _, t := range topics {
-		work.Go(func() error { g.bus.Follow(t); return nil })
+		work.Go(func() error { p.topics.Follow(t); return nil })
 	}
 	_ = work.Wait() // the goroutines always return nil
 	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}
 	for _, u := range as.Users {
-		g.unsubscribeUserIfIdle(u)
+		p.users.unsubscribeIfIdle(u)
 	}
 	for _, ch := range chs {
-		g.followers.unfollow(g, ch)
-	}
-}
-
-// unsubscribeUserIfIdle unsubscribes from a user's topic if the user has no session on this
-// gateway.
-func (g *Gateway) unsubscribeUserIfIdle(id topology.UserID) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.users[id]) == 0 {
-		g.bus.Unfollow(router.UserTopic(id))
+		p.followers.unfollow(ch)
 	}
 }

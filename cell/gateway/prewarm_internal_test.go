@@ -12,6 +12,7 @@ import (
 
 	"parley/cell/router"
 	"parley/internal/topology"
+	"parley/internal/wire/frame"
 )
 
 // topics records subscriptions.
@@ -57,11 +58,11 @@ func TestPrewarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		place := topology.Place{Workspace: "W1", Generation: 7}
 		bus := &topics{all: map[string]bool{}}
-		g := &Gateway{
-			deps: Deps{Directory: channelsOf{all: []topology.ChannelID{"C1", "C2"}}}, bus: bus, log: slog.New(slog.DiscardHandler),
-			users: map[topology.UserID][]*user{},
+		p := &prewarmer{
+			log: slog.New(slog.DiscardHandler), dir: channelsOf{all: []topology.ChannelID{"C1", "C2"}}, topics: bus,
+			users: newUserRegistry(bus, nil), followers: newFollowerSet(bus, &followerDeps{}),
 		}
-		go g.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
+		go p.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
 		of := func(us []topology.UserID, chs []topology.ChannelID) (want []string) {
 			for _, u := range us {
 				want = append(want, router.UserTopic(u))
@@ -76,10 +77,8 @@ func TestPrewarm(t *testing.T) {
 		if got, want := bus.now(), of([]topology.UserID{"U1", "U2"}, []topology.ChannelID{"C1", "C2"}); !slices.Equal(got, want) {
 			t.Errorf("subscriptions = %q, want %q", got, want)
 		}
-		g.mu.Lock()
-		g.users["U1"] = []*user{{}}
-		g.mu.Unlock()
-		g.followers.acquire(g, topology.ChannelRef{Place: place, Channel: "C1"})
+		p.users.register(&session{place: place, open: frame.Open{User: "U1"}})
+		p.followers.acquire(topology.ChannelRef{Place: place, Channel: "C1"})
 		<-time.After(prewarmTTL + time.Second)
 		if got, want := bus.now(), of([]topology.UserID{"U1"}, []topology.ChannelID{"C1"}); !slices.Equal(got, want) {
 			t.Errorf("subscriptions after a minute = %q, want %q", got, want)

@@ -86,7 +86,7 @@ func (s *session) finishSubscribe(f *follower, joined bool, err error) {
 func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	row, err := s.g.deps.Directory.Channel(ctx, ref.Place, ref.Channel)
+	row, err := s.deps.dir.Channel(ctx, ref.Place, ref.Channel)
 	return row.Private, err
 }
 
@@ -94,13 +94,13 @@ func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	ms, err := s.g.deps.Directory.ChannelsOf(ctx, s.place, s.open.User)
+	ms, err := s.deps.dir.ChannelsOf(ctx, s.place, s.open.User)
 	if err != nil {
 		return directory.Membership{}, false, err
 	}
 	i := slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
 	if i < 0 { // a user is still a member of a closed conversation
-		if ms, err = s.g.deps.Directory.AllChannelsOf(ctx, s.place, s.open.User); err != nil {
+		if ms, err = s.deps.dir.AllChannelsOf(ctx, s.place, s.open.User); err != nil {
 			return directory.Membership{}, false, err
 		}
 		i = slices.IndexFunc(ms, func(m directory.Membership) bool { return m.Channel == ch })
@@ -128,7 +128,7 @@ func (f *follower) waitForRev(ctx context.Context, c topology.Rev) (ahead bool, 
 		case fetched && c > head:
 			return true, nil
 		case !fetched:
-			heads, err := f.g.fetchHeads(ctx, []*follower{f})
+			heads, err := f.deps.logs.heads(ctx, []*follower{f})
 			if err != nil {
 				return false, err
 			}
@@ -161,7 +161,7 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 			return result == joinDone, err
 		}
 		if len(events) == 0 {
-			events, err = f.g.cachedPage(s.ctx, f.ref, c)
+			events, err = f.deps.pages.get(s.ctx, f.ref, c)
 		}
 		switch {
 		case problem.Is(err, problem.Conflict):
@@ -174,7 +174,7 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 		events = upTo(events, f.currentRev())
 		left, err := s.deliverPaced(f, events, m)
 		if left {
-			f.g.syncUser(s.user) // the user may have rejoined
+			s.user.requestSync() // the user may have rejoined
 		}
 		if left || err != nil {
 			return false, err
@@ -209,7 +209,7 @@ func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, r
 	case !ok || (sizeOf(events) > handoffBytesMax && !force):
 		return joinBehind, slices.Clone(events), nil
 	case s.deliver(f, events, m) < len(events):
-		f.g.syncUser(s.user) // the user may have rejoined
+		s.user.requestSync() // the user may have rejoined
 		return joinAborted, nil, nil
 	case !f.join(s, resumed):
 		return joinAborted, nil, nil
@@ -240,7 +240,7 @@ func sizeOf(es []event) int {
 func (s *session) deliver(f *follower, es []event, m directory.Membership) int {
 	for i, e := range es {
 		s.send(frame.SessionFrame{Channel: f.ref.Channel, From: e.rev, To: e.rev, Payload: e.payload})
-		f.g.metrics.caughtUp.Inc()
+		f.deps.metrics.caughtUp.Inc()
 		if e.rev > m.JoinedRev && e.removesUser(s.open.User) {
 			s.recordLeave(f.ref.Channel, e.rev)
 			return i
@@ -274,7 +274,7 @@ func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) 
 
 // reset sends an event that makes the client reload the channel. Delivery continues after rev.
 func (s *session) reset(ch topology.ChannelID, rev topology.Rev, reason string) {
-	s.g.metrics.resets.Inc()
+	s.deps.metrics.resets.Inc()
 	s.send(frame.SessionFrame{Channel: ch, To: rev, Payload: chat.Encode(chat.ResetEvent{Type: chat.TypeReset, ChannelID: ch, Rev: rev, Reason: reason})})
 }
 
