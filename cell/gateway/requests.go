@@ -30,7 +30,6 @@ type requestHandler struct {
 	posts   prometheus.Counter
 	tasks   *taskGroup
 
-	workers       *workerPool
 	deadlines     sharedDeadline
 	postsInFlight atomic.Int64 // total over all links
 }
@@ -38,7 +37,7 @@ type requestHandler struct {
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
 	return &requestHandler{
 		now: deps.Now, dir: deps.Directory, servers: deps.Servers, unread: deps.Unread, bus: deps.Bus, tracer: deps.Tracer,
-		posts: posts, tasks: tasks, workers: newWorkerPool(tasks),
+		posts: posts, tasks: tasks,
 	}
 }
 
@@ -63,7 +62,7 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	s.posts = append(s.posts, f)
 	s.mu.Unlock()
 	if !busy {
-		h.workers.submit(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
+		h.tasks.spawn(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
 	}
 }
 

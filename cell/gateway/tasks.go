@@ -3,10 +3,10 @@ package gateway
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"parley/internal/sleep"
+	"parley/internal/workerpool"
 )
 
 // taskGroup runs the gateway's background goroutines and ends them on shutdown.
@@ -14,10 +14,7 @@ type taskGroup struct {
 	log    *slog.Logger
 	ctx    context.Context //nolint:containedctx // set by start, for goroutines started by incoming frames
 	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	mu      sync.Mutex // no other lock is acquired while it is held
-	stopped bool
+	pool   workerpool.Pool
 }
 
 // start must precede spawn. Tasks inherit the values of ctx, but only stop cancels them.
@@ -25,30 +22,19 @@ func (t *taskGroup) start(ctx context.Context) {
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
 }
 
-// spawn runs do in a new goroutine. It does nothing once the group has stopped.
+// spawn runs do in the background. It does nothing once the group has stopped.
 func (t *taskGroup) spawn(do func(ctx context.Context)) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stopped {
-		return
-	}
-	t.wg.Go(func() { do(t.ctx) })
+	t.pool.Go(func() { do(t.ctx) })
 }
 
 // stop cancels all tasks and waits for them.
 func (t *taskGroup) stop() {
-	t.mu.Lock()
-	t.stopped = true
-	t.mu.Unlock()
+	t.pool.Close()
 	t.cancel()
-	t.wg.Wait()
+	t.pool.Wait()
 }
 
-func (t *taskGroup) isStopped() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.stopped
-}
+func (t *taskGroup) isStopped() bool { return t.pool.Closed() }
 
 // retryDelay is the delay between attempts of operations that are retried indefinitely.
 const retryDelay = 250 * time.Millisecond

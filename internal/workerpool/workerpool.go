@@ -65,5 +65,12 @@ func (p *Pool) Close() {
 	p.idle = nil
 }
 
+// Closed reports whether Close has been called.
+func (p *Pool) Closed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closed
+}
+
 // Wait waits for the running tasks of a closed pool.
 func (p *Pool) Wait() { p.workers.Wait() }

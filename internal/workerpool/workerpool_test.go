@@ -45,7 +45,7 @@ func TestPool_CloseAndWait(t *testing.T) {
 		if !finished.Load() {
 			t.Error("Wait returned while a task was running")
 		}
-		if nested.Load() {
+		if nested.Load() || !p.Closed() {
 			t.Error("a closed pool accepted a task")
 		}
 	})
