@@ -18,31 +18,36 @@ import (
 const (
 	// idBytesMax limits the length of IDs in client frames. Parley's IDs are 27 bytes.
 	idBytesMax = 64
-	// pendingBytesMax limits the total text size of a session's unacknowledged posts.
-	pendingBytesMax = 1 << 20
 	// floodMax is the number of consecutive rate-limited frames after which a session is closed.
 	floodMax = 1000
 )
 
 const fieldCursors = "cursors" // field name in a resume frame
 
-// handleClientFrame parses, rate-limits and dispatches one client frame. Only the socket's reader
-// may call it.
-func (s *session) handleClientFrame(data []byte) {
-	now := time.Now()
+// handleMessage implements socketHandler.
+func (s *session) handleMessage(text bool, data []byte, now time.Time) {
+	if !text {
+		s.sendError("", problem.New(problem.Invalid, "frames must be JSON text"))
+		return
+	}
+	s.handleClientFrame(data, now)
+}
+
+// handleClientFrame parses, rate-limits and dispatches one client frame.
+func (s *session) handleClientFrame(data []byte, now time.Time) {
 	f, err := parseClient(data)
-	if s.resume && !s.resumeSeen() {
+	if s.expectsResume() {
 		if err == nil {
 			err = s.handleFirstFrame(f)
 		}
 		if err != nil {
-			s.close(closeMisuse, "no valid resume frame", errorEvent(f.ID, err))
+			s.socket.close(closeMisuse, "no valid resume frame", errorEvent(f.ID, err))
 		}
 		return
 	}
-	if ok, wait := s.bucket.allow(now); !ok {
-		if s.bucket.refused > floodMax {
-			s.close(closeMisuse, "too many frames")
+	if ok, wait := s.frameLimit.allow(now); !ok {
+		if s.frameLimit.refused > floodMax {
+			s.socket.close(closeMisuse, "too many frames")
 			return
 		}
 		s.sendError(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: wait + time.Millisecond})
@@ -64,10 +69,10 @@ func (s *session) handleFirstFrame(f chat.ClientFrame) error {
 	return s.handleResume(f)
 }
 
-func (s *session) resumeSeen() bool {
+func (s *session) expectsResume() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.resumed
+	return s.stream.expectsResume()
 }
 
 func parseClient(data []byte) (chat.ClientFrame, error) {
@@ -129,7 +134,7 @@ func checkChannel(ch topology.ChannelID) error {
 // handleResume stores the client's cursors and forwards them to the gateway. A socket can resume
 // only once.
 func (s *session) handleResume(f chat.ClientFrame) error {
-	if !s.resume {
+	if !s.stream.resumeAnnounced { // immutable
 		return problem.Field("type", "a resume frame requires connecting with resume=1")
 	}
 	if len(f.Cursors) > chat.CursorsMax {
@@ -142,19 +147,12 @@ func (s *session) handleResume(f chat.ClientFrame) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.resumed {
+	if !s.stream.expectsResume() {
 		return problem.Field("type", "resume is allowed only once, as the first frame")
 	}
-	s.resumed = true
-	s.awaiting = make(map[topology.ChannelID]struct{}, len(f.Cursors))
-	for ch, rev := range f.Cursors {
-		s.cursors.put(&cursor{channel: ch, rev: rev})
-		if ch != chat.UserCursor {
-			s.awaiting[ch] = struct{}{}
-		}
-	}
-	if s.att != nil {
-		s.att.link.send(frame.Control, resumeFrames(s.att.id, cursorList(s.cursors))...)
+	s.stream.resume(f.Cursors)
+	if a := s.binding.current; a != nil {
+		a.link.send(frame.Control, resumeFrames(a.id, s.stream.wireCursors())...)
 	}
 	return nil
 }
@@ -185,12 +183,9 @@ func (s *session) handlePost(f chat.ClientFrame, now time.Time) error {
 	s.owner.lastPost.Store(now.UnixNano())
 	trace := s.owner.tracer.Post("post", "")
 	if trace != nil {
-		trace.Note(tracing.Text("workspace", s.claims.Workspace), tracing.Text("channel", f.ChannelID), tracing.Text("by", "socket"))
+		trace.Note(tracing.Text("workspace", s.credential.workspace), tracing.Text("channel", f.ChannelID), tracing.Text("by", "socket"))
 	}
-	err := s.submitRequest(f, now, trace, func(id topology.SessionID, req uint64) frame.Frame {
-		p.Session, p.Req = id, req
-		return p
-	})
+	err := s.submitRequest(f, p, now, trace)
 	if err != nil {
 		trace.End(err)
 	}
@@ -204,163 +199,91 @@ func (s *session) handleMarkRead(f chat.ClientFrame, now time.Time) error {
 	if f.LastReadMessageID == "" || len(f.LastReadMessageID) > idBytesMax {
 		return problem.Field("last_read_message_id", "must have 1 to %d bytes", idBytesMax)
 	}
-	return s.submitRequest(f, now, nil, func(id topology.SessionID, req uint64) frame.Frame {
-		return frame.MarkRead{Session: id, Req: req, Channel: f.ChannelID, Message: f.LastReadMessageID}
-	})
+	return s.submitRequest(f, frame.MarkRead{Channel: f.ChannelID, Message: f.LastReadMessageID}, now, nil)
 }
 
-// submitRequest keeps a request in the pending list until its response arrives. The request is sent
-// as soon as the session is open on a gateway.
-func (s *session) submitRequest(f chat.ClientFrame, now time.Time, trace *tracing.Span, build func(topology.SessionID, uint64) frame.Frame) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.pending) >= s.owner.cfg.HoldPostsMax || len(s.pending) > 0 && s.pendingBytes+len(f.Text) > pendingBytesMax {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests are in flight on this connection", RetryAfter: time.Second}
+// submitRequest sends a request as soon as the session is open on a gateway, and keeps it until its
+// response arrives.
+func (s *session) submitRequest(f chat.ClientFrame, body frame.Frame, now time.Time, trace *tracing.Span) error {
+	r := &pendingRequest{id: f.ID, body: body, lane: frame.LaneOf(string(f.ChannelID)), bytes: len(f.Text), submitted: now, trace: trace}
+	w, err := s.requests.submit(r, s.owner.cfg.HoldPostsMax)
+	if w != nil {
+		s.socket.in.flushAfterRead(w)
 	}
-	s.owner.pool.inFlight.Add(1)
-	s.nextReq++
-	s.pendingBytes += len(f.Text)
-	req := s.nextReq
-	s.pending = append(s.pending, &pendingRequest{
-		req: req, id: f.ID, lane: frame.LaneOf(string(f.ChannelID)), bytes: len(f.Text), deadline: now.Add(s.owner.cfg.HoldMax), trace: trace,
-		build: func(id topology.SessionID) frame.Frame { return build(id, req) },
-	})
-	w := s.sendPending()
-	switch {
-	case w == nil:
-	case s.deferFlush:
-		s.loop.flushLater(w)
-	default:
-		w.flush()
-	}
-	return nil
-}
-
-// sendPending queues, in order, the pending requests that the current gateway has not received. It
-// returns the link for the caller to flush, or nil if the session is not open. The caller must hold
-// s.mu.
-func (s *session) sendPending() *gatewayLink {
-	if s.att == nil || !s.att.opened {
-		return nil
-	}
-	w := s.att.link
-	for _, h := range s.pending {
-		if !h.sentToCurrent {
-			h.sentToCurrent, h.sent = true, true
-			w.queue(h.lane, h.frame(s.att.id, w))
-		}
-	}
-	return w
-}
-
-// frame builds the link frame for the request, including the trace context if the gateway supports
-// it.
-//
-//nolint:ireturn // Frame is a closed sum type
-func (h *pendingRequest) frame(id topology.SessionID, w *gatewayLink) frame.Frame {
-	f := h.build(id)
-	if h.trace == nil || !w.conn.Traces() {
-		return f
-	}
-	if p, ok := f.(frame.Post); ok {
-		p.Trace = h.trace.Parent()
-		return p
-	}
-	return f
+	return err
 }
 
 func (s *session) handleTyping(f chat.ClientFrame) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.att != nil && s.att.opened {
-		s.att.link.send(frame.LaneOf(string(f.ChannelID)), frame.Typing{Session: s.att.id, Channel: f.ChannelID})
+	s.presence.typing(f.ChannelID)
+	return nil
+}
+
+func (s *session) handlePresenceSubscribe(f chat.ClientFrame) error {
+	const field = "user_ids"
+	if len(f.UserIDs) > chat.PresenceUsersMax {
+		return problem.Field(field, "must have at most %d entries, has %d", chat.PresenceUsersMax, len(f.UserIDs))
+	}
+	for _, id := range f.UserIDs {
+		if id == "" || len(id) > idBytesMax {
+			return problem.Field(field, "user IDs must have 1 to %d bytes, but one has %d", idBytesMax, len(id))
+		}
+	}
+	s.presence.subscribe(f.UserIDs)
+	if f.ID != "" {
+		s.socket.send(chat.AckEvent{Type: chat.TypeAck, ID: f.ID})
 	}
 	return nil
 }
 
 func (s *session) handlePing(f chat.ClientFrame) {
 	if f.Active != nil {
-		s.mu.Lock()
-		if idle := !*f.Active; idle != s.idle {
-			s.idle = idle
-			s.sendActivity()
-		}
-		s.mu.Unlock()
+		s.presence.setIdle(!*f.Active)
 	}
-	s.send(chat.PongEvent{Type: chat.TypePong, ID: f.ID})
-}
-
-// sendActivity reports to the gateway whether the user is active. The caller must hold s.mu.
-func (s *session) sendActivity() {
-	if s.att != nil && s.att.opened {
-		s.att.link.send(frame.Control, frame.Activity{Session: s.att.id, Active: !s.idle})
-	}
+	s.socket.send(chat.PongEvent{Type: chat.TypePong, ID: f.ID})
 }
 
 // handleResponse completes a pending request and sends the result to the client; an ack is flushed
 // with the rest of the batch. It returns true, and leaves the request pending, if the gateway no
 // longer serves the workspace.
 func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatch) (reattach bool) {
-	s.mu.Lock()
-	if s.att != a {
-		s.mu.Unlock()
-		return false
+	r, moved := s.requests.complete(a, &f)
+	if r == nil {
+		return moved
 	}
-	i := 0
-	for i < len(s.pending) && s.pending[i].req != f.Req {
-		i++
-	}
-	if i == len(s.pending) || f.Body.Kind == problem.Moved {
-		s.mu.Unlock()
-		return i < len(s.pending)
-	}
-	h := s.pending[i]
-	s.pending = append(s.pending[:i], s.pending[i+1:]...)
-	s.pendingBytes -= h.bytes
-	s.mu.Unlock()
-	s.owner.pool.inFlight.Add(-1)
 	b := f.Body
 	if b.Kind != "" {
 		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // the delay is only a hint, so overflow is harmless
-		h.trace.End(err)
-		s.sendError(h.id, err)
+		r.trace.End(err)
+		s.sendError(r.id, err)
 		return false
 	}
-	h.trace.End(nil)
-	if h.id == "" {
+	r.trace.End(nil)
+	if r.id == "" {
 		return false // the client did not request an ack
 	}
-	ack := chat.AckEvent{Type: chat.TypeAck, ID: h.id, ChannelID: b.Channel}
+	ack := chat.AckEvent{Type: chat.TypeAck, ID: r.id, ChannelID: b.Channel}
 	if b.Message != "" {
 		ack.Posted = &chat.Posted{MessageID: b.Message, TS: chat.Timestamp(b.TS), Seq: b.Seq, Rev: b.Rev}
 	}
-	if s.push(wsFrame(opText, chat.Encode(ack))) {
-		batch.wake = append(batch.wake, s)
-	}
+	batch.push(&s.socket, wsFrame(opText, chat.Encode(ack)))
 	return false
 }
 
-// expirePending fails the requests that have timed out. A request that was sent to a gateway may
-// have been applied, so its outcome is reported as unknown.
-func (s *session) expirePending(now time.Time) {
-	s.mu.Lock()
-	var expired []*pendingRequest
-	for len(s.pending) > 0 && now.After(s.pending[0].deadline) {
-		expired = append(expired, s.pending[0])
-		s.pendingBytes -= s.pending[0].bytes
-		s.pending = s.pending[1:]
-	}
-	s.mu.Unlock()
-	s.owner.pool.inFlight.Add(-int64(len(expired)))
-	for _, h := range expired {
-		h.trace.End(problem.New(problem.Unavailable, "timed out waiting for the cell's response"))
-		if h.sent {
-			s.sendError(h.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not respond in time; retry with the same client_msg_id", RetryAfter: time.Second})
+// expireRequests fails the requests that have timed out, and returns how long the oldest remaining
+// one has waited. A request that was sent to a gateway may have been applied, so its outcome is
+// reported as unknown.
+func (s *session) expireRequests(now time.Time) time.Duration {
+	expired, oldest := s.requests.expire(now, s.owner.cfg.HoldMax)
+	for _, r := range expired {
+		r.trace.End(problem.New(problem.Unavailable, "timed out waiting for the cell's response"))
+		if r.sent {
+			s.sendError(r.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not respond in time; retry with the same client_msg_id", RetryAfter: time.Second})
 			continue
 		}
-		s.sendError(h.id, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's cell can't be reached; try again", RetryAfter: time.Second})
+		s.sendError(r.id, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's cell can't be reached; try again", RetryAfter: time.Second})
 	}
+	return oldest
 }

@@ -27,17 +27,18 @@ func FuzzClientFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte, resume bool) {
 		a, b := net.Pipe()
 		defer func() { _, _ = a.Close(), b.Close() }()
-		cfg := Config{}.withDefaults()
+		cfg := Config{FramesPerS: 1, FramesBurst: 2}.withDefaults()
 		k := newSockets(cfg, newPool(cfg, nil, nil, newMetrics(nil), slog.New(slog.DiscardHandler)), &token.Verifier{}, newMetrics(nil), slog.New(slog.DiscardHandler))
-		s := &session{raw: a, owner: k, resume: resume}
-		s.bucket = bucket{perS: 1, burst: 2, tokens: 2, at: time.Now()}
-		s.out = sendQueue{conn: a, writeTimeout: time.Millisecond, gated: true, bytesMax: 1 << 20, framesMax: 16} // gated: queued, not written
+		s := newSession(k, token.Claims{}, resume, time.Now())
+		s.socket.shared, s.socket.handler = &k.shared, s
+		s.socket.out.init(a, 1<<20) // without a hello, frames are queued and not written
+		s.socket.out.writeTimeout = time.Millisecond
 		for range 2 {
-			s.handleClientFrame(data)
+			s.handleClientFrame(data, time.Now())
 		}
-		k.writers.Wait()
-		for _, h := range s.pending {
-			got := h.build(1)
+		k.shared.writers.Wait()
+		for _, h := range s.requests.pending {
+			got := h.frame(&attachment{id: 1})
 			if _, err := frame.Append(nil, got); err != nil {
 				t.Fatalf("%+v can't be sent: %v", got, err)
 			}
@@ -45,20 +46,20 @@ func FuzzClientFrame(f *testing.F) {
 				t.Fatalf("invalid pending post: %+v", p)
 			}
 		}
-		for _, fs := range [][]frame.Frame{resumeFrames(1, cursorList(s.cursors))} {
+		for _, fs := range [][]frame.Frame{resumeFrames(1, s.stream.wireCursors())} {
 			for _, fr := range fs {
 				if _, err := frame.Append(nil, fr); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		for _, w := range s.out.frames {
+		for _, w := range s.socket.out.frames {
 			if w[0]&0xf == opText && !json.Valid(w[headerLen(w):]) {
 				t.Fatalf("queued %q", w)
 			}
 		}
-		if len(s.cursors) > chat.CursorsMax {
-			t.Fatalf("%d cursors", len(s.cursors))
+		if len(s.stream.cursors) > chat.CursorsMax {
+			t.Fatalf("%d cursors", len(s.stream.cursors))
 		}
 	})
 }

@@ -17,6 +17,9 @@ type cursor struct {
 	memberIndex int
 }
 
+// ungroup saves the group's rev in the cursor and clears its group.
+func (c *cursor) ungroup() { c.rev, c.group = c.group.rev, nil }
+
 // cursors holds a session's cursors, sorted by channel. It is a slice because a map with a dozen
 // entries would be half of an idle session's memory.
 type cursors []*cursor

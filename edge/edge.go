@@ -17,7 +17,8 @@
 //	E4 Only the edge asserts a caller's identity to a cell. Parley-* headers from a
 //	   client are never forwarded.
 //
-// Lock order: lane, session, peer. The pool's mutex is held on its own.
+// Lock order: lane, session, one of the session's parts (requests, presence, retries or send
+// queue), peer. The pool's mutex is held on its own.
 package edge
 
 import (

@@ -19,7 +19,7 @@ type flushers struct {
 
 type flushLoop struct {
 	mu      sync.Mutex
-	waiting []*session
+	waiting []*clientSocket
 	wake    chan struct{} // capacity 1
 }
 
@@ -35,8 +35,8 @@ func newFlushers() *flushers {
 	return f
 }
 
-// flush writes the sessions' queued frames, asynchronously for large batches.
-func (f *flushers) flush(ss []*session) {
+// flush writes the sockets' queued frames, asynchronously for large batches.
+func (f *flushers) flush(ss []*clientSocket) {
 	if len(ss) <= inlineMax {
 		for _, s := range ss {
 			s.flush(nil)
@@ -61,10 +61,10 @@ func (f *flushers) flush(ss []*session) {
 	}
 }
 
-// run flushes the sessions assigned to this loop until ctx is done.
+// run flushes the sockets assigned to this loop until ctx is done.
 func (l *flushLoop) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
-	var spare []*session
+	var spare []*clientSocket
 	for {
 		select {
 		case <-ctx.Done():
@@ -80,18 +80,6 @@ func (l *flushLoop) run(ctx context.Context) {
 		}
 		clear(ss)
 		spare = ss
-	}
-}
-
-// flush writes as many queued frames as the kernel buffer accepts and starts a writer goroutine for
-// the remainder.
-func (s *session) flush(scratch []byte) {
-	rest, done, err := s.out.tryWrite(scratch, &s.owner.buffers)
-	switch {
-	case err != nil:
-		s.abort()
-	case !done:
-		s.owner.startWriter(func() { s.write(rest) })
 	}
 }
 

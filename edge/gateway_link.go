@@ -12,7 +12,6 @@ import (
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
-	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
 	"parley/regions"
 )
@@ -44,7 +43,7 @@ type gatewayLink struct {
 // locks, so each socket is flushed once regardless of how many frames it received.
 type frameBatch struct {
 	groups []*group // groups with frames not yet delivered to their members
-	wake   []*session
+	wake   []*clientSocket
 	repair []*attachment
 	retry  []*attachment // to reattach after a backoff
 	move   []*attachment // to reattach immediately
@@ -93,7 +92,7 @@ func (w *gatewayLink) add(a *attachment) bool {
 		return false
 	}
 	w.attachments[a.id] = a
-	ws := a.s.claims.Workspace
+	ws := a.s.credential.workspace
 	if w.byWorkspace[ws] == nil {
 		w.byWorkspace[ws] = map[*attachment]struct{}{}
 	}
@@ -105,7 +104,7 @@ func (w *gatewayLink) drop(a *attachment) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.attachments, a.id)
-	ws := a.s.claims.Workspace
+	ws := a.s.credential.workspace
 	delete(w.byWorkspace[ws], a)
 	if len(w.byWorkspace[ws]) == 0 {
 		delete(w.byWorkspace, ws)
@@ -198,6 +197,13 @@ func (w *gatewayLink) closeLater(as []*attachment) {
 	})
 }
 
+// push queues a frame for a socket, which is flushed after the batch.
+func (b *frameBatch) push(c *clientSocket, f []byte) {
+	if c.push(f) {
+		b.wake = append(b.wake, c)
+	}
+}
+
 // reset empties the batch, keeping its buffers for reuse.
 func (b *frameBatch) reset() {
 	clear(b.wake)
@@ -261,43 +267,6 @@ func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch)
 	}
 }
 
-// handleSessionFrame delivers an event to one session. A catch-up event advances the session's
-// cursor; a state update has no cursor.
-func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch) {
-	s := a.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.att != a {
-		return
-	}
-	switch {
-	case f.Channel == "", f.Channel == chat.UserCursor && f.To == 0:
-	case f.To == 0: // the user is not a member of the channel (C8)
-		s.discardCursor(f.Channel)
-	default:
-		switch c := s.cursors.find(f.Channel); {
-		case c == nil:
-			s.cursors.put(&cursor{channel: f.Channel, rev: f.To})
-		case c.group == nil:
-			c.rev = f.To
-		case f.From > 0 && f.To <= c.group.rev:
-			return // already delivered through the group
-		}
-	}
-	if len(f.Payload) > 0 && s.push(wsFrame(opText, f.Payload)) {
-		batch.wake = append(batch.wake, s)
-	}
-}
-
-// discardCursor deletes the cursor of a channel that the user is not a member of. The caller must
-// hold s.mu.
-func (s *session) discardCursor(ch topology.ChannelID) {
-	if c := s.cursors.find(ch); c != nil && c.group == nil {
-		s.cursors.drop(ch)
-	}
-	s.markResumed(ch)
-}
-
 // handleControlFrame handles a frame from the control lane.
 func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 	switch f := f.(type) {
@@ -333,45 +302,15 @@ func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 // maxDrainTimeout caps the drain period that a gateway may request.
 const maxDrainTimeout = 5 * time.Minute
 
-func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
-	s := a.s
-	now := time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.att != a || a.opened {
-		return
-	}
-	if err := s.checkRevoked(hello); err != nil {
-		batch.rejected = append(batch.rejected, rejection{s, err})
-		return
-	}
-	a.opened = true
-	s.detachedSince, s.refusals = time.Time{}, 0
-	if s.helloAt.IsZero() {
-		s.sendSubscription()
-	} else {
-		s.restoreSubscription()
-	}
-	if s.helloAt.IsZero() && s.sendHello(hello, now) {
-		batch.wake = append(batch.wake, s)
-	}
-	if s.idle {
-		s.sendActivity()
-	}
-	if w := s.sendPending(); w != nil {
-		w.flush()
-	}
-}
-
 func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frameBatch) {
 	if w.isOutage(a.s, f) {
-		a.s.close(closeResume, "the workspace is unavailable", errorEvent("", &problem.Error{Kind: f.Kind, Msg: f.Detail, RetryAfter: cellapi.OutageRetry}))
+		a.s.socket.close(closeResume, "the workspace is unavailable", errorEvent("", &problem.Error{Kind: f.Kind, Msg: f.Detail, RetryAfter: cellapi.OutageRetry}))
 		return
 	}
 	switch f.Kind {
 	case problem.Moved, problem.Unavailable, problem.Unknown, problem.Internal, problem.Exhausted, problem.Full, problem.NotOwner, problem.Fenced:
 		w.pool.log.Info("gateway refused session; will retry", "gateway", string(w.gateway.ID),
-			"session", a.s.number, "workspace", string(a.s.claims.Workspace), "err", f.Detail)
+			"session", a.s.number, "workspace", string(a.s.credential.workspace), "err", f.Detail)
 		batch.retry = append(batch.retry, a)
 	default:
 		a.s.closeRejected(problem.New(f.Kind, "%s", f.Detail))
@@ -388,9 +327,7 @@ func (w *gatewayLink) isOutage(s *session, f frame.Refused) bool {
 	if f.Kind != problem.Unavailable || f.RetryMS < uint64(cellapi.OutageRetry.Milliseconds()) || w.pool.hasServingGateway(w.gateway) { //nolint:gosec // a positive constant
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.refusals >= outageRefusals
+	return s.retries.refusedAtLeast(outageRefusals)
 }
 
 // handleMoved updates the route and reattaches the workspace's sessions in the owning cell.

@@ -92,11 +92,8 @@ func (b *frameBatch) deliver() {
 			g.buf = buf[len(buf):] // lets send queues merge the next batch with this one
 		}
 		for _, m := range g.members {
-			if g.delay && m.a.s.pushDelayed(buf) {
-				continue
-			}
-			if m.a.s.push(buf) {
-				b.wake = append(b.wake, m.a.s)
+			if c := &m.a.s.socket; !g.delay || !c.pushDelayed(buf) {
+				b.push(c, buf)
 			}
 		}
 		b.groups[i] = nil
@@ -109,11 +106,17 @@ func (g *group) removeAll() []member {
 	ms := g.members
 	g.members = nil
 	for _, m := range ms {
-		m.a.s.mu.Lock()
-		m.c.rev, m.c.group = g.rev, nil
-		m.a.s.mu.Unlock()
+		m.a.ungroup(m.c)
 	}
 	return ms
+}
+
+// add adds a member whose cursor is at the group's rev. The caller must hold the lane's mu and the
+// session's mu.
+func (g *group) add(a *attachment, c *cursor) {
+	c.channel = g.channel // share one copy of the string among all members
+	c.group, c.memberIndex = g, len(g.members)
+	g.members = append(g.members, member{a: a, c: c})
 }
 
 // remove removes one member. The caller must hold the lane's mu and the session's mu.
@@ -123,7 +126,7 @@ func (g *group) remove(c *cursor) {
 	g.members[c.memberIndex].c.memberIndex = c.memberIndex
 	g.members[last] = member{}
 	g.members = g.members[:last]
-	c.rev, c.group = g.rev, nil
+	c.ungroup()
 }
 
 func (w *gatewayLink) handleJoin(g *group, f frame.Join, batch *frameBatch) {
@@ -144,56 +147,11 @@ func (w *gatewayLink) handleJoin(g *group, f frame.Join, batch *frameBatch) {
 	}
 }
 
-// join adds the session to a group. It returns false if the session's cursor differs from the
-// group's rev, in which case the session must be repaired.
-func (a *attachment) join(g *group) bool {
-	s := a.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.att != a {
-		return true
-	}
-	c := s.cursors.find(g.channel)
-	switch {
-	case c == nil:
-		c = &cursor{channel: g.channel, rev: g.rev}
-		s.cursors.put(c)
-	case c.group != nil:
-		return true // duplicate Join
-	case c.rev != g.rev:
-		s.owner.log.Warn("session cursor does not match group rev; resuming session", "session", s.number,
-			"channel", string(g.channel), "rev", uint64(c.rev), "group_rev", uint64(g.rev))
-		return false
-	}
-	s.markResumed(g.channel)
-	c.channel = g.channel // share one copy of the string among all members
-	c.group, c.memberIndex = g, len(g.members)
-	g.members = append(g.members, member{a: a, c: c})
-	return true
-}
-
-// markResumed records that the gateway has finished handling the client's resume cursor for ch. The
-// caller must hold s.mu.
-func (s *session) markResumed(ch topology.ChannelID) {
-	if delete(s.awaiting, ch); len(s.awaiting) == 0 {
-		s.awaiting = nil
-	}
-}
-
-// handleLeave unsubscribes sessions from a channel. They receive no later events, and their cursors
-// are deleted so that a rejoin starts over.
+// handleLeave unsubscribes sessions from a channel. They receive no later events.
 func (w *gatewayLink) handleLeave(g *group, f frame.Leave) {
 	for _, id := range f.Sessions {
-		a := w.find(id)
-		if a == nil {
-			continue
+		if a := w.find(id); a != nil {
+			a.leave(g)
 		}
-		s := a.s
-		s.mu.Lock()
-		if c := s.cursors.find(g.channel); s.att == a && c != nil && c.group == g {
-			g.remove(c)
-			s.cursors.drop(g.channel)
-		}
-		s.mu.Unlock()
 	}
 }

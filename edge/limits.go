@@ -173,3 +173,24 @@ func (e *Edge) admitLookup(r *http.Request, ws topology.WorkspaceID) error {
 		return r.Context().Err()
 	}
 }
+
+// bucket is a token bucket. It is not safe for concurrent use.
+type bucket struct {
+	perS, burst float64
+	tokens      float64
+	at          time.Time
+	refused     int // consecutive rejections
+}
+
+// allow consumes a token if one is available. Otherwise it returns the time until the next one.
+func (b *bucket) allow(now time.Time) (ok bool, wait time.Duration) {
+	b.tokens = min(b.burst, b.tokens+now.Sub(b.at).Seconds()*b.perS)
+	b.at = now
+	if b.tokens < 1 {
+		b.refused++
+		return false, time.Duration((1 - b.tokens) / b.perS * float64(time.Second))
+	}
+	b.tokens--
+	b.refused = 0
+	return true, 0
+}

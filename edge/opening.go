@@ -1,10 +1,9 @@
 package edge
 
 import (
+	"cmp"
 	"slices"
-	"time"
 
-	"parley/internal/failpoint"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -58,18 +57,16 @@ func busiestFirst(ss []*session) []*session {
 	type entry struct {
 		*session
 		hasPending  bool
-		lastEventAt time.Time
+		lastEventAt int64
 	}
 	all := make([]entry, len(ss))
 	for i, s := range ss {
-		s.mu.Lock()
-		all[i] = entry{s, len(s.pending) > 0, s.lastEventAt}
-		s.mu.Unlock()
+		all[i] = entry{s, !s.requests.empty(), s.lastEventAt()}
 	}
 	slices.SortStableFunc(all, func(a, b entry) int {
 		switch {
 		case a.hasPending == b.hasPending:
-			return b.lastEventAt.Compare(a.lastEventAt)
+			return cmp.Compare(b.lastEventAt, a.lastEventAt)
 		case a.hasPending:
 			return -1
 		default:
@@ -85,32 +82,9 @@ func busiestFirst(ss []*session) []*session {
 
 // open attaches a session to this link unless it is closed or already attached.
 func (w *gatewayLink) open(s *session) (sessionOpen, bool) {
-	r, _ := w.pool.routes.Route(s.claims.Workspace) // without a route the epoch is 0, and the gateway reports any mismatch
+	r, _ := w.pool.routes.Route(s.credential.workspace) // without a route the epoch is 0, and the gateway reports any mismatch
 	a := &attachment{id: topology.SessionID(w.pool.sessions.Add(1)), s: s, link: w}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed || s.att != nil {
-		return sessionOpen{}, false
-	}
-	if !w.add(a) { // the link has just closed
-		w.pool.assignLater(s)
-		return sessionOpen{}, false
-	}
-	s.att = a
-	o := sessionOpen{a: a, frame: frame.Open{Session: a.id, Workspace: s.claims.Workspace, User: s.claims.User, Epoch: r.Epoch}}
-	switch {
-	case s.resume && (s.helloAt.IsZero() || !s.resumed || len(s.awaiting) > 0):
-		o.frame.ResumeExpected = true
-		o.resume = s.resumed
-	case !s.helloAt.IsZero():
-		o.frame.Rehomed = true
-		o.resume = true
-	}
-	if o.resume {
-		o.cursors = cursorList(s.cursors)
-	}
-	w.queue(frame.Control, o.frame) // under the lock, so that Open precedes the client's resume frame
-	return o, true
+	return a.attach(r.Epoch)
 }
 
 // position is a cursor value. Sessions at the same position can be resumed together.
@@ -142,19 +116,6 @@ func sharedCursors(batch []sessionOpen) map[position][]topology.SessionID {
 		}
 	}
 	return shared
-}
-
-// cursorList converts cursors to their wire form. The caller must hold the session's mu.
-func cursorList(cs cursors) []frame.Cursor {
-	out := make([]frame.Cursor, 0, len(cs))
-	for _, c := range cs {
-		rev := c.rev
-		if failpoint.Mutant(failpoint.ResumeAhead) {
-			rev++
-		}
-		out = append(out, frame.Cursor{Channel: c.channel, Rev: rev})
-	}
-	return out
 }
 
 // resumeFrames splits a session's cursors into one or more Resume frames.

@@ -2,10 +2,12 @@ package edge
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,8 +25,10 @@ import (
 // reports data that arrives during a read. The poll loop sees such events after it has parked the
 // socket; any other reader must re-arm epoll when it parks the socket.
 type poller struct {
-	buffers readBufferPool
-	wg      sync.WaitGroup
+	inFlight *atomic.Int64 // the edge's pending requests
+	log      *slog.Logger
+	buffers  readBufferPool
+	wg       sync.WaitGroup
 
 	mu    sync.Mutex
 	loops []*pollLoop // started when the first socket registers
@@ -33,7 +37,7 @@ type poller struct {
 
 // pollLoop polls a subset of the sockets.
 type pollLoop struct {
-	pool       *pool
+	inFlight   *atomic.Int64
 	epoll      *os.File // watched by the Go netpoller, so no thread blocks on it
 	fd         int      // epoll's file descriptor
 	conn       syscall.RawConn
@@ -43,43 +47,41 @@ type pollLoop struct {
 	dirtyLinks []*gatewayLink // links to flush at the end of this iteration
 
 	mu    sync.Mutex
-	slots []*session // indexed by the slot number registered with epoll
+	slots []*socketReader // indexed by the slot number registered with epoll
 	free  []int32
 }
 
 // pollEvents is the maximum number of events per epoll_wait call.
 const pollEvents = 128
 
-// register assigns a new session to a poll loop. It returns false if epoll is unavailable and the
-// session needs its own reader goroutine.
-func (p *poller) register(s *session) bool {
+// register assigns a new socket to a slot of a poll loop. It returns a nil loop if epoll is
+// unavailable and the socket needs its own reader goroutine.
+func (p *poller) register(r *socketReader) (l *pollLoop, slot int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.loops) == 0 {
-		if err := p.open(s.owner.pool); err != nil {
-			s.owner.log.Warn("failed to start poller; using a reader goroutine for this socket", "err", err)
-			return false
+		if err := p.open(); err != nil {
+			p.log.Warn("failed to start poller; using a reader goroutine for this socket", "err", err)
+			return nil, 0
 		}
 	}
-	l := p.loops[p.next%len(p.loops)]
+	l = p.loops[p.next%len(p.loops)]
 	p.next++
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.loop = l
 	if n := len(l.free); n > 0 {
-		s.slot, l.free = l.free[n-1], l.free[:n-1]
-		l.slots[s.slot] = s
-		return true
+		slot, l.free = l.free[n-1], l.free[:n-1]
+		l.slots[slot] = r
+		return l, slot
 	}
-	s.slot = int32(len(l.slots)) //nolint:gosec // bounded by SocketsMax
-	l.slots = append(l.slots, s)
-	return true
+	l.slots = append(l.slots, r)
+	return l, int32(len(l.slots) - 1) //nolint:gosec // bounded by SocketsMax
 }
 
 // open starts the loops. The caller must hold p.mu.
-func (p *poller) open(gateways *pool) error {
+func (p *poller) open() error {
 	for range runtime.GOMAXPROCS(0) {
-		l, err := newPollLoop(gateways)
+		l, err := newPollLoop(p.inFlight)
 		if err != nil {
 			p.close()
 			return err
@@ -90,7 +92,7 @@ func (p *poller) open(gateways *pool) error {
 	return nil
 }
 
-func newPollLoop(gateways *pool) (*pollLoop, error) {
+func newPollLoop(inFlight *atomic.Int64) (*pollLoop, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err == nil {
 		err = unix.SetNonblock(fd, true) // the Go netpoller watches only non-blocking descriptors
@@ -98,7 +100,7 @@ func newPollLoop(gateways *pool) (*pollLoop, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot create epoll instance")
 	}
-	l := &pollLoop{pool: gateways, fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
+	l := &pollLoop{inFlight: inFlight, fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
 	if l.conn, err = l.epoll.SyscallConn(); err != nil {
 		_ = l.epoll.Close() // best-effort cleanup
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot access epoll file descriptor")
@@ -106,7 +108,7 @@ func newPollLoop(gateways *pool) (*pollLoop, error) {
 	return l, nil
 }
 
-// stop shuts down the loops and waits for them. All sessions must already be unregistered.
+// stop shuts down the loops and waits for them. All sockets must already be unregistered.
 func (p *poller) stop() {
 	p.mu.Lock()
 	p.close()
@@ -134,21 +136,19 @@ func (l *pollLoop) run() {
 		}
 		l.mu.Lock()
 		for _, e := range l.events[:l.n] {
-			if s := l.slots[e.Fd]; s != nil {
-				ready = append(ready, readyEvent{s, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0})
+			if r := l.slots[e.Fd]; r != nil {
+				ready = append(ready, readyEvent{r, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0})
 			}
 		}
 		l.mu.Unlock()
 		for _, a := range ready {
-			if a.s.parked.CompareAndSwap(true, false) {
-				a.s.readAvailable(a.hangup)
-			}
+			a.reader.readAvailable(a.hangup)
 		}
 		clear(ready)
 		ready = ready[:0]
 		l.flush()
 		// Under load, wait briefly so that the next iteration reads a larger batch.
-		if d := link.Gather(l.pool.inFlight.Load()); d > 0 {
+		if d := link.Gather(l.inFlight.Load()); d > 0 {
 			pause.Reset(d)
 			<-pause.C
 		}
@@ -157,7 +157,7 @@ func (l *pollLoop) run() {
 
 // readyEvent is a socket that is readable or has hung up.
 type readyEvent struct {
-	s      *session
+	reader *socketReader
 	hangup bool
 }
 
@@ -186,10 +186,10 @@ func (l *pollLoop) poll(fd uintptr) bool {
 	return l.n > 0 || l.err != nil
 }
 
-// unregister frees the slot of a session whose socket has been closed.
-func (l *pollLoop) unregister(s *session) {
+// unregister frees the slot of a socket that has been closed.
+func (l *pollLoop) unregister(slot int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slots[s.slot] = nil
-	l.free = append(l.free, s.slot)
+	l.slots[slot] = nil
+	l.free = append(l.free, slot)
 }

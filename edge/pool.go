@@ -5,17 +5,14 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"parley/internal/failpoint"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
-	"parley/internal/wire/frame"
 	"parley/regions"
 )
 
@@ -51,15 +48,9 @@ func newPool(cfg Config, t *routeTable, id *pki.Bundle, m *metrics, log *slog.Lo
 	return p
 }
 
-const (
-	// assignRetryInterval is the delay before retrying a session that has no gateway. By then the
-	// routes may have changed or a gateway may have recovered.
-	assignRetryInterval = 100 * time.Millisecond
-	// repairsMax limits a session's repairs per repairsWindow. Beyond that the socket is closed,
-	// and the client resumes from its own cursors.
-	repairsMax    = 20
-	repairsWindow = time.Minute
-)
+// assignRetryInterval is the delay before retrying a session that has no gateway. By then the routes
+// may have changed or a gateway may have recovered.
+const assignRetryInterval = 100 * time.Millisecond
 
 // start enables session assignment. It must be called before run.
 func (p *pool) start(ctx context.Context) {
@@ -138,22 +129,19 @@ func (p *pool) assign(ss ...*session) {
 // assignOne queues a session on its preferred gateway and returns that peer. It returns nil if the
 // session needs no gateway or has been scheduled for a retry.
 func (p *pool) assignOne(s *session, now time.Time) *peer {
-	s.mu.Lock()
-	skip, early := s.closed || s.att != nil, now.Before(s.notBefore)
-	s.mu.Unlock()
-	if skip {
+	if !s.needsGateway() {
 		return nil
 	}
-	if early {
+	if s.retries.inBackoff(now) {
 		p.assignLater(s)
 		return nil
 	}
-	if p.routes.deleted(s.claims.Workspace) {
+	if p.routes.deleted(s.credential.workspace) {
 		s.closeDeleted()
 		return nil
 	}
-	if r, ok := p.routes.Route(s.claims.Workspace); ok {
-		ranked := rank(p.routes.gateways(r.Cell), s.claims.User, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
+	if r, ok := p.routes.Route(s.credential.workspace); ok {
+		ranked := rank(p.routes.gateways(r.Cell), s.credential.user, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
 		if len(ranked) > 0 && !p.inBackoff(ranked[0], now) {
 			q := p.peerOf(ranked[0])
 			if q.enqueue(s) {
@@ -172,7 +160,7 @@ func (p *pool) preconnect(cell topology.CellID, as []*attachment) {
 	known := p.routes.gateways(cell)
 	var to []*peer
 	for _, a := range as {
-		ranked := rank(known, a.s.claims.User, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
+		ranked := rank(known, a.s.credential.user, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
 		if len(ranked) == 0 {
 			return
 		}
@@ -249,65 +237,11 @@ func (p *pool) peerOf(g regions.Gateway) *peer {
 	return q
 }
 
-// detach removes a session from its gateway and saves its current cursors. If sendClose is true, it
-// also notifies the gateway. It returns false if the attachment was already detached.
-func (p *pool) detach(a *attachment, sendClose bool) bool {
-	s := a.s
-	s.mu.Lock()
-	if s.att != a {
-		s.mu.Unlock()
-		return false
-	}
-	s.att = nil
-	if s.detachedSince.IsZero() {
-		s.detachedSince = time.Now()
-	}
-	for _, h := range s.pending {
-		h.sentToCurrent = false
-	}
-	var grouped []*cursor
-	groups := make([]*group, 0, len(s.cursors))
-	for _, c := range s.cursors {
-		if c.group != nil {
-			grouped, groups = append(grouped, c), append(groups, c.group)
-		}
-	}
-	if failpoint.Mutant(failpoint.TrustOldLink) { // injected bug: keep accepting events from the old link
-		for i, c := range s.cursors {
-			s.cursors[i] = &cursor{channel: c.channel, rev: c.rev}
-			if c.group != nil {
-				s.cursors[i].rev = c.group.rev
-			}
-		}
-		s.mu.Unlock()
-		return true
-	}
-	s.mu.Unlock()
-	a.link.drop(a)
-	if sendClose {
-		a.link.send(frame.Control, frame.Close{Session: a.id})
-	}
-	for i, c := range grouped {
-		l := groups[i].lane
-		l.mu.Lock()
-		s.mu.Lock()
-		if c.group == groups[i] {
-			if at := c.group.lastEventAt; at.After(s.lastEventAt) {
-				s.lastEventAt = at
-			}
-			c.group.remove(c)
-		}
-		s.mu.Unlock()
-		l.mu.Unlock()
-	}
-	return true
-}
-
 // reattach detaches sessions and assigns them to gateways according to the current routes.
 func (p *pool) reattach(as []*attachment, sendClose bool) {
 	ss := make([]*session, 0, len(as))
 	for _, a := range as {
-		if p.detach(a, sendClose) {
+		if a.detach(sendClose) {
 			p.metrics.reattached.Inc()
 			ss = append(ss, a.s)
 		}
@@ -318,36 +252,22 @@ func (p *pool) reattach(as []*attachment, sendClose bool) {
 // reattachWithBackoff detaches a session that its gateway refused despite the route. It retries
 // with exponential backoff, to avoid a tight loop while the gateway and the routing table disagree.
 func (p *pool) reattachWithBackoff(a *attachment) {
-	s := a.s
-	s.mu.Lock()
-	delay := min(assignRetryInterval<<min(s.refusals, 10), maxBackoff)
-	s.refusals++
-	s.notBefore = time.Now().Add(delay/2 + rand.N(delay))
-	s.mu.Unlock()
-	if p.detach(a, true) {
+	a.s.retries.recordRefusal(time.Now())
+	if a.detach(true) {
 		p.metrics.reattached.Inc()
-		p.assignLater(s)
+		p.assignLater(a.s)
 	}
 }
 
 // repair reopens a session that missed events on its link, resuming from its cursors.
 func (p *pool) repair(a *attachment) {
-	s := a.s
-	now := time.Now()
-	s.mu.Lock()
-	if now.Sub(s.repairsAt) > repairsWindow {
-		s.repairs, s.repairsAt = 0, now
-	}
-	s.repairs++
-	overLimit := s.repairs > repairsMax
-	s.mu.Unlock()
 	p.metrics.repaired.Inc()
-	if overLimit {
-		s.close(closeResume, "too many event gaps; reconnect and resume")
+	if !a.s.retries.allowRepair(time.Now()) {
+		a.s.socket.close(closeResume, "too many event gaps; reconnect and resume")
 		return
 	}
-	if p.detach(a, true) {
-		p.assign(s)
+	if a.detach(true) {
+		p.assign(a.s)
 	}
 }
 

@@ -1,11 +1,10 @@
 package edge
 
 import (
+	"sync"
 	"time"
 
-	"parley/internal/problem"
 	"parley/internal/topology"
-	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
 )
 
@@ -21,73 +20,110 @@ const (
 	subscribeRetryDelay  = 100 * time.Millisecond
 )
 
-// presenceSubscription is a socket's latest subscription. It is guarded by the session's mu.
+// clientPresence forwards a client's activity, typing and presence subscription to its gateway. It
+// keeps the latest activity and subscription, and repeats them to each new gateway.
+type clientPresence struct {
+	mu           sync.Mutex
+	target       *attachment           // nil unless the session is open on a gateway
+	subscription *presenceSubscription // nil until the client subscribes
+	idle         bool                  // the client reported that its user is idle
+}
+
+// presenceSubscription is a socket's latest subscription.
 type presenceSubscription struct {
 	users   []topology.UserID
 	delayed *attachment // the attachment for which a timer will send the subscription, if any
 }
 
-func (s *session) handlePresenceSubscribe(f chat.ClientFrame) error {
-	const field = "user_ids"
-	if len(f.UserIDs) > chat.PresenceUsersMax {
-		return problem.Field(field, "must have at most %d entries, has %d", chat.PresenceUsersMax, len(f.UserIDs))
+// connect sends the state to the gateway that has accepted a. The caller must flush the link. A
+// reopened session subscribes after a delay; until then, an empty subscription keeps the gateway
+// from sending single-user events.
+func (p *clientPresence) connect(a *attachment, reopened bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.target = a
+	switch {
+	case !reopened:
+		p.sendSubscription()
+	case p.canSubscribe():
+		a.link.queue(frame.PresenceLane, frame.PresenceSubscribe{Session: a.id})
+		p.sendSubscriptionAfter(resubscribeDelay)
 	}
-	for _, id := range f.UserIDs {
-		if id == "" || len(id) > idBytesMax {
-			return problem.Field(field, "user IDs must have 1 to %d bytes, but one has %d", idBytesMax, len(id))
-		}
+	if p.idle {
+		p.sendActivity()
 	}
-	s.mu.Lock()
-	if s.presence == nil {
-		s.presence = &presenceSubscription{}
-	}
-	s.presence.users = f.UserIDs
-	s.sendSubscription()
-	s.mu.Unlock()
-	if f.ID != "" {
-		s.send(chat.AckEvent{Type: chat.TypeAck, ID: f.ID})
-	}
-	return nil
 }
 
-// canSubscribe reports whether the session has a subscription and is open on a gateway that
-// supports it. The caller must hold s.mu.
-func (s *session) canSubscribe() bool {
-	return s.presence != nil && s.att != nil && s.att.opened && s.att.link.conn.Presence()
+func (p *clientPresence) disconnect() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.target = nil
+}
+
+// typing forwards a typing notification, or drops it if the session is not open.
+func (p *clientPresence) typing(ch topology.ChannelID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a := p.target; a != nil {
+		a.link.send(frame.LaneOf(string(ch)), frame.Typing{Session: a.id, Channel: ch})
+	}
+}
+
+func (p *clientPresence) setIdle(idle bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if idle != p.idle {
+		p.idle = idle
+		p.sendActivity()
+	}
+}
+
+// subscribe replaces the subscription.
+func (p *clientPresence) subscribe(users []topology.UserID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.subscription == nil {
+		p.subscription = &presenceSubscription{}
+	}
+	p.subscription.users = users
+	p.sendSubscription()
+}
+
+// sendActivity reports to the gateway whether the user is active. The caller must hold p.mu.
+func (p *clientPresence) sendActivity() {
+	if a := p.target; a != nil {
+		a.link.send(frame.Control, frame.Activity{Session: a.id, Active: !p.idle})
+	}
+}
+
+// canSubscribe reports whether there is a subscription and a gateway that supports it. The caller
+// must hold p.mu.
+func (p *clientPresence) canSubscribe() bool {
+	return p.subscription != nil && p.target != nil && p.target.link.conn.Presence()
 }
 
 // sendSubscription forwards the subscription to the gateway, unless a timer is about to. The caller
-// must hold s.mu.
-func (s *session) sendSubscription() {
-	switch {
-	case !s.canSubscribe() || s.presence.delayed == s.att:
-	case s.att.link.conn.Pending(frame.PresenceLane) >= presenceBacklogBytes:
-		s.sendSubscriptionAfter(subscribeRetryDelay)
+// must hold p.mu.
+func (p *clientPresence) sendSubscription() {
+	switch a := p.target; {
+	case !p.canSubscribe() || p.subscription.delayed == a:
+	case a.link.conn.Pending(frame.PresenceLane) >= presenceBacklogBytes:
+		p.sendSubscriptionAfter(subscribeRetryDelay)
 	default:
-		s.att.link.send(frame.PresenceLane, frame.PresenceSubscribe{Session: s.att.id, Users: s.presence.users})
+		a.link.send(frame.PresenceLane, frame.PresenceSubscribe{Session: a.id, Users: p.subscription.users})
 	}
 }
 
-// restoreSubscription schedules the subscription for a session that has been reopened. Until then,
-// an empty subscription keeps the gateway from sending single-user events. The caller must hold
-// s.mu.
-func (s *session) restoreSubscription() {
-	if s.canSubscribe() {
-		s.att.link.queue(frame.PresenceLane, frame.PresenceSubscribe{Session: s.att.id})
-		s.sendSubscriptionAfter(resubscribeDelay)
-	}
-}
-
-// sendSubscriptionAfter starts the timer for the current attachment. The caller must hold s.mu.
-func (s *session) sendSubscriptionAfter(delay time.Duration) {
-	a := s.att
-	s.presence.delayed = a
-	time.AfterFunc(delay+time.Duration(s.number%subscribeJitterMS)*time.Millisecond, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.presence.delayed == a {
-			s.presence.delayed = nil
-			s.sendSubscription()
+// sendSubscriptionAfter starts the timer for the current attachment. The caller must hold p.mu.
+func (p *clientPresence) sendSubscriptionAfter(delay time.Duration) {
+	a := p.target
+	p.subscription.delayed = a
+	time.AfterFunc(delay+time.Duration(a.s.number%subscribeJitterMS)*time.Millisecond, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.subscription.delayed == a {
+			p.subscription.delayed = nil
+			p.sendSubscription()
 		}
 	})
 }

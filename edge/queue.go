@@ -28,7 +28,13 @@ type sendQueue struct {
 	finished   bool          // the close frame was written, or never will be
 	finishedCh chan struct{} // closed when finished is set; created on demand
 	bytesMax   int
-	framesMax  int
+}
+
+// init prepares a queue that holds back all frames until open is called.
+func (q *sendQueue) init(conn net.Conn, bytesMax int) {
+	q.conn, q.direct = conn, newDirectWriter(conn)
+	q.writeTimeout, q.bytesMax = writeTimeout, bytesMax
+	q.frames, q.gated = q.inline[:0], true
 }
 
 // push queues a frame. If wake is true, the caller must flush the queue. If full is true, the queue
@@ -39,7 +45,7 @@ func (q *sendQueue) push(f []byte) (wake, full bool) {
 	if q.closing {
 		return false, false
 	}
-	if q.bytes+len(f) > q.bytesMax || len(q.frames) >= q.framesMax {
+	if q.bytes+len(f) > q.bytesMax || len(q.frames) >= queueFramesMax {
 		return false, true
 	}
 	q.frames = append(q.frames, f)
@@ -61,14 +67,14 @@ func (q *sendQueue) open(hello []byte) (wake bool) {
 }
 
 // close queues the final frames fs, which end with a close frame, and limits each remaining write
-// to timeout. Frames already queued are discarded if drop is true or the hello has not been sent.
-func (q *sendQueue) close(drop bool, timeout time.Duration, fs ...[]byte) (wake bool) {
+// to timeout. Frames already queued are discarded if the hello has not been sent.
+func (q *sendQueue) close(timeout time.Duration, fs ...[]byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closing {
 		return false
 	}
-	if drop || q.gated {
+	if q.gated {
 		clear(q.frames)
 		q.frames = q.frames[:0]
 	}
@@ -80,6 +86,14 @@ func (q *sendQueue) close(drop bool, timeout time.Duration, fs ...[]byte) (wake 
 	}
 	_ = q.conn.SetWriteDeadline(time.Now().Add(timeout)) // fails only on a closed socket
 	return q.start()
+}
+
+// shutdown discards the queued frames and closes the connection, which interrupts a blocked write.
+func (q *sendQueue) shutdown() {
+	q.mu.Lock()
+	q.closing, q.frames = true, nil
+	q.mu.Unlock()
+	_ = q.conn.Close() // the error is not actionable
 }
 
 func (q *sendQueue) start() bool {

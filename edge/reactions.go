@@ -26,12 +26,25 @@ func (g *group) mayDelay(payload []byte) bool {
 
 // pushDelayed queues f and schedules a flush. It returns false if the queue is too full to wait, in
 // which case the caller must push f normally.
-func (s *session) pushDelayed(f []byte) bool {
-	q := &s.out
+func (c *clientSocket) pushDelayed(f []byte) bool {
+	ok, first := c.out.pushDelayed(f)
+	if first {
+		time.AfterFunc(burstInterval+rand.N(burstInterval), func() {
+			if c.out.endDelay() {
+				c.flush(nil)
+			}
+		})
+	}
+	return ok
+}
+
+// pushDelayed queues f without starting a write, unless the queue is closing or half full. If first
+// is true, the caller must schedule a call of endDelay.
+func (q *sendQueue) pushDelayed(f []byte) (ok, first bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closing || q.bytes+len(f) > q.bytesMax/2 || len(q.frames) >= q.framesMax/2 {
-		return false
+	if q.closing || q.bytes+len(f) > q.bytesMax/2 || len(q.frames) >= queueFramesMax/2 {
+		return false, false
 	}
 	if n := len(q.frames) - 1; n >= 0 && adjacent(q.frames[n], f) {
 		q.frames[n] = q.frames[n][:len(q.frames[n])+len(f)]
@@ -39,11 +52,8 @@ func (s *session) pushDelayed(f []byte) bool {
 		q.frames = append(q.frames, f)
 	}
 	q.bytes += len(f)
-	if !q.delayed {
-		q.delayed = true
-		time.AfterFunc(burstInterval+rand.N(burstInterval), s.flushDelayed)
-	}
-	return true
+	first, q.delayed = !q.delayed, true
+	return true, first
 }
 
 // adjacent reports whether b directly follows a in the same array.
@@ -51,12 +61,10 @@ func adjacent(a, b []byte) bool {
 	return cap(a)-len(a) >= len(b) && &a[:len(a)+1][len(a)] == &b[0]
 }
 
-func (s *session) flushDelayed() {
-	s.out.mu.Lock()
-	s.out.delayed = false
-	wake := s.out.start()
-	s.out.mu.Unlock()
-	if wake {
-		s.flush(nil)
-	}
+// endDelay reports whether the caller must flush the delayed frames.
+func (q *sendQueue) endDelay() (wake bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.delayed = false
+	return q.start()
 }

@@ -2,18 +2,12 @@ package edge
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"io"
-	"net"
-	"net/http"
 	"sync"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
-
-	"parley/internal/problem"
 )
 
 // readBufferBytes is large enough for most client frames.
@@ -108,54 +102,4 @@ func (in *readBuffer) readOnce(fd uintptr) bool {
 			return !in.blocking || !errors.Is(in.err, syscall.EAGAIN)
 		}
 	}
-}
-
-// upgradeWriter replaces the bufio.Reader of the hijacked connection with br. gorilla keeps using
-// that reader, which lets the edge attach pooled buffers to it.
-type upgradeWriter struct {
-	http.ResponseWriter
-	br   *bufio.Reader
-	conn *upgradedConn
-}
-
-// upgradedConn lets gorilla write only the handshake. Close frames that gorilla writes later could
-// interleave with writes from the session's queue, so they are captured for the session to send.
-type upgradedConn struct {
-	net.Conn
-	handshakeDone bool
-	captured      []byte
-}
-
-// Write implements net.Conn.
-func (u *upgradedConn) Write(b []byte) (int, error) {
-	if !u.handshakeDone {
-		return u.Conn.Write(b)
-	}
-	u.captured = bytes.Clone(b)
-	return len(b), nil
-}
-
-// SetWriteDeadline implements net.Conn.
-func (u *upgradedConn) SetWriteDeadline(t time.Time) error {
-	if u.handshakeDone {
-		return nil // the send queue manages write deadlines
-	}
-	return u.Conn.SetWriteDeadline(t)
-}
-
-// Hijack implements http.Hijacker.
-func (u *upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	h, ok := u.ResponseWriter.(http.Hijacker)
-	if !ok {
-		return nil, nil, problem.New(problem.Internal, "cannot upgrade to WebSocket: the connection does not support hijacking")
-	}
-	c, brw, err := h.Hijack()
-	if err == nil && brw.Reader.Buffered() == 0 { // otherwise gorilla rejects the upgrade
-		brw.Reader = u.br
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	u.conn = &upgradedConn{Conn: c}
-	return u.conn, brw, nil
 }

@@ -5,147 +5,172 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorilla/websocket"
 	"golang.org/x/sys/unix"
 
-	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
 
-// prepareRead sets gorilla's read limit and control frame handlers.
-func (s *session) prepareRead() {
-	s.ws.SetReadLimit(chat.SocketFrameBytesMax) // equals the decoded size, since compression is never negotiated
-	s.ws.SetPingHandler(func(data string) error {
-		s.replyToPing([]byte(data))
-		return nil
-	})
-	s.ws.SetPongHandler(func(string) error {
-		s.markAlive()
-		return nil
-	})
-	s.ws.SetCloseHandler(func(int, string) error { return nil }) // readFailed replies through the send queue
+// socketReader reads a socket's frames. It needs no lock, because one goroutine owns it at a time:
+// the one that unparked it (see poller), or its own if the connection cannot be polled.
+type socketReader struct {
+	upgrade
+	socket *clientSocket
+
+	loop        *pollLoop // nil if the socket has its own reader goroutine
+	slot        int32
+	watched     bool        // registered with the loop's epoll instance
+	inLoop      bool        // the poll loop is the current owner
+	parked      atomic.Bool // the socket has no owner until it becomes readable
+	interrupted atomic.Bool // the connection is closed, and an owner must clean up
 }
 
-func (s *session) markAlive() { s.lastSeen.Store(time.Now().UnixNano()) }
-
-func (s *session) replyToPing(data []byte) {
-	s.markAlive()
-	s.sendFrame(wsFrame(opPong, data))
+// init sets gorilla's read limit and control frame handlers.
+func (r *socketReader) init(c *clientSocket, u upgrade) {
+	r.socket, r.upgrade = c, u
+	r.ws.SetReadLimit(chat.SocketFrameBytesMax) // equals the decoded size, since compression is never negotiated
+	r.ws.SetPingHandler(func(data string) error {
+		c.handlePing([]byte(data))
+		return nil
+	})
+	r.ws.SetPongHandler(func(string) error {
+		c.handlePong()
+		return nil
+	})
+	r.ws.SetCloseHandler(func(int, string) error { return nil }) // readFailed replies through the send queue
 }
 
-// readLoop reads messages until the socket closes. It is used for TLS sockets, which the poller
-// cannot watch.
-func (s *session) readLoop() {
-	defer s.owner.remove(s)
-	s.prepareRead()
-	for s.readOne() {
+// start begins reading in the background.
+func (r *socketReader) start() {
+	shared := r.socket.shared
+	if r.socket.out.direct != nil {
+		r.loop, r.slot = shared.poller.register(r)
+	}
+	if r.loop == nil {
+		r.br.Reset(r.conn.Conn)
+		shared.readers.Go(r.readLoop) // use a new goroutine, because the handler's stack has grown
+		return
+	}
+	shared.readers.Add(1)
+	r.park(r.borrowBuffer(), true)
+}
+
+// readLoop reads a socket that cannot be polled until it closes.
+func (r *socketReader) readLoop() {
+	defer r.socket.finish()
+	for r.readOne() {
 	}
 }
 
 // readOne waits for a message and handles it. It returns false if the socket has closed.
-func (s *session) readOne() bool {
-	kind, data, err := s.ws.ReadMessage()
+func (r *socketReader) readOne() bool {
+	kind, data, err := r.ws.ReadMessage()
 	if err != nil {
-		s.readFailed(err)
+		r.readFailed(err)
 		return false
 	}
-	s.handleMessage(kind == websocket.TextMessage, data)
+	r.socket.handleMessage(kind == websocket.TextMessage, data)
 	return true
 }
 
-// handleMessage handles one WebSocket message. It does not retain data.
-func (s *session) handleMessage(text bool, data []byte) {
-	s.markAlive()
-	switch {
-	case s.closing.Load():
-	case !text:
-		s.sendError("", problem.New(problem.Invalid, "frames must be JSON text"))
-	default:
-		s.handleClientFrame(data)
+// flushAfterRead flushes a link on which the current message has queued a frame. The poll loop
+// postpones the flush until it has read all ready sockets.
+func (r *socketReader) flushAfterRead(w *gatewayLink) {
+	if r.inLoop {
+		r.loop.flushLater(w)
+		return
 	}
+	w.flush()
 }
 
-// readAvailable handles a non-TLS socket's available frames without blocking and then parks the
-// socket. The poll loop calls it after unparking the socket. hangup means that epoll reported a
-// disconnect or error.
-func (s *session) readAvailable(hangup bool) {
-	in := s.owner.poller.buffers.get(s.out.direct.conn)
-	in.blocking, s.deferFlush = false, true
-	in.attach(s.br)
-	for hangup || !in.drained || s.br.Buffered() > 0 {
-		switch s.tryReadFrame() {
+// readAvailable handles a parked socket's available frames without blocking and parks it again. The
+// poll loop calls it. hangup means that epoll reported a disconnect or error.
+func (r *socketReader) readAvailable(hangup bool) {
+	if !r.parked.CompareAndSwap(true, false) {
+		return
+	}
+	in := r.borrowBuffer()
+	in.blocking, r.inLoop = false, true
+	for hangup || !in.drained || r.br.Buffered() > 0 {
+		switch r.tryReadFrame() {
 		case frameNone:
-			s.park(in, false)
+			r.park(in, false)
 			return
 		case frameDone:
 		case frameOther:
-			s.owner.readers.Go(func() { s.readBlocking(in) })
+			r.socket.shared.readers.Go(func() { r.readBlocking(in) })
 			return
 		}
 	}
-	s.park(in, false)
+	r.park(in, false)
 }
 
 // readBlocking continues in a goroutine when readAvailable would block. It parks the socket once
 // the buffer is empty.
-func (s *session) readBlocking(in *readBuffer) {
-	in.blocking, s.deferFlush = true, false
+func (r *socketReader) readBlocking(in *readBuffer) {
+	in.blocking, r.inLoop = true, false
 	for {
-		if s.tryReadFrame() != frameDone && !s.readOne() {
-			s.stopReading(in)
+		if r.tryReadFrame() != frameDone && !r.readOne() {
+			r.stop(in)
 			return
 		}
-		if s.br.Buffered() == 0 {
-			s.park(in, true)
+		if r.br.Buffered() == 0 {
+			r.park(in, true)
 			return
 		}
 	}
+}
+
+func (r *socketReader) borrowBuffer() *readBuffer {
+	in := r.socket.shared.poller.buffers.get(r.socket.out.direct.conn)
+	in.attach(r.br)
+	return in
 }
 
 // park stops reading until epoll reports that the socket is readable or closed. With rearm, epoll
 // also checks the socket's current state, because events reported during readBlocking were ignored
 // and would not be repeated.
-func (s *session) park(in *readBuffer, rearm bool) {
+func (r *socketReader) park(in *readBuffer, rearm bool) {
 	op := unix.EPOLL_CTL_MOD
-	if !s.watched {
-		op, s.watched = unix.EPOLL_CTL_ADD, true
+	if !r.watched {
+		op, r.watched = unix.EPOLL_CTL_ADD, true
 	}
-	in.detach(s.br)
-	s.parked.Store(true) // another goroutine may now read the socket
+	in.detach(r.br)
+	r.parked.Store(true) // another goroutine may now read the socket
 	var err error
 	if rearm {
-		err = in.arm(s.loop.fd, op, s.slot)
+		err = in.arm(r.loop.fd, op, r.slot)
 	}
-	s.owner.poller.buffers.put(in)
-	if err != nil || s.aborted.Load() {
-		s.unpark() // the socket is closed, so let a reader clean up
+	r.socket.shared.poller.buffers.put(in)
+	if err != nil || r.interrupted.Load() {
+		r.unpark() // the socket is closed, so let a reader clean up
 	}
 }
 
-// stopReading returns the read buffer to the pool and removes the session.
-func (s *session) stopReading(in *readBuffer) {
-	in.detach(s.br)
-	s.owner.poller.buffers.put(in)
-	s.owner.remove(s)
+// stop releases the buffer and the poller's slot, and closes the socket.
+func (r *socketReader) stop(in *readBuffer) {
+	shared := r.socket.shared
+	in.detach(r.br)
+	shared.poller.buffers.put(in)
+	r.socket.finish()
+	r.loop.unregister(r.slot)
+	shared.readers.Done()
 }
 
-// abort closes the connection immediately. The reader then cleans up.
-func (s *session) abort() {
-	s.aborted.Store(true) // set first, so that a concurrent park sees it
-	_ = s.raw.Close()     // the error is not actionable
-	s.unpark()
+// interrupt makes the reader notice that the connection has been closed, which epoll does not
+// report. Any goroutine may call it.
+func (r *socketReader) interrupt() {
+	r.interrupted.Store(true) // set first, so that a concurrent park sees it
+	r.unpark()
 }
 
 // unpark starts a reader for a parked socket, whether or not it is readable.
-func (s *session) unpark() {
-	if s.parked.CompareAndSwap(true, false) {
-		s.owner.readers.Go(func() {
-			in := s.owner.poller.buffers.get(s.out.direct.conn)
-			in.attach(s.br)
-			s.readBlocking(in)
-		})
+func (r *socketReader) unpark() {
+	if r.parked.CompareAndSwap(true, false) {
+		r.socket.shared.readers.Go(func() { r.readBlocking(r.borrowBuffer()) })
 	}
 }
 
@@ -175,10 +200,10 @@ const (
 // tryReadFrame handles the next frame in place if it is completely buffered, and leaves all other
 // frames to gorilla. It runs only between gorilla's messages, so gorilla's state is unaffected. It
 // also handles pings and pongs, after which gorilla would block until the next message.
-func (s *session) tryReadFrame() frameResult {
-	h, err := s.br.Peek(headMinBytes)
+func (r *socketReader) tryReadFrame() frameResult {
+	h, err := r.br.Peek(headMinBytes)
 	if err != nil {
-		if errors.Is(err, errWouldBlock) && s.br.Buffered() == 0 {
+		if errors.Is(err, errWouldBlock) && r.br.Buffered() == 0 {
 			return frameNone
 		}
 		return frameOther
@@ -188,16 +213,16 @@ func (s *session) tryReadFrame() frameResult {
 		return frameOther
 	}
 	if n == length16 {
-		if h, err = s.br.Peek(headMinBytes + 2); err != nil {
+		if h, err = r.br.Peek(headMinBytes + 2); err != nil {
 			return frameOther
 		}
 		n, head = int(h[2])<<8|int(h[3]), headShort16
 	}
 	message := op == opText || op == opBinary
-	if head+n > s.br.Size() || !message && (n > controlBytesMax || (op != opPing && op != opPong)) {
+	if head+n > r.br.Size() || !message && (n > controlBytesMax || (op != opPing && op != opPong)) {
 		return frameOther
 	}
-	f, err := s.br.Peek(head + n)
+	f, err := r.br.Peek(head + n)
 	if err != nil {
 		return frameOther
 	}
@@ -205,13 +230,13 @@ func (s *session) tryReadFrame() frameResult {
 	unmask(f[head-maskBytes:head], data)
 	switch op {
 	case opPing:
-		s.replyToPing(data)
+		r.socket.handlePing(data)
 	case opPong:
-		s.markAlive()
+		r.socket.handlePong()
 	default:
-		s.handleMessage(op == opText, data)
+		r.socket.handleMessage(op == opText, data)
 	}
-	_, _ = s.br.Discard(head + n) // cannot fail after Peek
+	_, _ = r.br.Discard(head + n) // cannot fail after Peek
 	return frameDone
 }
 
@@ -228,40 +253,40 @@ func unmask(mask, data []byte) {
 }
 
 // readFailed handles a read error, closing the socket gracefully if the client is still connected.
-func (s *session) readFailed(err error) {
+func (r *socketReader) readFailed(err error) {
 	var ce *websocket.CloseError
 	switch {
-	case s.closing.Load(): // the edge initiated the close; this is the client's reply or a timeout
+	case r.socket.closing.Load(): // the edge initiated the close; this is the client's reply or a timeout
 	case errors.Is(err, websocket.ErrReadLimit):
-		s.close(closeTooBig, fmt.Sprintf("the frame is larger than %d bytes", chat.SocketFrameBytesMax))
-		s.linger()
-	case len(s.conn.captured) > 0: // gorilla's close frame for an RFC 6455 violation
-		s.closeWithFrames(s.conn.captured)
-		s.linger()
+		r.socket.close(closeTooBig, fmt.Sprintf("the frame is larger than %d bytes", chat.SocketFrameBytesMax))
+		r.linger()
+	case len(r.conn.captured) > 0: // gorilla's close frame for an RFC 6455 violation
+		r.socket.closeWithFrames(r.conn.captured)
+		r.linger()
 	case errors.As(err, &ce) && ce.Code != websocket.CloseAbnormalClosure:
 		code := ce.Code
 		if code == websocket.CloseNoStatusReceived {
 			code = websocket.CloseNormalClosure
 		}
-		s.close(uint16(code), "")
-		s.awaitWritten()
+		r.socket.close(uint16(code), "")
+		r.awaitWritten()
 	}
 }
 
 // awaitWritten waits up to closeTimeout for the close frame to be written.
-func (s *session) awaitWritten() {
+func (r *socketReader) awaitWritten() {
 	wait := time.NewTimer(closeTimeout)
 	defer wait.Stop()
 	select {
-	case <-s.out.written():
+	case <-r.socket.out.written():
 	case <-wait.C:
 	}
 }
 
 // linger discards incoming data for a short time. Closing a connection with unread data sends a TCP
 // reset, which could overtake the close frame.
-func (s *session) linger() {
-	s.awaitWritten()
-	_ = s.raw.SetReadDeadline(time.Now().Add(closeTimeout)) // fails only on a closed socket, which also ends the copy
-	_, _ = io.Copy(io.Discard, s.raw)
+func (r *socketReader) linger() {
+	r.awaitWritten()
+	_ = r.conn.SetReadDeadline(time.Now().Add(closeTimeout)) // fails only on a closed socket, which also ends the copy
+	_, _ = io.Copy(io.Discard, r.conn)
 }

@@ -1,191 +1,75 @@
 package edge
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
 	"errors"
-	"net"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/gorilla/websocket"
 
 	"parley/internal/problem"
 	"parley/internal/token"
-	"parley/internal/topology"
-	"parley/internal/tracing"
 	"parley/internal/wire/chat"
-	"parley/internal/wire/frame"
 )
 
-// session is one client socket. It outlives the gateways that serve it. Each time it is opened on a
-// gateway it gets a new attachment with a new ID, so late frames for an earlier attachment are
-// ignored.
+// session connects one client socket to a gateway, and outlives the gateways that serve it. Its
+// parts are stored inline, because an edge holds a session for every idle connection.
 type session struct {
-	number  uint64 // identifies the session in logs
-	claims  token.Claims
-	ws      *websocket.Conn
-	conn    *upgradedConn // the connection as seen by gorilla
-	raw     net.Conn      // the underlying connection, used for writes
-	out     sendQueue
-	owner   *sockets
-	resume  bool // the client announced a resume frame
-	bucket  bucket
-	closing atomic.Bool // further client frames are ignored
+	number     uint64 // identifies the session in logs
+	owner      *sockets
+	credential credential
+	socket     clientSocket
+	frameLimit bucket // used only by the socket's reader
+	requests   requestQueue
+	presence   clientPresence
+	retries    attachRetries
 
-	// Poller state for non-TLS sockets. A TLS socket has a reader goroutine instead.
-	br         *bufio.Reader // gorilla's reader; has a buffer only while the socket is being read
-	loop       *pollLoop
-	slot       int32
-	watched    bool        // registered with the loop's epoll instance
-	deferFlush bool        // the poll loop is the reader and flushes links after the iteration
-	parked     atomic.Bool // the socket has no reader until it becomes readable
-	aborted    atomic.Bool // the connection is closed, and a reader must clean up
-
-	lastSeen      atomic.Int64 // when the last client frame arrived, in Unix ns
-	lastPing      atomic.Int64 // when the edge last sent a ping, in Unix ns
-	drainDeadline atomic.Int64 // when a draining edge closes the socket, in Unix ns; 0 if unset
-	abortDeadline atomic.Int64 // when to abort after sending the close frame, in Unix ns; 0 if unset
-
-	mu            sync.Mutex
-	att           *attachment // nil while not attached to a gateway
-	detachedSince time.Time   // zero while open on a gateway
-	notBefore     time.Time   // earliest time of the next attach attempt
-	refusals      int         // consecutive refusals by gateways
-	closed        bool
-	helloAt       time.Time // zero until the hello is sent
-	resumed       bool      // the client's resume frame has arrived
-	idle          bool      // the client reported that its user is idle
-	cursors       cursors
-	lastEventAt   time.Time                       // latest event in the session's channels, as of the last detach
-	awaiting      map[topology.ChannelID]struct{} // resume cursors that are not yet live or rejected
-	pending       []*pendingRequest               // requests awaiting a response, sent or not, in request order
-	presence      *presenceSubscription           // nil until the client subscribes
-	pendingBytes  int
-	nextReq       uint64
-	repairs       int
-	repairsAt     time.Time
+	// mu guards both fields, because only frames for the current attachment may advance the stream.
+	mu      sync.Mutex
+	binding gatewayBinding
+	stream  eventStream
 }
 
-// attachment binds a session to one gateway link, which never changes. opened is guarded by the
-// session's mu.
-type attachment struct {
-	id     topology.SessionID
-	s      *session
-	link   *gatewayLink
-	opened bool
-}
-
-// pendingRequest is a post or mark_read request that has no response yet.
-type pendingRequest struct {
-	req           uint64
-	id            string // the client's frame ID
-	lane          int
-	bytes         int
-	build         func(topology.SessionID) frame.Frame
-	sent          bool // sent to some gateway, so it may have been applied
-	sentToCurrent bool // sent on the current attachment
-	deadline      time.Time
-	trace         *tracing.Span // nil if not traced
-}
-
-// push queues a frame, or starts closing the socket if the queue is full. It reports whether the
-// caller must flush.
-func (s *session) push(f []byte) (wake bool) {
-	wake, full := s.out.push(f)
-	if full {
-		s.owner.metrics.slow.Inc()
-		s.closing.Store(true)
-		return s.out.close(false, slowWriteTimeout, closeFrame(closeResume, "client is too slow; reconnect and resume"))
-	}
-	return wake
-}
-
-// slowWriteTimeout limits each write while a slow socket is being closed. The queued events are
-// still sent, so that a slow client resumes from later cursors.
-const slowWriteTimeout = 2 * time.Second
-
-// send queues an event and starts the writer.
-func (s *session) send(event any) { s.sendFrame(wsFrame(opText, chat.Encode(event))) }
-
-func (s *session) sendFrame(f []byte) {
-	if s.push(f) {
-		s.flush(nil)
+// newSession returns a session whose socket the caller must initialize. resume means that the
+// client announced a resume frame.
+func newSession(k *sockets, c token.Claims, resume bool, now time.Time) *session {
+	burst := float64(k.cfg.FramesBurst)
+	return &session{
+		number: k.next.Add(1), owner: k, credential: credentialOf(c),
+		frameLimit: bucket{perS: k.cfg.FramesPerS, burst: burst, tokens: burst, at: now},
+		requests:   requestQueue{inFlight: &k.pool.inFlight},
+		binding:    gatewayBinding{detachedSince: now},
+		stream:     eventStream{resumeAnnounced: resume},
 	}
 }
 
-// closeTimeout is how long a client has to reply to a close frame.
-const closeTimeout = time.Second
-
-// write runs in the writer goroutine. It finishes a partial write and then drains the queue.
-func (s *session) write(unwritten []byte) {
-	last, err := s.out.write(unwritten, &s.owner.buffers)
-	switch {
-	case err != nil:
-		s.abort()
-	case last:
-		s.abortDeadline.Store(time.Now().Add(closeTimeout).UnixNano())
-		s.out.markFinished()
+// socketClosing implements socketHandler. It detaches the session from its gateway for good.
+func (s *session) socketClosing() {
+	s.mu.Lock()
+	a := s.binding.close()
+	s.mu.Unlock()
+	s.requests.discard()
+	if a != nil {
+		a.detach(true)
 	}
 }
 
-// close closes the socket gracefully. It sends the queued frames, then events, then a close frame
-// with code.
-func (s *session) close(code uint16, reason string, events ...any) {
-	fs := make([][]byte, 0, len(events)+1)
-	for _, e := range events {
-		fs = append(fs, wsFrame(opText, chat.Encode(e)))
-	}
-	s.closeWithFrames(append(fs, closeFrame(code, reason))...)
-}
-
-// closeWithFrames is like close but takes encoded frames, the last of which must be a close frame.
-func (s *session) closeWithFrames(fs ...[]byte) {
-	s.closing.Store(true)
-	if s.out.close(false, writeTimeout, fs...) {
-		s.flush(nil)
-	}
-	s.owner.release(s)
-}
+// socketClosed implements socketHandler.
+func (s *session) socketClosed() { s.owner.remove(s) }
 
 // closeRejected closes the socket of a user who has been denied access.
 func (s *session) closeRejected(err error) {
-	s.close(closeRefused, string(problem.KindOf(err)), errorEvent("", err))
-}
-
-// checkRevoked returns an error if the hello shows that the session's token predates a sign-out or
-// that its sign-in was revoked. The cell cannot check this because it does not know which
-// credential opened the socket.
-func (s *session) checkRevoked(hello []byte) error {
-	if !bytes.Contains(hello, []byte(`"signed_out_ts"`)) && !bytes.Contains(hello, []byte(`"ended_sessions"`)) { // fast path: most users have no revocations
-		return nil
-	}
-	var h chat.Hello
-	if err := json.Unmarshal(hello, &h); err != nil {
-		return nil //nolint:nilerr // sendHello logs the decoding error
-	}
-	if err := checkSignInRevoked(s.claims, h.Ended); err != nil {
-		return err
-	}
-	if h.SignedOutTS == nil || s.claims.Issued.After(h.SignedOutTS.Time()) {
-		return nil
-	}
-	return problem.New(problem.Unauthentic, "the token was revoked; get a new one")
+	s.socket.close(closeRefused, string(problem.KindOf(err)), errorEvent("", err))
 }
 
 // closeDeleted closes the socket because its workspace has been deleted.
 func (s *session) closeDeleted() {
 	err := errDeleted()
-	s.close(closeRefused, problem.Show(err), errorEvent("", err))
+	s.socket.close(closeRefused, problem.Show(err), errorEvent("", err))
 }
 
 // sendError responds to a client frame with an error event. The session stays open.
 func (s *session) sendError(id string, err error) {
 	s.owner.metrics.refused.WithLabelValues(string(problem.KindOf(err))).Inc()
-	s.send(errorEvent(id, err))
+	s.socket.send(errorEvent(id, err))
 }
 
 func errorEvent(id string, err error) chat.ErrorEvent {
@@ -197,48 +81,45 @@ func errorEvent(id string, err error) chat.ErrorEvent {
 	return e
 }
 
-// sendHello queues the session's first hello and initializes the cursors from it. Without those
-// cursors, a link failure before the first event would leave a gap. The caller must hold s.mu.
-func (s *session) sendHello(payload []byte, now time.Time) (wake bool) {
-	var h chat.Hello
-	if err := json.Unmarshal(payload, &h); err != nil {
-		s.owner.log.Warn("failed to decode hello event", "session", s.number, "err", err)
+// enforceDeadlines fails the requests that have timed out, pings a silent client, and closes the
+// socket if one of its deadlines has passed.
+func (s *session) enforceDeadlines(now time.Time) {
+	cfg, deadlines := &s.owner.cfg, &s.socket.deadlines
+	responseWait := s.expireRequests(now)
+	silent := deadlines.silence(now)
+	s.mu.Lock()
+	closed, gatewayWait := s.binding.closed, s.binding.detachedFor(now)
+	started, resumeOverdue := s.stream.started(), s.stream.resumeOverdue(now)
+	s.mu.Unlock()
+	if max(gatewayWait, responseWait) >= minPause && !closed {
+		s.owner.metrics.pauses.observeSocket(s.credential.workspace, gatewayWait, responseWait, now)
 	}
-	s.helloAt = now
-	s.cursors = slices.Grow(s.cursors, len(h.Channels)+1)
-	s.initCursor(chat.UserCursor, topology.Rev(h.URev))
-	if !s.resume {
-		for _, c := range h.Channels {
-			s.initCursor(c.ID, c.Rev)
-		}
+	switch {
+	case deadlines.abort.passed(now):
+		s.socket.abort()
+	case closed:
+	case deadlines.drain.passed(now):
+		s.socket.close(closeGoingAway, "the edge is shutting down")
+	case s.credential.expired(now):
+		s.socket.close(closeToken, "the token has expired", errorEvent("", problem.New(problem.Unauthentic, "the token has expired")))
+	case silent > 3*cfg.Heartbeat:
+		s.socket.close(closeResume, "heartbeat timed out")
+	case resumeOverdue:
+		err := problem.Field("type", "no resume frame was received within %s of connecting with resume=1", chat.ResumeWait)
+		s.socket.close(closeMisuse, "no resume frame", errorEvent("", err))
+	case gatewayWait > cfg.HomelessMax:
+		s.socket.close(closeResume, "the workspace's cell can't be reached", errorEvent("", problem.New(problem.Unavailable, "the workspace's cell can't be reached")))
+	case silent > cfg.Heartbeat && deadlines.claimPing(now, cfg.Heartbeat) && started: // nothing may be sent before the hello
+		s.socket.sendFrame(wsFrame(opPing, nil))
 	}
-	return s.out.open(wsFrame(opText, payload))
 }
 
-func (s *session) initCursor(ch topology.ChannelID, rev topology.Rev) {
-	if s.cursors.find(ch) == nil {
-		s.cursors.put(&cursor{channel: ch, rev: rev})
+// revalidate closes the socket if its workspace was deleted or its token's signing key was revoked.
+func (s *session) revalidate() {
+	switch {
+	case s.owner.pool.routes.deleted(s.credential.workspace):
+		s.closeDeleted()
+	case s.credential.keyRevoked(s.owner.verifier):
+		s.socket.close(closeToken, "the token's signing key was revoked", errorEvent("", errTokenRevoked()))
 	}
-}
-
-// bucket is a token bucket. It is not safe for concurrent use; a session's bucket is used only by
-// its reader.
-type bucket struct {
-	perS, burst float64
-	tokens      float64
-	at          time.Time
-	refused     int // consecutive rejections
-}
-
-// allow consumes a token if one is available. Otherwise it returns the time until the next one.
-func (b *bucket) allow(now time.Time) (ok bool, wait time.Duration) {
-	b.tokens = min(b.burst, b.tokens+now.Sub(b.at).Seconds()*b.perS)
-	b.at = now
-	if b.tokens < 1 {
-		b.refused++
-		return false, time.Duration((1 - b.tokens) / b.perS * float64(time.Second))
-	}
-	b.tokens--
-	b.refused = 0
-	return true, 0
 }

@@ -441,15 +441,6 @@ func (e *Edge) sessionClaims(r *http.Request, c cellapi.Credential) (token.Claim
 	return claimsOf(signIn, signIn.Session.ExpiresTS.Time()), nil
 }
 
-// checkSignInRevoked returns an error if the sign-in behind c is in revoked, the space-separated
-// list from a hello. Only the edge knows which sign-in a socket uses.
-func checkSignInRevoked(c token.Claims, revoked string) error {
-	if id := c.SignIn(); id != "" && strings.Contains(" "+revoked+" ", " "+id+" ") {
-		return errSessionRevoked()
-	}
-	return nil
-}
-
 func errSessionRevoked() error {
 	return problem.New(problem.Unauthentic, "this session has been signed out; sign in again")
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"parley/internal/link"
-	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/tracing/tracingtest"
 	"parley/internal/wire/frame"
@@ -26,9 +25,9 @@ func TestPendingRequest_TellsNoOldGatewayOfTraces(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	h := pendingRequest{trace: tracer.Post("post", ""), build: func(id topology.SessionID) frame.Frame { return frame.Post{Session: id, Text: "hello"} }}
+	h := pendingRequest{trace: tracer.Post("post", ""), body: frame.Post{Text: "hello"}}
 	old := &gatewayLink{conn: &link.Conn{}} // did not negotiate tracing
-	if got, want := h.frame(7, old), (frame.Post{Session: 7, Text: "hello"}); got != want {
+	if got, want := h.frame(&attachment{id: 7, link: old}), (frame.Post{Session: 7, Text: "hello"}); got != want {
 		t.Errorf("an old gateway gets %+v", got)
 	}
 }
