@@ -45,7 +45,8 @@ type Config struct {
 	// Handlers serves additional routes, keyed by http.ServeMux pattern [none].
 	Handlers map[string]http.Handler
 	// Listeners are served in addition to Listen, as they are: the edge adds neither TLS nor the
-	// PROXY protocol. The edge closes them at shutdown [none].
+	// PROXY protocol. A TLS socket from such a listener needs a reader goroutine. The edge closes
+	// them at shutdown [none].
 	Listeners []net.Listener
 
 	// RelayListen is the TCP host:port at which the edge relays for other edges [none].

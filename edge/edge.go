@@ -168,7 +168,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 			failed <- srv.Serve(ln)
 			return
 		}
-		failed <- srv.ServeTLS(ln, "", "")
+		failed <- srv.ServeTLS(transportListener{ln}, "", "")
 	})
 	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
 		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -92,14 +93,23 @@ type directWriter struct {
 	err     error
 }
 
-// newDirectWriter returns a writer for c, or nil if c does not expose a raw socket, as with TLS.
-func newDirectWriter(c net.Conn) *directWriter {
+// rawSocket returns the socket of c, or nil if c does not expose one.
+func rawSocket(c net.Conn) syscall.RawConn {
 	plain, ok := c.(syscall.Conn)
 	if !ok {
 		return nil
 	}
 	conn, err := plain.SyscallConn()
 	if err != nil {
+		return nil
+	}
+	return conn
+}
+
+// newDirectWriter returns a writer for c, or nil if c does not expose a raw socket.
+func newDirectWriter(c net.Conn) *directWriter {
+	conn := rawSocket(c)
+	if conn == nil {
 		return nil
 	}
 	d := &directWriter{conn: conn}
@@ -153,23 +163,37 @@ func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte,
 		}
 		for len(fs) > 0 {
 			b, n, shared := coalesce(fs, scratch)
-			wrote, err := q.direct.write(b)
-			if err != nil {
-				return nil, false, err
+			fs = fs[n:]
+			if unwritten, err = q.writeDirect(b, shared, pool); err != nil || len(unwritten) > 0 {
+				q.requeue(fs)
+				return unwritten, false, err
 			}
-			q.releaseBytes(wrote)
-			if wrote == len(b) {
-				fs = fs[n:]
-				continue
-			}
-			unwritten = b[wrote:]
-			if !shared {
-				unwritten = append([]byte(nil), unwritten...)
-			}
-			q.requeue(fs[n:])
-			return unwritten, false, nil
 		}
 	}
+}
+
+// writeDirect makes one non-blocking write and returns the bytes that the kernel did not accept. On
+// a TLS socket these are ciphertext, which counts against the queue's limit in place of b.
+func (q *sendQueue) writeDirect(b []byte, shared bool, pool *sync.Pool) ([]byte, error) {
+	queued := len(b)
+	if q.tls != nil {
+		buf := getBuffer(pool)
+		defer pool.Put(buf)
+		if err := q.tls.encrypt(buf, b); err != nil {
+			return nil, err
+		}
+		b, shared = *buf, false
+	}
+	n, err := q.direct.write(b)
+	if err != nil {
+		return nil, err
+	}
+	unwritten := b[n:]
+	q.releaseBytes(queued - len(unwritten))
+	if !shared {
+		unwritten = bytes.Clone(unwritten)
+	}
+	return unwritten, nil
 }
 
 // coalesce returns the buffer for the next write and the number of frames in it. Several frames are

@@ -17,7 +17,7 @@ import (
 	"parley/internal/problem"
 )
 
-// poller uses epoll to wait for non-TLS sockets, so an idle socket needs neither a goroutine nor a
+// poller uses epoll to wait for sockets, so an idle socket needs neither a goroutine nor a read
 // buffer. One loop per core reads and handles the available frames. A read that would block is
 // handed to a goroutine, which exits when the socket is idle again.
 //

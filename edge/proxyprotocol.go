@@ -61,7 +61,8 @@ func (c *proxiedConn) Read(b []byte) (int, error) {
 }
 
 // SyscallConn exposes the socket to the poller and the direct writer. They miss no data by
-// bypassing the header parser, because net/http's first read empties its smaller buffer.
+// bypassing the header parser, because the first read of net/http or crypto/tls empties its smaller
+// buffer.
 func (c *proxiedConn) SyscallConn() (syscall.RawConn, error) {
 	if s, ok := c.socket.Conn.(syscall.Conn); ok {
 		return s.SyscallConn()

@@ -10,10 +10,11 @@ import (
 const coalesceBytes = 64 << 10
 
 // sendQueue buffers the outgoing frames of one socket. It uses a goroutine only if the socket is
-// slow or uses TLS; see flushers. Producers never block. If the queue overflows, further frames are
-// dropped and the socket is closed.
+// slow, is closing or has no file descriptor; see flushers. Producers never block. If the queue
+// overflows, further frames are dropped and the socket is closed.
 type sendQueue struct {
-	conn         net.Conn
+	conn         net.Conn      // carries ciphertext if tls is set
+	tls          *tlsTransport // nil if frames are written to conn as they are
 	direct       *directWriter // nil if non-blocking writes are not supported
 	writeTimeout time.Duration
 
@@ -32,6 +33,9 @@ type sendQueue struct {
 
 // init prepares a queue that holds back all frames until open is called.
 func (q *sendQueue) init(conn net.Conn, bytesMax int) {
+	if q.tls = takeOverTLS(conn); q.tls != nil {
+		conn = q.tls.Conn
+	}
 	q.conn, q.direct = conn, newDirectWriter(conn)
 	q.writeTimeout, q.bytesMax = writeTimeout, bytesMax
 	q.frames, q.gated = q.inline[:0], true
@@ -91,8 +95,14 @@ func (q *sendQueue) close(timeout time.Duration, fs ...[]byte) (wake bool) {
 // shutdown discards the queued frames and closes the connection, which interrupts a blocked write.
 func (q *sendQueue) shutdown() {
 	q.mu.Lock()
-	q.closing, q.frames = true, nil
+	idle := !q.writing
+	q.closing, q.writing, q.frames = true, true, nil
 	q.mu.Unlock()
+	if idle && q.tls != nil { // an alert must not overtake or split another record
+		records := q.tls.closeNotify()
+		_ = q.conn.SetWriteDeadline(time.Time{}) // crypto/tls leaves an expired one; fails only on a closed socket
+		_, _ = q.direct.write(records)           // best effort
+	}
 	_ = q.conn.Close() // the error is not actionable
 }
 
@@ -149,8 +159,8 @@ func (q *sendQueue) releaseBytes(n int) {
 	q.mu.Unlock()
 }
 
-// write sends the unwritten bytes of a partial write and then drains the queue, blocking as needed.
-// It returns true once the close frame has been written.
+// write sends the unwritten bytes of a partial write, which are already encrypted, and then drains
+// the queue, blocking as needed. It returns true once the close frame has been written.
 func (q *sendQueue) write(unwritten []byte, pool *sync.Pool) (last bool, err error) {
 	if len(unwritten) > 0 {
 		q.mu.Lock()
@@ -207,21 +217,33 @@ func (q *sendQueue) writeAll(fs [][]byte, timeout time.Duration, pool *sync.Pool
 
 func (q *sendQueue) writeCoalesced(fs [][]byte, pool *sync.Pool) error {
 	if len(fs) == 1 {
-		_, err := q.conn.Write(fs[0])
-		return err
+		return q.writeBlocking(fs[0], pool)
 	}
 	buf := getBuffer(pool)
 	b := (*buf)[:0]
 	for _, f := range fs {
 		b = append(b, f...)
 	}
-	_, err := q.conn.Write(b)
+	err := q.writeBlocking(b, pool)
 	*buf = b
 	pool.Put(buf)
 	return err
 }
 
-// getBuffer returns a pooled buffer with capacity coalesceBytes.
+func (q *sendQueue) writeBlocking(b []byte, pool *sync.Pool) error {
+	if q.tls != nil {
+		buf := getBuffer(pool)
+		defer pool.Put(buf)
+		if err := q.tls.encrypt(buf, b); err != nil {
+			return err
+		}
+		b = *buf
+	}
+	_, err := q.conn.Write(b)
+	return err
+}
+
+// getBuffer returns a pooled buffer with a capacity of at least coalesceBytes.
 func getBuffer(pool *sync.Pool) *[]byte {
 	if buf, ok := pool.Get().(*[]byte); ok {
 		return buf

@@ -13,13 +13,16 @@ import (
 // readBufferBytes is large enough for most client frames.
 const readBufferBytes = 4 << 10
 
-// readBuffer is a pooled buffer that a non-TLS socket borrows only while it is being read, so idle
+// readBuffer is a pooled buffer that a polled socket borrows only while it is being read, so idle
 // sockets hold no buffer.
 type readBuffer struct {
 	buf      bufio.Reader // owns the storage; empty between uses
 	conn     syscall.RawConn
-	blocking bool // wait for data instead of returning errWouldBlock
-	drained  bool // the last read consumed all available data
+	tls      *tlsTransport // nil without TLS
+	failed   error         // the first permanent error, which bufio would report only once
+	hangup   bool          // the connection has ended, so a short read does not mean that it is drained
+	blocking bool          // wait for data instead of returning errWouldBlock
+	drained  bool          // the last read consumed all available data
 	data     []byte
 	n        int
 	err      error
@@ -30,19 +33,21 @@ type readBuffer struct {
 	ctlFn    func(fd uintptr) // created once, like readFn
 }
 
-// errWouldBlock means that the socket has no data available.
-var errWouldBlock = errors.New("socket read would block")
+// errWouldBlock means that the socket has no data available. It is a temporary net.Error, as
+// tlsTransport requires.
+const errWouldBlock = syscall.EAGAIN
 
 // readBufferPool holds the unused read buffers.
 type readBufferPool struct{ free sync.Pool }
 
-func (p *readBufferPool) get(c syscall.RawConn) *readBuffer {
+func (p *readBufferPool) get(c syscall.RawConn, t *tlsTransport) *readBuffer {
 	in, ok := p.free.Get().(*readBuffer)
 	if !ok {
 		in = &readBuffer{buf: *bufio.NewReaderSize(nil, readBufferBytes)}
 		in.readFn, in.ctlFn = in.readOnce, in.epollCtl
 	}
-	in.conn, in.drained = c, false
+	in.conn, in.tls = c, t
+	in.hangup, in.drained = false, false
 	return in
 }
 
@@ -56,7 +61,7 @@ func (in *readBuffer) attach(br *bufio.Reader) {
 func (in *readBuffer) detach(br *bufio.Reader) { in.buf, *br = *br, bufio.Reader{} }
 
 func (p *readBufferPool) put(in *readBuffer) {
-	in.conn = nil
+	in.conn, in.tls, in.failed = nil, nil, nil
 	p.free.Put(in)
 }
 
@@ -75,16 +80,37 @@ func (in *readBuffer) epollCtl(fd uintptr) {
 	in.err = unix.EpollCtl(in.epfd, in.op, int(fd), &in.event)
 }
 
-// Read implements io.Reader.
-func (in *readBuffer) Read(b []byte) (int, error) {
+// Read implements io.Reader. It returns plaintext.
+func (in *readBuffer) Read(b []byte) (n int, err error) {
+	switch {
+	case in.failed != nil:
+		return 0, in.failed
+	case in.tls != nil:
+		n, err = in.tls.decrypt(b, in)
+	default:
+		n, err = in.readSocket(b)
+	}
+	if !errors.Is(err, errWouldBlock) {
+		in.failed = err
+	}
+	if n > 0 {
+		return n, nil // crypto/tls adds errWouldBlock if part of an alert follows, and bufio would keep it
+	}
+	return 0, err
+}
+
+// readSocket reads from the kernel. After a short read, a non-blocking one needs no system call,
+// because epoll reports any data that has arrived since.
+func (in *readBuffer) readSocket(b []byte) (int, error) {
+	if in.drained && !in.blocking && !in.hangup {
+		return 0, errWouldBlock
+	}
 	in.data = b
 	err := in.conn.Read(in.readFn)
 	in.data = nil
 	switch {
 	case err != nil:
 		return 0, err
-	case errors.Is(in.err, syscall.EAGAIN):
-		return 0, errWouldBlock
 	case in.err != nil:
 		return 0, in.err
 	case in.n == 0 && len(b) > 0:

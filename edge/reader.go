@@ -55,7 +55,9 @@ func (r *socketReader) start() {
 		return
 	}
 	shared.readers.Add(1)
-	r.park(r.borrowBuffer(), true)
+	if in := r.borrowBuffer(); !r.parkIfIdle(in) {
+		shared.readers.Go(func() { r.readBlocking(in) })
+	}
 }
 
 // readLoop reads a socket that cannot be polled until it closes.
@@ -93,8 +95,8 @@ func (r *socketReader) readAvailable(hangup bool) {
 		return
 	}
 	in := r.borrowBuffer()
-	in.blocking, r.inLoop = false, true
-	for hangup || !in.drained || r.br.Buffered() > 0 {
+	in.blocking, in.hangup, r.inLoop = false, hangup, true
+	for {
 		switch r.tryReadFrame() {
 		case frameNone:
 			r.park(in, false)
@@ -105,27 +107,37 @@ func (r *socketReader) readAvailable(hangup bool) {
 			return
 		}
 	}
-	r.park(in, false)
 }
 
-// readBlocking continues in a goroutine when readAvailable would block. It parks the socket once
-// the buffer is empty.
+// readBlocking continues in a goroutine when readAvailable would block. It parks the socket once no
+// input is left.
 func (r *socketReader) readBlocking(in *readBuffer) {
-	in.blocking, r.inLoop = true, false
+	r.inLoop = false
 	for {
+		in.blocking = true
 		if r.tryReadFrame() != frameDone && !r.readOne() {
 			r.stop(in)
 			return
 		}
-		if r.br.Buffered() == 0 {
-			r.park(in, true)
+		if r.parkIfIdle(in) {
 			return
 		}
 	}
 }
 
+// parkIfIdle parks the socket unless it has input or an error. An empty buffer does not prove that,
+// because crypto/tls may hold complete records, which epoll cannot report.
+func (r *socketReader) parkIfIdle(in *readBuffer) bool {
+	in.blocking = false
+	if _, err := r.br.Peek(1); !errors.Is(err, errWouldBlock) {
+		return false
+	}
+	r.park(in, true)
+	return true
+}
+
 func (r *socketReader) borrowBuffer() *readBuffer {
-	in := r.socket.shared.poller.buffers.get(r.socket.out.direct.conn)
+	in := r.socket.shared.poller.buffers.get(r.socket.out.direct.conn, r.socket.out.tls)
 	in.attach(r.br)
 	return in
 }

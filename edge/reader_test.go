@@ -168,7 +168,7 @@ func TestReader_EndOfTheConnection(t *testing.T) {
 	}
 }
 
-// An idle non-TLS socket uses no goroutine, either before or after it sends a frame.
+// An idle socket uses no goroutine, either before or after it sends a frame.
 func TestReader_SilentSocketsOwnNoGoroutine(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")

@@ -22,7 +22,7 @@ type upgrade struct {
 // upgradeSocket performs the WebSocket handshake, giving gorilla a reader that uses pooled buffers.
 func upgradeSocket(upgrader *websocket.Upgrader, buffers *readBufferPool, w http.ResponseWriter, r *http.Request) (upgrade, error) {
 	u := &upgradeWriter{ResponseWriter: w, br: &bufio.Reader{}}
-	in := buffers.get(nil)
+	in := buffers.get(nil, nil)
 	in.attach(u.br)
 	ws, err := upgrader.Upgrade(u, r, nil)
 	in.detach(u.br)
