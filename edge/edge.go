@@ -17,7 +17,8 @@
 //	E4 Only the edge asserts a caller's identity to a cell. Parley-* headers from a
 //	   client are never forwarded.
 //
-// Lock order: lane, session, peer. The pool's mutex is held on its own.
+// Lock order: lane, session, one of the session's parts (requests, presence, retries or send
+// queue), peer. The pool's mutex is held on its own.
 package edge
 
 import (
@@ -167,7 +168,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 			failed <- srv.Serve(ln)
 			return
 		}
-		failed <- srv.ServeTLS(ln, "", "")
+		failed <- srv.ServeTLS(transportListener{ln}, "", "")
 	})
 	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
 		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown

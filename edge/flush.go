@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -19,7 +20,7 @@ type flushers struct {
 
 type flushLoop struct {
 	mu      sync.Mutex
-	waiting []*session
+	waiting []*clientSocket
 	wake    chan struct{} // capacity 1
 }
 
@@ -35,8 +36,8 @@ func newFlushers() *flushers {
 	return f
 }
 
-// flush writes the sessions' queued frames, asynchronously for large batches.
-func (f *flushers) flush(ss []*session) {
+// flush writes the sockets' queued frames, asynchronously for large batches.
+func (f *flushers) flush(ss []*clientSocket) {
 	if len(ss) <= inlineMax {
 		for _, s := range ss {
 			s.flush(nil)
@@ -61,10 +62,10 @@ func (f *flushers) flush(ss []*session) {
 	}
 }
 
-// run flushes the sessions assigned to this loop until ctx is done.
+// run flushes the sockets assigned to this loop until ctx is done.
 func (l *flushLoop) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
-	var spare []*session
+	var spare []*clientSocket
 	for {
 		select {
 		case <-ctx.Done():
@@ -83,18 +84,6 @@ func (l *flushLoop) run(ctx context.Context) {
 	}
 }
 
-// flush writes as many queued frames as the kernel buffer accepts and starts a writer goroutine for
-// the remainder.
-func (s *session) flush(scratch []byte) {
-	rest, done, err := s.out.tryWrite(scratch, &s.owner.buffers)
-	switch {
-	case err != nil:
-		s.abort()
-	case !done:
-		s.owner.startWriter(func() { s.write(rest) })
-	}
-}
-
 // directWriter performs non-blocking writes on a raw socket.
 type directWriter struct {
 	conn    syscall.RawConn
@@ -104,14 +93,23 @@ type directWriter struct {
 	err     error
 }
 
-// newDirectWriter returns a writer for c, or nil if c does not expose a raw socket, as with TLS.
-func newDirectWriter(c net.Conn) *directWriter {
+// rawSocket returns the socket of c, or nil if c does not expose one.
+func rawSocket(c net.Conn) syscall.RawConn {
 	plain, ok := c.(syscall.Conn)
 	if !ok {
 		return nil
 	}
 	conn, err := plain.SyscallConn()
 	if err != nil {
+		return nil
+	}
+	return conn
+}
+
+// newDirectWriter returns a writer for c, or nil if c does not expose a raw socket.
+func newDirectWriter(c net.Conn) *directWriter {
+	conn := rawSocket(c)
+	if conn == nil {
 		return nil
 	}
 	d := &directWriter{conn: conn}
@@ -165,23 +163,37 @@ func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte,
 		}
 		for len(fs) > 0 {
 			b, n, shared := coalesce(fs, scratch)
-			wrote, err := q.direct.write(b)
-			if err != nil {
-				return nil, false, err
+			fs = fs[n:]
+			if unwritten, err = q.writeDirect(b, shared, pool); err != nil || len(unwritten) > 0 {
+				q.requeue(fs)
+				return unwritten, false, err
 			}
-			q.releaseBytes(wrote)
-			if wrote == len(b) {
-				fs = fs[n:]
-				continue
-			}
-			unwritten = b[wrote:]
-			if !shared {
-				unwritten = append([]byte(nil), unwritten...)
-			}
-			q.requeue(fs[n:])
-			return unwritten, false, nil
 		}
 	}
+}
+
+// writeDirect makes one non-blocking write and returns the bytes that the kernel did not accept. On
+// a TLS socket these are ciphertext, which counts against the queue's limit in place of b.
+func (q *sendQueue) writeDirect(b []byte, shared bool, pool *sync.Pool) ([]byte, error) {
+	queued := len(b)
+	if q.tls != nil {
+		buf := getBuffer(pool)
+		defer pool.Put(buf)
+		if err := q.tls.encrypt(buf, b); err != nil {
+			return nil, err
+		}
+		b, shared = *buf, false
+	}
+	n, err := q.direct.write(b)
+	if err != nil {
+		return nil, err
+	}
+	unwritten := b[n:]
+	q.releaseBytes(queued - len(unwritten))
+	if !shared {
+		unwritten = bytes.Clone(unwritten)
+	}
+	return unwritten, nil
 }
 
 // coalesce returns the buffer for the next write and the number of frames in it. Several frames are

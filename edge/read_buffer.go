@@ -2,30 +2,27 @@ package edge
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"io"
-	"net"
-	"net/http"
 	"sync"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
-
-	"parley/internal/problem"
 )
 
 // readBufferBytes is large enough for most client frames.
 const readBufferBytes = 4 << 10
 
-// readBuffer is a pooled buffer that a non-TLS socket borrows only while it is being read, so idle
+// readBuffer is a pooled buffer that a polled socket borrows only while it is being read, so idle
 // sockets hold no buffer.
 type readBuffer struct {
 	buf      bufio.Reader // owns the storage; empty between uses
 	conn     syscall.RawConn
-	blocking bool // wait for data instead of returning errWouldBlock
-	drained  bool // the last read consumed all available data
+	tls      *tlsTransport // nil without TLS
+	failed   error         // the first permanent error, which bufio would report only once
+	hangup   bool          // the connection has ended, so a short read does not mean that it is drained
+	blocking bool          // wait for data instead of returning errWouldBlock
+	drained  bool          // the last read consumed all available data
 	data     []byte
 	n        int
 	err      error
@@ -36,19 +33,21 @@ type readBuffer struct {
 	ctlFn    func(fd uintptr) // created once, like readFn
 }
 
-// errWouldBlock means that the socket has no data available.
-var errWouldBlock = errors.New("socket read would block")
+// errWouldBlock means that the socket has no data available. It is a temporary net.Error, as
+// tlsTransport requires.
+const errWouldBlock = syscall.EAGAIN
 
 // readBufferPool holds the unused read buffers.
 type readBufferPool struct{ free sync.Pool }
 
-func (p *readBufferPool) get(c syscall.RawConn) *readBuffer {
+func (p *readBufferPool) get(c syscall.RawConn, t *tlsTransport) *readBuffer {
 	in, ok := p.free.Get().(*readBuffer)
 	if !ok {
 		in = &readBuffer{buf: *bufio.NewReaderSize(nil, readBufferBytes)}
 		in.readFn, in.ctlFn = in.readOnce, in.epollCtl
 	}
-	in.conn, in.drained = c, false
+	in.conn, in.tls = c, t
+	in.hangup, in.drained = false, false
 	return in
 }
 
@@ -62,7 +61,7 @@ func (in *readBuffer) attach(br *bufio.Reader) {
 func (in *readBuffer) detach(br *bufio.Reader) { in.buf, *br = *br, bufio.Reader{} }
 
 func (p *readBufferPool) put(in *readBuffer) {
-	in.conn = nil
+	in.conn, in.tls, in.failed = nil, nil, nil
 	p.free.Put(in)
 }
 
@@ -81,16 +80,37 @@ func (in *readBuffer) epollCtl(fd uintptr) {
 	in.err = unix.EpollCtl(in.epfd, in.op, int(fd), &in.event)
 }
 
-// Read implements io.Reader.
-func (in *readBuffer) Read(b []byte) (int, error) {
+// Read implements io.Reader. It returns plaintext.
+func (in *readBuffer) Read(b []byte) (n int, err error) {
+	switch {
+	case in.failed != nil:
+		return 0, in.failed
+	case in.tls != nil:
+		n, err = in.tls.decrypt(b, in)
+	default:
+		n, err = in.readSocket(b)
+	}
+	if !errors.Is(err, errWouldBlock) {
+		in.failed = err
+	}
+	if n > 0 {
+		return n, nil // crypto/tls adds errWouldBlock if part of an alert follows, and bufio would keep it
+	}
+	return 0, err
+}
+
+// readSocket reads from the kernel. After a short read, a non-blocking one needs no system call,
+// because epoll reports any data that has arrived since.
+func (in *readBuffer) readSocket(b []byte) (int, error) {
+	if in.drained && !in.blocking && !in.hangup {
+		return 0, errWouldBlock
+	}
 	in.data = b
 	err := in.conn.Read(in.readFn)
 	in.data = nil
 	switch {
 	case err != nil:
 		return 0, err
-	case errors.Is(in.err, syscall.EAGAIN):
-		return 0, errWouldBlock
 	case in.err != nil:
 		return 0, in.err
 	case in.n == 0 && len(b) > 0:
@@ -108,54 +128,4 @@ func (in *readBuffer) readOnce(fd uintptr) bool {
 			return !in.blocking || !errors.Is(in.err, syscall.EAGAIN)
 		}
 	}
-}
-
-// upgradeWriter replaces the bufio.Reader of the hijacked connection with br. gorilla keeps using
-// that reader, which lets the edge attach pooled buffers to it.
-type upgradeWriter struct {
-	http.ResponseWriter
-	br   *bufio.Reader
-	conn *upgradedConn
-}
-
-// upgradedConn lets gorilla write only the handshake. Close frames that gorilla writes later could
-// interleave with writes from the session's queue, so they are captured for the session to send.
-type upgradedConn struct {
-	net.Conn
-	handshakeDone bool
-	captured      []byte
-}
-
-// Write implements net.Conn.
-func (u *upgradedConn) Write(b []byte) (int, error) {
-	if !u.handshakeDone {
-		return u.Conn.Write(b)
-	}
-	u.captured = bytes.Clone(b)
-	return len(b), nil
-}
-
-// SetWriteDeadline implements net.Conn.
-func (u *upgradedConn) SetWriteDeadline(t time.Time) error {
-	if u.handshakeDone {
-		return nil // the send queue manages write deadlines
-	}
-	return u.Conn.SetWriteDeadline(t)
-}
-
-// Hijack implements http.Hijacker.
-func (u *upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	h, ok := u.ResponseWriter.(http.Hijacker)
-	if !ok {
-		return nil, nil, problem.New(problem.Internal, "cannot upgrade to WebSocket: the connection does not support hijacking")
-	}
-	c, brw, err := h.Hijack()
-	if err == nil && brw.Reader.Buffered() == 0 { // otherwise gorilla rejects the upgrade
-		brw.Reader = u.br
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	u.conn = &upgradedConn{Conn: c}
-	return u.conn, brw, nil
 }
