@@ -55,9 +55,16 @@ func (r *socketReader) start() {
 		return
 	}
 	shared.readers.Add(1)
-	if in := r.borrowBuffer(); !r.parkIfIdle(in) {
-		shared.readers.Go(func() { r.readBlocking(in) })
-	}
+	r.readInBackground(r.borrowBuffer()) // the caller holds a lock, and decrypting early input can be slow
+}
+
+// readInBackground continues in a goroutine, which parks the socket once no input is left.
+func (r *socketReader) readInBackground(in *readBuffer) {
+	r.socket.shared.readers.Go(func() {
+		if !r.parkIfIdle(in) {
+			r.readBlocking(in)
+		}
+	})
 }
 
 // readLoop reads a socket that cannot be polled until it closes.
@@ -88,6 +95,10 @@ func (r *socketReader) flushAfterRead(w *gatewayLink) {
 	w.flush()
 }
 
+// maxFramesInLoop limits the frames of one socket that the poll loop handles at a time. Control
+// frames have no rate limit, so a client could otherwise keep the loop from reading other sockets.
+const maxFramesInLoop = 64
+
 // readAvailable handles a parked socket's available frames without blocking and parks it again. The
 // poll loop calls it. hangup means that epoll reported a disconnect or error.
 func (r *socketReader) readAvailable(hangup bool) {
@@ -96,7 +107,7 @@ func (r *socketReader) readAvailable(hangup bool) {
 	}
 	in := r.borrowBuffer()
 	in.blocking, in.hangup, r.inLoop = false, hangup, true
-	for {
+	for range maxFramesInLoop {
 		switch r.tryReadFrame() {
 		case frameNone:
 			r.park(in, false)
@@ -107,6 +118,7 @@ func (r *socketReader) readAvailable(hangup bool) {
 			return
 		}
 	}
+	r.readInBackground(in)
 }
 
 // readBlocking continues in a goroutine when readAvailable would block. It parks the socket once no

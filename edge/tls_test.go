@@ -154,6 +154,9 @@ func TestTLS_RecordsInAnySegments(t *testing.T) {
 			{[][]byte{split[:1], split[1:9], split[9:]}, []string{"split"}},
 			// A goroutine reads the fragmented message, and must not leave the last record in tls.Conn.
 			{[][]byte{masked(0x01, `{"type":"ping",`), masked(0x80, `"id":"d"}`), pingMessage("e")}, []string{"d", "e"}},
+			// The poll loop hands a flood of frames to a goroutine, with or without input left.
+			{[][]byte{bytes.Repeat(masked(0x8a, ""), 63), pingMessage("last")}, []string{"last"}},
+			{[][]byte{bytes.Repeat(masked(0x8a, ""), 2000), pingMessage("after")}, []string{"after"}},
 			// One record fills the edge's read buffer exactly, and the next exceeds it.
 			{[][]byte{masked(0x81, pingFrame("f", 4088-len(pingFrame("f", 0)))), append(masked(0x81, pingFrame("g", 20_000)), pingMessage("h")...)}, []string{"f", "g", "h"}},
 		} {
