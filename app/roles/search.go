@@ -106,15 +106,15 @@ func (w *cell) wireUpgrade() {
 	}
 	x.Log = w.log
 	r := w.rebuilder(x.Store)
+	cursors := map[topology.Place]string{} // a retry continues at the step that failed
 	reindex := func(ctx context.Context, p topology.Place) error {
-		for cursor, done := "", false; !done; {
-			step, err := r.Step(ctx, p, cursor)
-			if err != nil {
+		for {
+			step, err := r.Step(ctx, p, cursors[p])
+			if err != nil || step.Done {
 				return err
 			}
-			cursor, done = step.Cursor, step.Done
+			cursors[p] = step.Cursor
 		}
-		return nil
 	}
 	w.add(lifecycle.Part{Name: "search upgrade", Run: func(ctx context.Context, ready func()) error {
 		ready()

@@ -3,9 +3,7 @@ package roles
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -23,7 +21,6 @@ import (
 	"parley/cell/redisdb"
 	"parley/cell/router"
 	"parley/cell/search"
-	"parley/cell/search/blevedb"
 	"parley/cell/search/elastic"
 	"parley/cell/search/embedded"
 	"parley/cell/search/upgrade"
@@ -173,16 +170,11 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 		return err
 	}
 	o.index, o.closers = db, append(o.closers, db.Close)
-	former := filepath.Join(o.c.Dir, "search") // index location in older versions
-	if err := os.Remove(former); err == nil || errors.Is(err, fs.ErrNotExist) {
-		return nil // no legacy index
+	old, err := upgrade.OpenLegacy(filepath.Join(o.c.Dir, "search")) // index location in older versions
+	if err == nil && !old.Empty() {
+		o.index = upgrade.New(db, old)
 	}
-	old, err := blevedb.Open(blevedb.Config{Dir: former, Log: o.log})
-	if err != nil {
-		return err
-	}
-	o.index, o.closers = upgrade.New(db, old), append(o.closers, old.Close)
-	return nil
+	return err
 }
 
 // closeAll closes the open stores in reverse order.

@@ -5,6 +5,7 @@ package finder
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -119,6 +120,9 @@ func (f *Finder) Find(ctx context.Context, a Caller, r Request) (Page, error) {
 	}
 	if f.breaker.allows(f.Now()) {
 		page, err := f.searchIndex(ctx, p)
+		if errors.Is(err, search.ErrRebuilding) { // affects only this workspace, so it must not trip the breaker
+			return f.searchRecent(ctx, p)
+		}
 		failed := isIndexError(err)
 		tripped := f.breaker.record(f.Now(), failed)
 		if !failed || ctx.Err() != nil {

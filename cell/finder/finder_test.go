@@ -219,6 +219,32 @@ func TestFind_NothingAnswers(t *testing.T) {
 	})
 }
 
+// A workspace whose index is being rebuilt gets degraded results, and other workspaces do not.
+func TestFind_RebuildDegradesOnlyItsWorkspace(t *testing.T) {
+	c, p := propose(1, func(int) string { return "needle" })
+	other := topology.Place{Workspace: "W2", Generation: 1}
+	f := finder.New(finder.Deps{Index: rebuilding{p, other}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	for _, at := range []topology.Place{other, other, other, other, place} {
+		page, err := f.Find(t.Context(), finder.Caller{Place: at, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
+		if err != nil || page.Degraded != (at == other) {
+			t.Errorf("%v: %+v, %v", at, page, err)
+		}
+	}
+}
+
+// rebuilding is an index that does not cover one workspace generation yet.
+type rebuilding struct {
+	search.Index
+	place topology.Place
+}
+
+func (x rebuilding) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
+	if q.Place == x.place {
+		return nil, problem.Wrap(search.ErrRebuilding, problem.Unavailable, "not yet")
+	}
+	return x.Index.Find(ctx, q)
+}
+
 type hanging struct{ search.Index }
 
 func (hanging) Find(ctx context.Context, _ search.Query) ([]search.Hit, error) {

@@ -6,6 +6,7 @@ package search
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -112,6 +113,10 @@ type Index interface {
 type Expunger interface {
 	Expunge(ctx context.Context) error
 }
+
+// ErrRebuilding is the cause of a Find error if the index is healthy, but does not cover the query's
+// workspace generation yet.
+var ErrRebuilding = errors.New("the search index is being rebuilt")
 
 // VisibleMax is the maximum delay before a stored document becomes searchable.
 const VisibleMax = 1500 * time.Millisecond

@@ -124,7 +124,6 @@ func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
 		"github.com/twmb/franz-go":                   "cell/kafka",
 		"github.com/redis/go-redis/v9":               "cell/redisdb",
 		"github.com/jackc/pgx/v5":                    "cell/directory",
-		"github.com/blevesearch/bleve/v2":            "cell/search/blevedb",
 		"github.com/elastic/go-elasticsearch/v8":     "cell/search/elastic",
 		"github.com/elastic/elastic-transport-go/v8": "cell/search/elastic",
 		"github.com/minio/minio-go/v7":               "cell/blob/s3",

@@ -1,16 +1,22 @@
-// Package upgrade migrates from an earlier build's search index to a new one. Searches use both
-// indexes until the new one has been rebuilt from the messages. The old one is then emptied.
+// Package upgrade replaces an earlier build's search index, which this build cannot read, by
+// rebuilding each workspace generation from its messages.
+//
+// The old index doubles as the list of remaining work: a generation is deleted from it only after its
+// rebuild is durable. A crash therefore repeats at most the interrupted generation.
 package upgrade
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
-	"sync/atomic"
-	"time"
+	"sync"
 
 	"parley/cell/purge"
 	"parley/cell/search"
+	"parley/internal/problem"
 	"parley/internal/progress"
 	"parley/internal/topology"
 )
@@ -21,63 +27,40 @@ type Store interface {
 	purge.Index
 }
 
-// Index combines the new index with the old one until the migration finishes.
+// Index is the new index during the migration. It accepts all writes, but refuses to search a
+// workspace generation until that has been rebuilt.
 type Index struct {
 	Store
 	Log *slog.Logger // receives the progress of Finish; New sets one that discards it
 
-	old      Store
-	finished atomic.Bool // the old index is no longer used
+	old purge.Index
+
+	mu      sync.Mutex
+	pending map[topology.Place]bool // generations in the old index; nil until it has been listed
 }
 
 var _ Store = (*Index)(nil)
 
-// New returns an Index that reads from both indexes and writes to the new one.
-func New(index, old Store) *Index {
+// New returns an Index that replaces old with index. See [OpenLegacy] for the old index.
+func New(index Store, old purge.Index) *Index {
 	return &Index{Store: index, Log: slog.New(slog.DiscardHandler), old: old}
 }
 
-// Find implements search.Index by merging the hits of both indexes. Hits from the old index may be
-// stale, as with any lagging index.
+// Find implements search.Index. It returns search.ErrRebuilding for a generation that Finish has not
+// rebuilt yet, because its results would be incomplete.
 func (x *Index) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
-	hits, err := x.Store.Find(ctx, q)
-	if err != nil || x.finished.Load() {
-		return hits, err
-	}
-	more, err := x.old.Find(ctx, q)
-	if err != nil {
+	x.mu.Lock()
+	err := x.listPending(ctx)
+	pending := x.pending[q.Place]
+	x.mu.Unlock()
+	switch {
+	case err != nil:
 		return nil, err
+	case pending:
+		return nil, problem.Wrap(search.ErrRebuilding, problem.Unavailable, "cannot search the workspace until its index is upgraded; try again later")
+	default:
+		return x.Store.Find(ctx, q)
 	}
-	had := make(map[topology.MessageID]bool, len(hits))
-	for _, h := range hits {
-		had[h.ID] = true
-	}
-	for _, h := range more {
-		if !had[h.ID] {
-			hits = append(hits, h)
-		}
-	}
-	slices.SortFunc(hits, func(a, b search.Hit) int {
-		switch {
-		case q.Order.Less(a.Point, b.Point):
-			return -1
-		case q.Order.Less(b.Point, a.Point):
-			return 1
-		default:
-			return 0
-		}
-	})
-	return hits[:min(len(hits), max(q.Limit, 0))], nil
-}
-
-// Sweep implements search.Index.
-func (x *Index) Sweep(ctx context.Context, p topology.Place, before time.Time, limit int) (int, error) {
-	n, err := x.Store.Sweep(ctx, p, before, limit)
-	if err != nil || n >= limit || x.finished.Load() {
-		return n, err
-	}
-	more, err := x.old.Sweep(ctx, p, before, limit-n)
-	return n + more, err
 }
 
 // Expunge implements search.Expunger for the new index. Finish removes the files of the old one.
@@ -90,60 +73,68 @@ func (x *Index) Expunge(ctx context.Context) error {
 
 // ForgetDocs implements purge.Index.
 func (x *Index) ForgetDocs(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
-	if !x.finished.Load() {
-		if err := x.old.ForgetDocs(ctx, p, chs); err != nil {
-			return err
-		}
-	}
-	return x.Store.ForgetDocs(ctx, p, chs)
-}
-
-// EachIndexed implements purge.Index.
-func (x *Index) EachIndexed(ctx context.Context, found func(topology.ChannelRef) error) error {
-	if x.finished.Load() {
-		return x.Store.EachIndexed(ctx, found)
-	}
-	had := map[topology.ChannelRef]bool{}
-	once := func(ch topology.ChannelRef) error {
-		if had[ch] {
-			return nil
-		}
-		had[ch] = true
-		return found(ch)
-	}
-	if err := x.Store.EachIndexed(ctx, once); err != nil {
+	if err := x.Store.ForgetDocs(ctx, p, chs); err != nil {
 		return err
 	}
-	return x.old.EachIndexed(ctx, once)
+	if chs == nil {
+		return x.removeOld(ctx, p)
+	}
+	return x.old.ForgetDocs(ctx, p, chs)
 }
 
 // Finish rebuilds each workspace generation of the old index in the new one and then deletes it
-// from the old one. The caller should retry after an error. A retry, also after a crash, skips the
-// generations that are complete.
+// from the old one. If a generation fails, Finish continues with the others and returns the first
+// error. The caller should then retry. A retry, also after a crash, skips the complete generations.
 func (x *Index) Finish(ctx context.Context, rebuild func(context.Context, topology.Place) error) error {
-	var places []topology.Place
-	seen := map[topology.Place]bool{}
-	err := x.old.EachIndexed(ctx, func(ch topology.ChannelRef) error {
-		if !seen[ch.Place] {
-			seen[ch.Place] = true
-			places = append(places, ch.Place)
-		}
-		return nil
-	})
+	x.mu.Lock()
+	err := x.listPending(ctx)
+	places := slices.Collect(maps.Keys(x.pending))
+	x.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return progress.Run(x.Log, "search index of each workspace", len(places), func(advance func(int)) error {
+	return progress.Run(x.Log, "search index of each workspace", len(places), func(advance func(int)) (first error) {
 		for _, p := range places {
-			if err := rebuild(ctx, p); err != nil {
-				return err
+			if err := ctx.Err(); err != nil {
+				return errors.Join(first, err)
 			}
-			if err := x.old.ForgetDocs(ctx, p, nil); err != nil {
-				return err
+			err := rebuild(ctx, p)
+			if err == nil {
+				err = x.removeOld(ctx, p)
 			}
-			advance(1)
+			if err == nil {
+				advance(1)
+			} else if first == nil {
+				first = fmt.Errorf("workspace %s: %w", p.Workspace, err)
+			}
 		}
-		x.finished.Store(true)
+		return first
+	})
+}
+
+// listPending fills x.pending on first use. The caller must hold mu.
+func (x *Index) listPending(ctx context.Context) error {
+	if x.pending != nil {
+		return nil
+	}
+	pending := map[topology.Place]bool{}
+	err := x.old.EachIndexed(ctx, func(ch topology.ChannelRef) error {
+		pending[ch.Place] = true
 		return nil
 	})
+	if err == nil {
+		x.pending = pending
+	}
+	return err
+}
+
+// removeOld deletes a generation from the old index, which makes it searchable in the new one.
+func (x *Index) removeOld(ctx context.Context, p topology.Place) error {
+	if err := x.old.ForgetDocs(ctx, p, nil); err != nil {
+		return err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.pending, p)
+	return nil
 }
