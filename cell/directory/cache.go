@@ -67,9 +67,9 @@ type Cache struct {
 
 	prefetched      prefetchCache
 	subscribers     subscribers
-	workspaceReads  coalescer[Workspace]
-	writeCountReads coalescer[uint64]
-	positionReads   coalescer[Replication]
+	workspaceReads  *workspaceCoalescer[Workspace]
+	writeCountReads *workspaceCoalescer[uint64]
+	positionReads   *workspaceCoalescer[Replication]
 	moveWaiters     moveWaiters
 }
 
@@ -119,6 +119,10 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 		urevs:      newTTLCache[userKey](cfg, d, always[topology.URev]),
 		names:      newTTLCache[nameKey](cfg, d, always[nameMatch]),
 		counts:     newTTLCache[channelKey](cfg, d, always[int]),
+
+		workspaceReads:  newWorkspaceCoalescer(d.Workspace),
+		writeCountReads: newWorkspaceCoalescer(d.Writes),
+		positionReads:   newWorkspaceCoalescer(d.replication),
 	}
 	c.workspaces.tracked = func(Workspace) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	c.users.tracked = func(User) bool { return d.watcher.syncedWithin(cfg.TTL) }
@@ -490,7 +494,7 @@ func (f *Fresh) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspa
 	if f.watcher == nil { // all writes go through this cache
 		return f.Cache.Workspace(ctx, ws)
 	}
-	return f.workspaces.refresh(ws, f.callerTTL, func() (Workspace, error) { return f.workspaceReads.do(ctx, ws, f.Directory.Workspace) })
+	return f.workspaces.refresh(ws, f.callerTTL, func() (Workspace, error) { return f.workspaceReads.Do(ctx, ws) })
 }
 
 // User returns one user.

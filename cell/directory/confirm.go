@@ -106,7 +106,7 @@ func (d *Directory) afterTx(ctx context.Context, tx *txn, err error) error {
 	}
 	if ctx.Value(withoutWaitingKey{}) != nil {
 		if err == nil {
-			d.pushes.start(ctx, row.ID, d.push)
+			return d.pushes.Start(ctx, row.ID)
 		}
 		return err
 	}
@@ -151,7 +151,7 @@ func (c *Cache) AwaitConfirmed(ctx context.Context, p topology.Place) error {
 	if err != nil || w.Assigned == 0 || w.Standby.ID == 0 && w.owned() && w.Place() == p {
 		return err
 	}
-	row, err := c.positionReads.do(ctx, p.Workspace, c.replication)
+	row, err := c.positionReads.Do(ctx, p.Workspace)
 	switch {
 	case err != nil:
 		return err

@@ -12,10 +12,9 @@ import (
 // During cutover, the control plane decides within milliseconds which cell serves the workspace.
 // Many requests wait for that decision, so they share reads of the row.
 const (
-	minMovePollInterval  = 2 * time.Millisecond // grows after each poll
-	maxMovePollInterval  = 50 * time.Millisecond
-	coalescedReadTimeout = 5 * time.Second
-	moveWaitTimeout      = time.Minute
+	minMovePollInterval = 2 * time.Millisecond // grows after each poll
+	maxMovePollInterval = 50 * time.Millisecond
+	moveWaitTimeout     = time.Minute
 )
 
 // Leaving reports whether another cell may currently be copying the workspace. Only then can it
@@ -30,7 +29,7 @@ func (c *Cache) Serving(ctx context.Context, ws topology.WorkspaceID) (Workspace
 	if err != nil || c.watcher == nil || !w.Leaving() { // without a watcher, all writes go through this cache
 		return w, err
 	}
-	return c.workspaceReads.do(ctx, ws, c.Directory.Workspace)
+	return c.workspaceReads.Do(ctx, ws)
 }
 
 // Settled waits until the workspace is no longer closing, fenced or being copied by a move, and
@@ -41,70 +40,6 @@ func (c *Cache) Settled(ctx context.Context, ws topology.WorkspaceID) (Workspace
 
 type readRow = func(context.Context, topology.WorkspaceID) (Workspace, error)
 
-// coalescer merges concurrent reads for one workspace. Each caller gets the result of a read that
-// started after its call.
-type coalescer[V any] struct {
-	mu   sync.Mutex
-	next map[topology.WorkspaceID]*sharedRead[V] // the read that has not started yet
-	busy map[topology.WorkspaceID]bool
-}
-
-type sharedRead[V any] struct {
-	done chan struct{}
-	row  V
-	err  error
-}
-
-func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) (zero V, _ error) {
-	if err := ctx.Err(); err != nil { // otherwise the select below could still pick a result
-		return zero, problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
-	}
-	n := l.start(ctx, ws, read)
-	select {
-	case <-n.done:
-		return n.row, n.err
-	case <-ctx.Done():
-		return zero, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out or was canceled; try again")
-	}
-}
-
-// start schedules a read without waiting for it.
-func (l *coalescer[V]) start(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) *sharedRead[V] {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := l.next[ws]
-	if n == nil {
-		if l.next == nil {
-			l.next, l.busy = map[topology.WorkspaceID]*sharedRead[V]{}, map[topology.WorkspaceID]bool{}
-		}
-		n = &sharedRead[V]{done: make(chan struct{})}
-		l.next[ws] = n
-		if !l.busy[ws] {
-			l.busy[ws] = true
-			go l.readLoop(context.WithoutCancel(ctx), ws, read) // exits after the last queued read, each of which has a timeout
-		}
-	}
-	return n
-}
-
-func (l *coalescer[V]) readLoop(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) {
-	for {
-		l.mu.Lock()
-		n := l.next[ws]
-		delete(l.next, ws)
-		if n == nil {
-			delete(l.busy, ws)
-			l.mu.Unlock()
-			return
-		}
-		l.mu.Unlock()
-		readCtx, cancel := context.WithTimeout(ctx, coalescedReadTimeout)
-		n.row, n.err = read(readCtx, ws)
-		cancel()
-		close(n.done)
-	}
-}
-
 // moveWaiters tracks the workspaces for which callers await the outcome of a move.
 type moveWaiters struct {
 	mu  sync.Mutex
@@ -112,8 +47,10 @@ type moveWaiters struct {
 }
 
 type moveWait struct {
-	sharedRead[Workspace] // the final read, which ended the wait
-	wake                  chan struct{}
+	wake chan struct{}
+	done chan struct{} // closed once row and err hold the final read, which ended the wait
+	row  Workspace
+	err  error
 }
 
 func (s *moveWaiters) wait(ctx context.Context, ws topology.WorkspaceID, read readRow) (Workspace, error) {
@@ -123,7 +60,7 @@ func (s *moveWaiters) wait(ctx context.Context, ws topology.WorkspaceID, read re
 		if s.all == nil {
 			s.all = map[topology.WorkspaceID]*moveWait{}
 		}
-		w = &moveWait{sharedRead: sharedRead[Workspace]{done: make(chan struct{})}, wake: make(chan struct{}, 1)}
+		w = &moveWait{done: make(chan struct{}), wake: make(chan struct{}, 1)}
 		s.all[ws] = w
 		go s.poll(context.WithoutCancel(ctx), ws, w, read) // exits within moveWaitTimeout
 	}

@@ -288,21 +288,22 @@ type Directory struct {
 	write       *sql.DB
 	read        *sql.DB
 	queries     querier // the read pool, or a prepared statement cache around it
-	listBatcher batcher[[]Membership]
-	userBatcher batcher[User]
+	listBatcher *userBatcher[[]Membership]
+	userBatcher *userBatcher[User]
 	watcher     *watcher // nil for an embedded database, which is always reachable
 	now         func() time.Time
 	log         *slog.Logger
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions
-	pushes    coalescer[struct{}] // confirmations sent in the background
-	caches    subscribers         // the caches of this process, for writes that invalidate them before returning
+	pushes    *workspaceCoalescer[struct{}] // confirmations sent in the background
+	caches    subscribers                   // the caches of this process, for writes that invalidate them before returning
 }
 
-// initBatchers connects the query batchers to d and returns d.
-func (d *Directory) initBatchers() *Directory {
-	d.listBatcher.load, d.userBatcher.load = d.loadMemberships, d.loadUsers
+// initCoalescers connects the coalescers to d and returns d.
+func (d *Directory) initCoalescers() *Directory {
+	d.listBatcher, d.userBatcher = newUserBatcher(d.loadMemberships), newUserBatcher(d.loadUsers)
+	d.pushes = newWorkspaceCoalescer(d.push)
 	return d
 }
 

@@ -263,8 +263,8 @@ func (d *Directory) AllChannelsOf(ctx context.Context, p topology.Place, u topol
 
 // ChannelsOf returns a user's memberships, except closed conversations, sorted by channel.
 func (d *Directory) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
-	ms, _, err := d.listBatcher.get(ctx, p, u)
-	return ms, err
+	lists, err := d.listBatcher.Do(ctx, p, u)
+	return lists[u], err
 }
 
 // loadMemberships returns the memberships of the given users, except closed conversations.

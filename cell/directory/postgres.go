@@ -44,7 +44,7 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	}
 	// Use separate pools, so that writes waiting for a lock cannot starve reads.
 	d := &Directory{engine: postgres{}, write: newPool(cc, cfg.MaxConns/2), read: newPool(cc, cfg.MaxConns-cfg.MaxConns/2), now: now, log: log}
-	d.initBatchers().queries = d.read // pgx caches prepared statements itself
+	d.initCoalescers().queries = d.read // pgx caches prepared statements itself
 	d.watcher = &watcher{
 		db: newPool(cc, 1, stdlib.OptionShouldPing(neverPing)), callTimeout: cfg.CallMax, pollTimeout: cfg.AwayAfter, staleTTL: cfg.StaleMax, now: now, log: log,
 		closeIdle: func() {

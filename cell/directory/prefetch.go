@@ -116,7 +116,7 @@ func (c *Cache) unchanged(ctx context.Context, p topology.Place, data prefetched
 	if c.watcher == nil { // all writes go through this cache
 		return true
 	}
-	now, err := c.writeCountReads.do(ctx, p.Workspace, c.Writes)
+	now, err := c.writeCountReads.Do(ctx, p.Workspace)
 	if err == nil && now != data.writes {
 		c.prefetched.drop(p)
 	}

@@ -36,7 +36,7 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	}
 	// synchronous(FULL) makes acknowledged writes survive a power failure.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)&_txlock=immediate"
-	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initBatchers()
+	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
 	var err error
 	if d.write, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)

@@ -31,7 +31,8 @@ func boolToInt(b bool) int {
 
 // User returns one user, or NotFound.
 func (d *Directory) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
-	user, ok, err := d.userBatcher.get(ctx, p, u)
+	users, err := d.userBatcher.Do(ctx, p, u)
+	user, ok := users[u]
 	if err == nil && !ok {
 		err = problem.New(problem.NotFound, "no such user")
 	}

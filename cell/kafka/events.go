@@ -19,7 +19,7 @@ type eventLog struct {
 	writers  [topology.Shards]*partitionWriter
 	follower *follower
 
-	producerLoader *coalescer[*producerID]
+	producerLoader loader[*producerID]
 
 	mu       sync.Mutex
 	groups   map[string]*group
@@ -37,7 +37,7 @@ func newEventLog(db *DB) *eventLog {
 		l.writers[p] = newPartitionWriter(l, topology.Shard(p))
 	}
 	l.follower = newFollower(l)
-	l.producerLoader = newCoalescer(db, l.newProducer)
+	l.producerLoader = newLoader(db, l.newProducer)
 	return l
 }
 

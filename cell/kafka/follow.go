@@ -34,7 +34,7 @@ const (
 type follower struct {
 	l          *eventLog
 	windows    [topology.Shards]window
-	subscriber *coalescer[struct{}]
+	subscriber loader[struct{}]
 
 	mu     sync.Mutex
 	client *kgo.Client // nil before the first partition is followed
@@ -54,7 +54,7 @@ type window struct {
 
 func newFollower(l *eventLog) *follower {
 	f := &follower{l: l, wanted: map[topology.Shard]bool{}}
-	f.subscriber = newCoalescer(l.db, f.subscribe)
+	f.subscriber = newLoader(l.db, f.subscribe)
 	return f
 }
 
@@ -185,7 +185,7 @@ func (f *follower) follow(ctx context.Context, p topology.Shard) error {
 	f.mu.Lock()
 	f.wanted[p] = true
 	f.mu.Unlock()
-	_, err := f.subscriber.get(ctx)
+	_, err := f.subscriber(ctx)
 	return err
 }
 

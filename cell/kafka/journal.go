@@ -106,7 +106,7 @@ func errAppendUnconfirmed(cause error) error {
 
 // Replay implements readstate.Journal.
 func (j *journal) Replay(ctx context.Context, fn func(es []readstate.Entry) error) error {
-	ends, err := j.topic.endsLoader.get(ctx)
+	ends, err := j.topic.endsLoader(ctx)
 	if err != nil {
 		return err
 	}

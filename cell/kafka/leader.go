@@ -36,7 +36,7 @@ func (t *topic) whileLeader(ctx context.Context, p, broker int32) (context.Conte
 // watchLeader calls cancel when another broker becomes the partition's leader.
 func (t *topic) watchLeader(ctx context.Context, cancel context.CancelFunc, p, broker int32) {
 	for {
-		now, err := t.leadersLoader.get(ctx)
+		now, err := t.leadersLoader(ctx)
 		if err == nil && now.byPartition[p] >= 0 && now.byPartition[p] != broker {
 			cancel()
 			return

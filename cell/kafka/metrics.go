@@ -118,7 +118,7 @@ func (l *eventLog) lags(ctx context.Context) map[string]uint64 {
 	}
 	out := map[string]uint64{}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		at, err := groups[name].offsetsLoader.get(ctx)
+		at, err := groups[name].offsetsLoader(ctx)
 		if err != nil {
 			return out
 		}

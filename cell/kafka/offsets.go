@@ -21,7 +21,7 @@ import (
 type group struct {
 	l             *eventLog
 	name          string // Kafka group ID, including the prefix
-	offsetsLoader *coalescer[[]eventlog.Position]
+	offsetsLoader loader[[]eventlog.Position]
 
 	mu     sync.Mutex
 	member *kgo.Client // if nil, offsets are committed without group membership
@@ -52,7 +52,7 @@ func (l *eventLog) group(name string) (*group, error) {
 	g := l.groups[name]
 	if g == nil {
 		g = &group{l: l, name: l.db.cfg.Prefix + "." + name}
-		g.offsetsLoader = newCoalescer(l.db, g.fetchOffsets)
+		g.offsetsLoader = newLoader(l.db, g.fetchOffsets)
 		l.groups[name] = g
 	}
 	return g, nil
@@ -67,7 +67,7 @@ func (l *eventLog) Committed(ctx context.Context, name string, p topology.Shard)
 	if p >= topology.Shards {
 		return 0, errNoPartition(p)
 	}
-	at, err := g.offsetsLoader.get(ctx)
+	at, err := g.offsetsLoader(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -243,5 +243,5 @@ func (l *eventLog) End(ctx context.Context, p topology.Shard) (eventlog.Position
 
 // Ends returns the position of the newest event in each partition, using one request per broker.
 func (l *eventLog) Ends(ctx context.Context) ([]eventlog.Position, error) {
-	return l.topic.endsLoader.get(ctx)
+	return l.topic.endsLoader(ctx)
 }

@@ -190,7 +190,7 @@ func (w *partitionWriter) ensureProducerID(ctx context.Context) error {
 	l.mu.Unlock()
 	if own == nil || own.id == w.producer.id {
 		var err error
-		if own, err = l.producerLoader.get(ctx); err != nil {
+		if own, err = l.producerLoader(ctx); err != nil {
 			return err
 		}
 	}

@@ -20,8 +20,8 @@ type topic struct {
 	db            *DB
 	name          string
 	partitions    int
-	leadersLoader *coalescer[*leaders]
-	endsLoader    *coalescer[[]eventlog.Position]
+	leadersLoader loader[*leaders]
+	endsLoader    loader[[]eventlog.Position]
 
 	mu       sync.Mutex
 	cached   *leaders                // nil if the leaders must be reloaded
@@ -38,8 +38,8 @@ type leaders struct {
 
 func newTopic(db *DB, name string, partitions int) *topic {
 	t := &topic{db: db, name: name, partitions: partitions, senders: map[int32]*brokerSender{}, failedAt: map[int32]time.Time{}}
-	t.leadersLoader = newCoalescer(db, t.loadLeaders)
-	t.endsLoader = newCoalescer(db, t.listEnds)
+	t.leadersLoader = newLoader(db, t.loadLeaders)
+	t.endsLoader = newLoader(db, t.listEnds)
 	return t
 }
 
@@ -50,7 +50,7 @@ func (t *topic) leader(ctx context.Context, p int32) (int32, [16]byte, error) {
 	t.mu.Unlock()
 	if known == nil {
 		var err error
-		if known, err = t.leadersLoader.get(ctx); err != nil {
+		if known, err = t.leadersLoader(ctx); err != nil {
 			return -1, [16]byte{}, err
 		}
 	}

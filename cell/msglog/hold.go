@@ -86,7 +86,7 @@ func (h *Hold) Confirm(ctx context.Context) error {
 func (h *Hold) checkFence(ctx context.Context) error {
 	var fences []Fence
 	err := h.log.retry(ctx, func() (err error) {
-		fences, err = h.log.confirm.fences(ctx, h.shard, h.log.Fences)
+		fences, err = h.log.confirm.Do(ctx, struct{}{}, h.shard)
 		return err
 	})
 	if err != nil {

@@ -48,7 +48,7 @@ const (
 type Log struct {
 	store   Store
 	owner   topology.ServerID
-	confirm confirmer
+	confirm *confirmer
 	opts    options
 
 	takeLock chan struct{} // capacity 1; serializes Take (invariant 5)
@@ -74,12 +74,13 @@ type options struct {
 func NewLog(s Store, owner topology.ServerID) *Log { return newLog(s, owner, options{wait: sleep.For}) }
 
 func newLog(s Store, owner topology.ServerID, o options) *Log {
-	return &Log{
+	l := &Log{
 		store: s, owner: owner, opts: o,
-		confirm:  confirmer{reading: make(chan struct{}, 1)},
 		takeLock: make(chan struct{}, 1),
 		holds:    make(map[topology.Shard]*Hold),
 	}
+	l.confirm = newConfirmer(l)
+	return l
 }
 
 // Fences reads the fence rows of the given shards, or all rows if none is given. It invalidates any
