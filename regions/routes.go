@@ -100,8 +100,8 @@ const (
 )
 
 type routeShard struct {
-	mu       sync.RWMutex // not needed for lookups in m
-	m        slots
+	mu       sync.RWMutex
+	m        map[packedID]entry
 	fallback map[topology.WorkspaceID]entry // IDs that cannot be packed; none in practice
 	_        [64]byte                       // padding against false sharing between shards
 }
@@ -123,24 +123,22 @@ type routes struct {
 func newRoutes() *routes {
 	r := &routes{digits: newDigits(), byName: map[topology.CellID]uint32{}}
 	r.cells.Store(new([]topology.CellID))
+	for i := range r.shards {
+		r.shards[i].m = map[packedID]entry{}
+	}
 	return r
 }
 
-// shardOf uses the last bytes of the ULID, its random part.
+// shardOf uses the last bytes of the ULID, its random part. IDs that cannot be packed have a zero
+// packedID, so they are in the first shard.
 func (r *routes) shardOf(p packedID) *routeShard { return &r.shards[p.lo%routeShards] }
 
 func (r *routes) get(ws topology.WorkspaceID) (topology.Route, bool) {
 	p, packed := r.digits.pack(ws)
-	var e entry
-	var ok bool
-	if packed {
-		e, ok = r.shardOf(p).m.get(p)
-	} else {
-		s := &r.shards[0]
-		s.mu.RLock()
-		e, ok = s.fallback[ws]
-		s.mu.RUnlock()
-	}
+	s := r.shardOf(p)
+	s.mu.RLock()
+	e, ok := s.find(p, packed, ws)
+	s.mu.RUnlock()
 	if !ok {
 		return topology.Route{}, false
 	}
@@ -149,7 +147,8 @@ func (r *routes) get(ws topology.WorkspaceID) (topology.Route, bool) {
 
 func (s *routeShard) find(p packedID, packed bool, ws topology.WorkspaceID) (entry, bool) {
 	if packed {
-		return s.m.get(p)
+		e, ok := s.m[p]
+		return e, ok
 	}
 	e, ok := s.fallback[ws]
 	return e, ok
@@ -157,7 +156,7 @@ func (s *routeShard) find(p packedID, packed bool, ws topology.WorkspaceID) (ent
 
 func (s *routeShard) set(p packedID, packed bool, ws topology.WorkspaceID, e entry) {
 	if packed {
-		s.m.set(p, e)
+		s.m[p] = e
 		return
 	}
 	if s.fallback == nil {
@@ -168,7 +167,7 @@ func (s *routeShard) set(p packedID, packed bool, ws topology.WorkspaceID, e ent
 
 func (s *routeShard) drop(p packedID, packed bool, ws topology.WorkspaceID) {
 	if packed {
-		s.m.drop(p)
+		delete(s.m, p)
 		return
 	}
 	delete(s.fallback, ws)
@@ -233,10 +232,7 @@ func (r *routes) full() bool {
 func (r *routes) store(rt topology.Route, decide func(old entry, had bool) (entry, bool)) bool {
 	cell := r.intern(rt.Cell)
 	p, packed := r.digits.pack(rt.Workspace)
-	s := &r.shards[0]
-	if packed {
-		s = r.shardOf(p)
-	}
+	s := r.shardOf(p)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, had := s.find(p, packed, rt.Workspace)
@@ -271,10 +267,7 @@ func (r *routes) countStored(had, wasLearned, isLearned bool) {
 
 func (r *routes) remove(ws topology.WorkspaceID) bool {
 	p, packed := r.digits.pack(ws)
-	s := &r.shards[0]
-	if packed {
-		s = r.shardOf(p)
-	}
+	s := r.shardOf(p)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, ok := s.find(p, packed, ws)
@@ -303,17 +296,13 @@ func (r *routes) sweep(round uint16) int {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()
-		var gone []packedID
-		for p, e := range s.m.each() {
+		for p, e := range s.m {
 			if stale(e) {
-				gone = append(gone, p)
+				delete(s.m, p)
 				r.countRemoved(e)
+				n++
 			}
 		}
-		for _, p := range gone {
-			s.m.drop(p)
-		}
-		n += len(gone)
 		for ws, e := range s.fallback {
 			if stale(e) {
 				delete(s.fallback, ws)
@@ -349,8 +338,8 @@ func (r *routes) all() iter.Seq[topology.Route] {
 func (r *routes) copyShard(s *routeShard, wanted func(entry) bool) []topology.Route {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := make([]topology.Route, 0, s.m.used+len(s.fallback))
-	for p, e := range s.m.each() {
+	out := make([]topology.Route, 0, len(s.m)+len(s.fallback))
+	for p, e := range s.m {
 		if wanted(e) {
 			out = append(out, topology.Route{Workspace: p.id(), Cell: r.cell(e.cell), Epoch: e.epoch})
 		}
