@@ -108,7 +108,7 @@ func TestHelmProcedures(t *testing.T) {
 	n.checkMembers(3, 3)
 
 	t.Log("restart both quorums at once")
-	n.run("kubectl", "delete", "pods", "--selector", "app.kubernetes.io/component in (control,etcd)")
+	n.replacePods("control", "etcd")
 	n.checkMembers(3, 3)
 
 	t.Log("renew certificates")

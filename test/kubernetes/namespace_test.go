@@ -152,6 +152,23 @@ func (n *namespace) awaitPods(role string, count int) {
 	workload.Until(n.t, "the "+role+" pods are ready", func() bool { return len(n.pods(role)) == count && n.serving(role) == count })
 }
 
+// replacePods deletes all pods of the roles at once, and waits until they are gone. It does not rely
+// on kubectl's wait, which a new pod of the same name can prolong.
+func (n *namespace) replacePods(roles ...string) {
+	n.t.Helper()
+	all := func() (pods []*pod) {
+		for _, role := range roles {
+			pods = append(pods, n.pods(role)...)
+		}
+		return pods
+	}
+	old := all()
+	n.run("kubectl", "delete", "pods", "--wait=false", "--selector", "app.kubernetes.io/component in ("+strings.Join(roles, ",")+")")
+	workload.Until(n.t, "the deleted pods are gone", func() bool {
+		return !slices.ContainsFunc(all(), func(p *pod) bool { return slices.Contains(old, p) })
+	})
+}
+
 // oneAtATime runs do, and checks that at most one pod of each role was being replaced at any time. It
 // ignores later readiness failures, which a slow machine can cause.
 func (n *namespace) oneAtATime(roles []string, do func()) {
