@@ -25,7 +25,8 @@ const (
 type userBatcher[V any] = coalesce.Group[topology.Place, topology.UserID, map[topology.UserID]V]
 
 func newUserBatcher[V any](load func(context.Context, topology.Place, []topology.UserID) (map[topology.UserID]V, error)) *userBatcher[V] {
-	return &userBatcher[V]{Call: load, WaitError: errStoppedWaiting, MaxCalls: maxInFlight, MaxArgs: maxBatchSize, Timeout: batchTimeout}
+	// The query is detached, so that one caller's disconnect does not cancel it for the whole batch.
+	return &userBatcher[V]{Call: load, WaitError: errStoppedWaiting, Spawn: coalesce.Detach, MaxCalls: maxInFlight, MaxArgs: maxBatchSize, Timeout: batchTimeout}
 }
 
 // workspaceCoalescer merges concurrent calls for one workspace and runs them in the background.
