@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 
 	"parley/cell/purge"
 	"parley/internal/problem"
@@ -56,7 +57,7 @@ func (l *Legacy) list() error {
 			}
 		}
 	}
-	_ = os.Remove(l.root) // succeeds only if the directory is empty
+	_ = syscall.Rmdir(l.root) // succeeds only if the directory is empty
 	return nil
 }
 
@@ -70,14 +71,12 @@ func (l *Legacy) listWorkspace(ws topology.WorkspaceID, dir string) error {
 		switch n, err := strconv.ParseUint(name, 10, 64); {
 		case err != nil: // not a generation
 		case removed:
-			if err := os.RemoveAll(filepath.Join(dir, g.Name())); err != nil {
-				return err
-			}
+			_ = os.RemoveAll(filepath.Join(dir, g.Name())) // leftovers must not keep the cell from starting; the next start retries
 		default:
 			l.dirs[topology.Place{Workspace: ws, Generation: topology.Generation(n)}] = filepath.Join(dir, name)
 		}
 	}
-	_ = os.Remove(dir) // succeeds only if the directory is empty
+	_ = syscall.Rmdir(dir) // succeeds only if the directory is empty
 	return nil
 }
 
@@ -117,8 +116,8 @@ func (l *Legacy) ForgetDocs(_ context.Context, p topology.Place, chs []topology.
 		return problem.Wrap(err, problem.Unavailable, "cannot delete the old search index %s; check its permissions", dir)
 	}
 	delete(l.dirs, p)
-	if os.Remove(filepath.Dir(dir)) == nil { // succeeds only if the directory is empty
-		_ = os.Remove(l.root)
+	if syscall.Rmdir(filepath.Dir(dir)) == nil { // succeeds only if the directory is empty
+		_ = syscall.Rmdir(l.root)
 	}
 	return nil
 }
