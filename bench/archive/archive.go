@@ -1,4 +1,5 @@
-// Package archive generates synthetic Slack exports for benchmarks to import.
+// Package archive generates synthetic Slack exports for benchmarks to import, and supplies message
+// texts for them to post.
 //
 // The texts load a search index like real ones: a message has 11 words on average and a median of
 // 8, the most common word accounts for one word in thirty, and most words are rare. One message in
@@ -54,9 +55,12 @@ func Write(file string, c Config) (err error) {
 	seed := fnv.New64a()
 	_, _ = io.WriteString(seed, c.Name) // hash writes never fail
 	w := writer{Config: c, zip: z, random: rand.New(rand.NewPCG(seed.Sum64(), 1))}
-	w.words = rand.NewZipf(w.random, 1.2, 8, 60_000)
+	w.words = newVocabulary(w.random)
 	return w.writeAll()
 }
+
+// newVocabulary returns a generator of word ranks.
+func newVocabulary(random *rand.Rand) *rand.Zipf { return rand.NewZipf(random, 1.2, 8, 60_000) }
 
 type writer struct {
 	Config

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"parley/app/devcluster"
@@ -35,13 +36,17 @@ type Config struct {
 	Plain bool
 	// Push accepts Web Push endpoints on loopback and sends notifications without a delay.
 	Push bool
+	TLS  bool // the edges serve clients over TLS
 }
 
 // Cluster is a running `parley dev` process.
 type Cluster struct {
 	*process.Process
-	cfg       Config
-	info      devcluster.Info
+	cfg     Config
+	info    devcluster.Info
+	standby topology.CellID // of the first workspace; "" = none
+
+	mu        sync.Mutex
 	lagSeries int // highest number of lag series seen in one scrape
 }
 
@@ -55,6 +60,9 @@ const (
 	profileTimeout = 2 * time.Minute
 	callTimeout    = 10 * time.Second
 )
+
+// maxResponseBytes limits a response from an admin listener. Execution traces are the largest.
+const maxResponseBytes = 1 << 30
 
 // Start starts the cluster and waits until it is ready.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
@@ -107,6 +115,9 @@ func (cfg Config) args(ctx context.Context) ([]string, error) {
 	}
 	if cfg.Push {
 		args = append(args, "--allow-private-push", "--push-delay", "0s")
+	}
+	if cfg.TLS {
+		args = append(args, "--tls")
 	}
 	regions := "eu"
 	if cfg.Apart > 0 {
@@ -202,46 +213,6 @@ func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, 
 	return nil
 }
 
-// admin returns the URL of the first admin listener, or "" if there is none. A development cluster
-// runs all roles in one process, so one profile covers them all.
-func (c *Cluster) admin() string {
-	if len(c.info.Admin) == 0 {
-		return ""
-	}
-	return c.info.Admin[0].URL
-}
-
-// Profile records a CPU profile for d and writes it to file. It returns false if this build has no
-// admin listener.
-func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bool, error) {
-	if c.admin() == "" {
-		return false, nil
-	}
-	seconds := strconv.Itoa(max(int(d.Seconds()), 1))
-	b, err := get(ctx, profileTimeout, c.admin()+"/debug/pprof/profile?seconds="+seconds)
-	if err != nil {
-		return false, err
-	}
-	if err := os.WriteFile(file, b, 0o600); err != nil {
-		return false, problem.Wrap(err, problem.Unavailable, "cannot write %s", file)
-	}
-	return true, nil
-}
-
-// Collect triggers two garbage collections if the cluster has an admin listener. The second frees
-// memory that was held for finalizers.
-func (c *Cluster) Collect(ctx context.Context) error {
-	for range 2 {
-		if c.admin() == "" {
-			return nil
-		}
-		if _, err := get(ctx, callTimeout, c.admin()+"/debug/pprof/heap?gc=1"); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -255,7 +226,7 @@ func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error)
 		return nil, problem.Wrap(err, problem.Unavailable, "request to the admin listener failed")
 	}
 	defer func() { _ = res.Body.Close() }() // the body has been read
-	b, err := io.ReadAll(io.LimitReader(res.Body, 64<<20))
+	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, maxResponseBytes))
 	if err == nil && res.StatusCode != http.StatusOK {
 		err = problem.New(problem.Unavailable, "GET %s returned %s: %.200s", url, res.Status, b)
 	}

@@ -23,24 +23,30 @@ func (c *Cluster) Import(ctx context.Context, file string) ([]Imported, error) {
 	return made, err
 }
 
-// Behind returns the backlog of background work in the first workspace's cell.
+// Behind returns the backlog of background work in the first workspace's cell and in its standby's.
 func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
+	var pages []byte
 	for _, a := range c.info.Admin {
-		if len(c.info.Workspaces) == 0 || a.Name != string(c.info.Workspaces[0].Cell) {
+		if len(c.info.Workspaces) == 0 || a.Name != string(c.info.Workspaces[0].Cell) && a.Name != string(c.standby) {
 			continue
 		}
 		page, err := get(ctx, callTimeout, a.URL+"/metrics")
 		if err != nil {
 			return w, err
 		}
-		w, err = backlog.Read(string(page))
-		if err == nil && (w.Told == 0 || w.Told < c.lagSeries) {
-			err = problem.New(problem.Unavailable, "incomplete metrics: the cell reports %d of %d lag series", w.Told, c.lagSeries)
-		}
-		c.lagSeries = max(c.lagSeries, w.Told)
-		return w, err
+		pages = append(pages, page...)
 	}
-	return w, problem.New(problem.Unsupported, "cannot read the backlog: this parley build has no admin listener for the cell")
+	if pages == nil {
+		return w, problem.New(problem.Unsupported, "cannot read the backlog: this parley build has no admin listener for the cell")
+	}
+	w, err = backlog.Read(string(pages))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil && (w.Told == 0 || w.Told < c.lagSeries) {
+		err = problem.New(problem.Unavailable, "incomplete metrics: the cell reports %d of %d lag series", w.Told, c.lagSeries)
+	}
+	c.lagSeries = max(c.lagSeries, w.Told)
+	return w, err
 }
 
 // Settle waits until at most limit changes and events are pending.

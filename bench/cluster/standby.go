@@ -14,7 +14,42 @@ func (c *Cluster) AddStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.standby = to
 	return c.command(ctx, moveTimeout, &struct{}{}, "workspace", "update", w.Slug, "--standby", string(to))
+}
+
+// WatchStandby waits until the first workspace's standby is ready, if it has one. degraded reports
+// whether any write since then has not waited for the standby.
+func (c *Cluster) WatchStandby(ctx context.Context) (degraded func(context.Context) (bool, error), err error) {
+	if c.standby == "" {
+		return func(context.Context) (bool, error) { return false, nil }, nil
+	}
+	ready, err := c.standbyReady(ctx)
+	if err == nil && !ready {
+		err = c.AddStandby(ctx) // keeps the existing standby and waits for it
+	}
+	if err != nil {
+		return nil, err
+	}
+	confirmedBefore, releasedBefore, err := c.StandbyWaits(ctx)
+	return func(ctx context.Context) (bool, error) {
+		confirmed, released, err := c.StandbyWaits(ctx)
+		if err != nil {
+			return false, err
+		}
+		ready, err := c.standbyReady(ctx)
+		return !ready || released > releasedBefore || confirmed == confirmedBefore, err
+	}, err
+}
+
+func (c *Cluster) standbyReady(ctx context.Context) (bool, error) {
+	var w struct {
+		Standby struct {
+			Status string `json:"status"`
+		} `json:"standby"`
+	}
+	err := c.command(ctx, callTimeout, &w, "workspace", "show", c.info.Workspaces[0].Slug)
+	return w.Standby.Status == "ready", err
 }
 
 // StandbyWaits returns how many writes a standby has confirmed, and how many stopped waiting for it because

@@ -41,9 +41,10 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
 	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
+	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
 	cmd.AddCommand(
-		fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
+		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
@@ -66,10 +67,7 @@ func typicalCommand(e *workload.Env) *cobra.Command {
 	w := workload.TypicalSize()
 	cmd := workloadCommand(e, "typical", "Measure durable posts per second across many channels at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Example = "  parley bench typical --runs 3 --duration 10s"
-	cmd.Flags().IntVar(&w.Sockets, "sockets", w.Sockets, "total number of connections")
-	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "number of channels")
-	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members per channel")
-	cmd.Flags().IntVar(&w.Online, "online", w.Online, "connected members per channel")
+	addPopulationFlags(cmd, &w)
 	return cmd
 }
 
@@ -294,6 +292,7 @@ func hubCommand() *cobra.Command {
 	cmd.Example = "  parley bench hub --listen 127.0.0.1:9000"
 	cmd.Flags().StringVar(&c.Addr, "listen", "127.0.0.1:0", "IPv4 address and port to listen on")
 	cmd.Flags().StringVar(&c.Sync, "sync", "", "sync posts to this file before delivering them")
+	cmd.Flags().StringVar(&c.TLSDir, "tls-dir", "", "serve TLS with the certificate in this directory")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return hub.Run(cmd.Context(), c, func(addr string) { fmt.Fprintln(cmd.OutOrStdout(), "hub at "+addr) })
 	}

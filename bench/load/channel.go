@@ -23,7 +23,7 @@ type channel struct {
 // pendingPost is a post in flight (invariant L1).
 type pendingPost struct {
 	number uint64
-	sent   int64 // ns since the load's start
+	sent   int64 // scheduled time, in ns since the load's start
 	left   int   // outstanding deliveries
 	acked  bool
 }
@@ -33,25 +33,36 @@ const (
 	reactionPrefix = `{"type":"reaction_added","channel_id":"`
 )
 
-// post sends the next post, choosing the channel and then one of its sockets round-robin.
-func (l *Load) post() {
-	ch := l.order[l.nextChannel%uint64(len(l.order))]
+// choose returns the channel, sender and text of the next post.
+func (l *Load) choose() (ch *channel, sender *conn, text []byte) {
+	texts := l.plan.Texts.encoded
+	if random := l.pacer.random; random != nil {
+		ch = l.order[random.IntN(len(l.order))]
+		return ch, ch.sockets[random.IntN(len(ch.sockets))], texts[random.IntN(len(texts))]
+	}
+	ch = l.order[l.nextChannel%uint64(len(l.order))]
 	l.nextChannel++
-	c := ch.sockets[ch.poster%len(ch.sockets)]
+	sender = ch.sockets[ch.poster%len(ch.sockets)]
 	ch.poster++
+	return ch, sender, texts[l.next%uint64(len(texts))]
+}
+
+// post sends the next post, whose latency counts from scheduled (invariant L4).
+func (l *Load) post(scheduled time.Duration) {
+	ch, c, text := l.choose()
 	n := l.next
 	l.next++
-	body := make([]byte, 0, len(l.filler)+200)
+	body := make([]byte, 0, len(text)+200)
 	body = append(body, `{"type":"post","id":"`...)
 	body = strconv.AppendUint(body, n, 10)
 	body = append(body, `","channel_id":"`...)
 	body = append(body, ch.id...)
-	body = append(body, `","text":"`...)
-	body = append(body, l.filler...)
-	body = append(body, `","client_msg_id":"`...)
+	body = append(body, `","text":`...)
+	body = append(body, text...)
+	body = append(body, `,"client_msg_id":"`...)
 	body = append(body, l.clientMsgID(n)...)
 	body = append(body, `"}`...)
-	l.pending[n] = &pendingPost{number: n, sent: int64(time.Since(l.start)), left: len(ch.sockets)}
+	l.pending[n] = &pendingPost{number: n, sent: int64(scheduled), left: len(ch.sockets)}
 	l.write(c, appendFrame(nil, opText, body))
 }
 
@@ -187,6 +198,9 @@ func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
 		return
 	}
 	record(l.delivery, now-f.sent)
+	if limit := l.plan.P99Limit; limit > 0 && now-f.sent >= int64(limit) {
+		l.slow++
+	}
 	f.left--
 	l.finish(f)
 	for len(ch.pending) > 0 && (ch.pending[0] == nil || ch.pending[0].left == 0) {
@@ -242,7 +256,7 @@ func (l *Load) handleRejection(id string) {
 		delete(l.pending, n)
 	}
 	if l.refill {
-		l.post()
+		l.post(l.now())
 	}
 }
 
@@ -253,7 +267,7 @@ func (l *Load) finish(f *pendingPost) {
 	delete(l.pending, f.number)
 	l.sum.Posts++
 	if l.refill {
-		l.post()
+		l.post(l.now())
 	}
 }
 

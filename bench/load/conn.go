@@ -7,13 +7,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"parley/bench/polltls"
 	"parley/internal/problem"
 )
 
 // conn is one socket.
 type conn struct {
 	fd            int
-	index         int
+	tls           *polltls.Conn // nil without TLS
 	gotHello      bool
 	closed        bool
 	part          []byte // incomplete frame
@@ -55,7 +56,7 @@ func (l *Load) pollOnce(left time.Duration) error {
 		wait = min(wait, left)
 	}
 	var events [epollBatchSize]unix.EpollEvent
-	n, err := unix.EpollWait(l.poll, events[:], int(wait.Milliseconds())+1)
+	n, err := l.waitForEvents(events[:], wait)
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		return problem.Wrap(err, problem.Unavailable, "epoll_wait failed")
 	}
@@ -74,6 +75,20 @@ func (l *Load) pollOnce(left time.Duration) error {
 	return nil
 }
 
+// waitForEvents waits for socket events. epoll_wait counts in milliseconds, which would send
+// scheduled posts late and in bursts, so an open-loop run waits in ppoll.
+func (l *Load) waitForEvents(events []unix.EpollEvent, wait time.Duration) (int, error) {
+	if !l.pacer.active() {
+		return unix.EpollWait(l.poll, events, int(wait.Milliseconds())+1)
+	}
+	timeout := unix.NsecToTimespec(wait.Nanoseconds())
+	n, err := unix.Ppoll([]unix.PollFd{{Fd: int32(l.poll), Events: unix.POLLIN}}, &timeout, nil) //nolint:gosec // file descriptors fit in an int32
+	if n <= 0 {
+		return 0, err
+	}
+	return unix.EpollWait(l.poll, events, 0)
+}
+
 func (l *Load) read(c *conn) {
 	n, err := unix.Read(c.fd, l.buf)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
@@ -83,7 +98,15 @@ func (l *Load) read(c *conn) {
 		l.markBroken(c)
 		return
 	}
-	l.handleInput(c, l.buf[:n])
+	if c.tls == nil {
+		l.handleInput(c, l.buf[:n])
+		return
+	}
+	l.plain, err = c.tls.Decrypt(l.plain[:0], l.buf[:n])
+	l.handleInput(c, l.plain)
+	if err != nil {
+		l.markBroken(c)
+	}
 }
 
 func (l *Load) markBroken(c *conn) {
@@ -95,7 +118,7 @@ func (l *Load) markBroken(c *conn) {
 
 // handleInput processes the complete frames received so far and buffers the remainder.
 func (l *Load) handleInput(c *conn, b []byte) {
-	now := int64(time.Since(l.start))
+	now := int64(l.now())
 	if len(c.part) > 0 {
 		c.part = append(c.part, b...)
 		b = c.part
@@ -176,10 +199,23 @@ func (l *Load) write(c *conn, b []byte) {
 		return
 	}
 	waited := len(c.out) > 0
-	c.out = append(c.out, b...)
+	if err := c.enqueue(b); err != nil {
+		l.markBroken(c)
+		return
+	}
 	if !waited {
 		l.flush(c)
 	}
+}
+
+// enqueue appends b to the socket's output, encrypted if the socket uses TLS.
+func (c *conn) enqueue(b []byte) (err error) {
+	if c.tls == nil {
+		c.out = append(c.out, b...)
+		return nil
+	}
+	c.out, err = c.tls.Encrypt(c.out, b)
+	return err
 }
 
 func (l *Load) flush(c *conn) {

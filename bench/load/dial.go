@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"parley/bench/polltls"
 	"parley/internal/problem"
 )
 
@@ -69,13 +71,13 @@ func (l *Load) dialBatch(ctx context.Context, batch []Socket, from int) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			fd, rest, err := dial(s, (from+i)/portsPerSource)
+			c, rest, err := dial(ctx, s, l.cfg.TLS, (from+i)/portsPerSource)
 			if err != nil {
 				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			return l.register(fd, rest)
+			return l.register(c, rest)
 		})
 	}
 	return g.Wait()
@@ -83,8 +85,8 @@ func (l *Load) dialBatch(ctx context.Context, batch []Socket, from int) error {
 
 // register adds a socket to the event loop. rest holds any bytes received after the handshake
 // response.
-func (l *Load) register(fd int, rest []byte) error {
-	c := &conn{fd: fd, index: len(l.conns)}
+func (l *Load) register(c *conn, rest []byte) error {
+	fd := c.fd
 	l.conns = append(l.conns, c)
 	l.byFD[int32(fd)] = c //nolint:gosec // file descriptors fit in an int32
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -101,15 +103,16 @@ func epollEvent(fd int, events uint32) *unix.EpollEvent {
 	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // file descriptors fit in an int32
 }
 
-// dial connects and performs the WebSocket handshake. source selects the local address in 127/8.
-func dial(s Socket, source int) (fd int, rest []byte, err error) {
+// dial connects and performs the TLS and WebSocket handshakes. source selects the local address in
+// 127/8.
+func dial(ctx context.Context, s Socket, secure *tls.Config, source int) (c *conn, rest []byte, err error) {
 	to, err := netip.ParseAddrPort(s.Addr)
 	if err != nil || !to.Addr().Is4() {
-		return 0, nil, problem.New(problem.Invalid, "%q must be an IPv4 address and a port", s.Addr)
+		return nil, nil, problem.New(problem.Invalid, "%q must be an IPv4 address and a port", s.Addr)
 	}
-	fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot create a socket")
+		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot create a socket")
 	}
 	defer func() {
 		if err != nil {
@@ -117,13 +120,19 @@ func dial(s Socket, source int) (fd int, rest []byte, err error) {
 		}
 	}()
 	if err := configureSocket(fd, to, source); err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot configure the socket")
+		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot configure the socket")
 	}
 	if err := connect(fd, to); err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot connect to %s", s.Addr)
+		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot connect to %s", s.Addr)
 	}
-	rest, err = handshake(fd, s)
-	return fd, rest, err
+	c = &conn{fd: fd}
+	if secure != nil {
+		if c.tls, err = polltls.Client(ctx, fd, secure); err != nil {
+			return nil, nil, problem.Wrap(err, problem.Unavailable, "TLS handshake with %s failed: %v", s.Addr, err)
+		}
+	}
+	rest, err = handshake(c, s)
+	return c, rest, err
 }
 
 // connect connects fd. If a Go runtime signal interrupts the call, it polls until the connection
@@ -178,20 +187,27 @@ func configureSocket(fd int, to netip.AddrPort, source int) error {
 
 // handshake upgrades the connection to WebSocket. It uses the example key from RFC 6455, because a
 // benchmark need not verify Sec-WebSocket-Accept.
-func handshake(fd int, s Socket) (rest []byte, err error) {
+func handshake(c *conn, s Socket) (rest []byte, err error) {
 	request := fmt.Sprintf("GET /connect?token=%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n", s.Token, s.Addr)
-	if _, err := retryOnEINTR(func() (int, error) { return unix.Write(fd, []byte(request)) }); err != nil {
+	if err = c.enqueue([]byte(request)); err == nil {
+		_, err = retryOnEINTR(func() (int, error) { return unix.Write(c.fd, c.out) })
+	}
+	if c.out = nil; err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot send the WebSocket handshake to %s", s.Addr)
 	}
 	var got []byte
 	for len(got) < maxHandshakeBytes {
 		buf := make([]byte, maxHandshakeBytes)
-		n, err := retryOnEINTR(func() (int, error) { return unix.Read(fd, buf) })
+		n, err := retryOnEINTR(func() (int, error) { return unix.Read(c.fd, buf) })
 		if err != nil || n == 0 {
 			return nil, problem.Wrap(err, problem.Unavailable, "cannot read the WebSocket handshake response from %s", s.Addr)
 		}
-		got = append(got, buf[:n]...)
+		if c.tls == nil {
+			got = append(got, buf[:n]...)
+		} else if got, err = c.tls.Decrypt(got, buf[:n]); err != nil && len(got) == 0 {
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot decrypt the WebSocket handshake response from %s", s.Addr)
+		}
 		head, rest, whole := bytes.Cut(got, []byte("\r\n\r\n"))
 		switch {
 		case !whole:

@@ -14,11 +14,13 @@
 //     counts as lost, duplicated or out of order and fails the run.
 //   - L3: A post counts as lost if its ack or a delivery is still missing DrainMax after the last
 //     post was sent.
+//   - L4: In an open-loop run, latency counts from the time at which a post was scheduled. A
+//     generator that falls behind therefore reports higher latency, not a lighter load.
 package load
 
 import (
-	"cmp"
 	"context"
+	"crypto/tls"
 	"strconv"
 	"time"
 
@@ -30,7 +32,7 @@ import (
 
 // Socket is one client socket to be opened.
 type Socket struct {
-	Addr  string // host:port of the server, TCP without TLS
+	Addr  string // host:port of the server
 	Token string
 }
 
@@ -38,6 +40,8 @@ type Socket struct {
 type Config struct {
 	Sockets []Socket
 	Name    string // client_msg_id prefix; must be unique among the loads on a server
+	// TLS, if not nil, makes all sockets use TLS. It must name the server.
+	TLS *tls.Config
 	// Progress, if not nil, is called a few times a second from the loop.
 	Progress func(Progress)
 }
@@ -55,7 +59,7 @@ const Staying = "stay"
 
 // Sizes and timeouts.
 const (
-	// BodyBytes is the size of a message text.
+	// BodyBytes is the size of the default message text.
 	BodyBytes = 300
 	// ConnectMax is the timeout for opening all sockets and receiving their hello events.
 	ConnectMax = 2 * time.Minute
@@ -76,11 +80,12 @@ type Load struct {
 	byFD     map[int32]*conn
 	channels map[string]*channel
 	order    []*channel // in order of first appearance in a hello event
-	filler   string
 	buf      []byte
+	plain    []byte // decrypted content of buf
 	start    time.Time
 	hellos   int
 
+	plan        Plan // of the current or last run
 	pending     map[uint64]*pendingPost
 	next        uint64 // number of the next post
 	refill      bool   // closed loop: each finished post triggers the next
@@ -91,6 +96,8 @@ type Load struct {
 	sum          Counts
 	ack          *hdrhistogram.Histogram // µs
 	delivery     *hdrhistogram.Histogram // µs
+	sendDelay    *hdrhistogram.Histogram // µs
+	slow         int64                   // deliveries that exceeded Plan.P99Limit
 	lastProgress time.Time
 }
 
@@ -108,7 +115,7 @@ func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	}
 	l := &Load{
 		cfg: cfg, poll: poll, byFD: make(map[int32]*conn, len(cfg.Sockets)), channels: map[string]*channel{},
-		filler: filler(), buf: make([]byte, readBytes), start: time.Now(), pending: map[uint64]*pendingPost{},
+		buf: make([]byte, readBytes), start: time.Now(), pending: map[uint64]*pendingPost{},
 	}
 	l.resetHistograms()
 	defer func() {
@@ -145,50 +152,6 @@ func (l *Load) Channels() []string {
 	return out
 }
 
-// Plan holds the parameters of one run.
-type Plan struct {
-	InFlight  int             // closed loop: posts in flight across all channels (L1)
-	PerS      int             // open loop: posts per second; excludes InFlight
-	Warm, For time.Duration   // durations of the warm-up and the measurement
-	Until     <-chan struct{} // closing it ends the measurement early
-	Drain     time.Duration   // timeout for the last posts; 0 = DrainMax
-}
-
-// Run posts to the channels round-robin according to p and measures throughput and latency.
-func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
-	if (p.InFlight < 1) == (p.PerS < 1) || p.For <= 0 || len(l.order) == 0 {
-		return Result{}, problem.Field("plan", "requires exactly one of InFlight and PerS, a positive duration, and a socket subscribed to a channel")
-	}
-	before := l.sum
-	l.refill, l.pacer = p.InFlight > 0, pacer{perS: p.PerS, began: time.Now()}
-	for range p.InFlight {
-		l.post()
-	}
-	if err := l.runUntil(ctx, never, "warm", p.Warm); err != nil {
-		return Result{}, err
-	}
-	l.resetHistograms()
-	from, began, cpu := l.sum, time.Now(), selfCPU()
-	if err := l.runUntil(ctx, func() bool { return closed(p.Until) }, "run", p.For); err != nil {
-		return Result{}, err
-	}
-	took := time.Since(began)
-	r := Result{
-		Took: took, PostsPerS: rate(l.sum.Posts-from.Posts, took), DeliveriesPerS: rate(l.sum.Delivered-from.Delivered, took),
-		Ack: latencyOf(l.ack), Delivery: latencyOf(l.delivery), ClientCPU: selfCPU() - cpu,
-	}
-	l.refill, l.pacer = false, pacer{}
-	if err := l.runUntil(ctx, func() bool { return len(l.pending) == 0 }, "drain", cmp.Or(p.Drain, DrainMax)); err != nil {
-		return Result{}, err
-	}
-	if p.PerS > 0 { // include posts that finished during the drain, which are the delayed ones
-		r.Ack, r.Delivery = latencyOf(l.ack), latencyOf(l.delivery)
-	}
-	l.expirePending()
-	r.Counts = l.sum.minus(before)
-	return r, nil
-}
-
 // Stay keeps the sockets alive for d without posting.
 func (l *Load) Stay(ctx context.Context, d time.Duration) error {
 	return l.runUntil(ctx, never, Staying, d)
@@ -196,16 +159,8 @@ func (l *Load) Stay(ctx context.Context, d time.Duration) error {
 
 func never() bool { return false }
 
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-func rate(n int64, d time.Duration) float64 { return float64(n) / d.Seconds() }
+// now returns the time since the load started.
+func (l *Load) now() time.Duration { return time.Since(l.start) }
 
 // noTimeLimit makes runUntil stop only on its done function or context.
 const noTimeLimit = -1
@@ -223,12 +178,10 @@ func (l *Load) runUntil(ctx context.Context, done func() bool, phase string, lim
 				return nil
 			}
 		}
-		if err := l.pollOnce(l.pacer.wait(left)); err != nil {
+		if err := l.pollOnce(l.pacer.wait(l.now(), left)); err != nil {
 			return err
 		}
-		for range l.pacer.due() {
-			l.post()
-		}
+		l.sendDue()
 		l.keepAlive()
 		l.reportProgress(phase, left)
 	}
@@ -241,14 +194,6 @@ func (l *Load) reportProgress(phase string, left time.Duration) {
 	}
 	l.lastProgress = time.Now()
 	l.cfg.Progress(Progress{Doing: phase, Sockets: l.hellos, Posts: l.sum.Posts, Delivered: l.sum.Delivered, Left: left})
-}
-
-func filler() string {
-	b := make([]byte, BodyBytes)
-	for i := range b {
-		b[i] = "the quick brown fox jumps over the lazy dog "[i%44]
-	}
-	return string(b)
 }
 
 // clientMsgID returns the client_msg_id of post n. postNumber parses it.

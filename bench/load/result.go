@@ -43,6 +43,10 @@ type Result struct {
 	Ack            Latency       `json:"ack"`      // from post to ack
 	Delivery       Latency       `json:"delivery"` // from post to delivery on each socket
 	ClientCPU      time.Duration `json:"client_cpu_ns"`
+	// SendDelay is how late an open-loop run sent its posts. Ack and Delivery include it.
+	SendDelay Latency `json:"send_delay"`
+	// Aborted is set if the run ended early because of Plan.MaxPending or Plan.P99Limit.
+	Aborted bool `json:"aborted,omitempty"`
 	Counts
 }
 
@@ -50,7 +54,9 @@ func newHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(1, maxLatency.Microseconds(), 3)
 }
 
-func (l *Load) resetHistograms() { l.ack, l.delivery = newHistogram(), newHistogram() }
+func (l *Load) resetHistograms() {
+	l.ack, l.delivery, l.sendDelay = newHistogram(), newHistogram(), newHistogram()
+}
 
 func record(h *hdrhistogram.Histogram, ns int64) {
 	_ = h.RecordValue(min(max(ns/1000, 1), maxLatency.Microseconds())) // the value is clamped to the valid range

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"parley/bench/cluster"
 	"parley/bench/load"
@@ -94,37 +93,4 @@ func (e *Env) startSubjects(ctx context.Context, parley, baseline func() (*subje
 		subjects = append(subjects, s)
 	}
 	return subjects, end, nil
-}
-
-// profile records a CPU profile of Parley in an extra run, so that profiling overhead does not
-// affect the results.
-func (e *Env) profile(ctx context.Context, s *subject, p load.Plan, file string) ([]Share, error) {
-	if e.Profile <= 0 {
-		return nil, nil
-	}
-	p.For = e.Profile + time.Second
-	if e.Profiles != "" {
-		file = filepath.Join(e.Profiles, filepath.Base(file))
-	}
-	type result struct {
-		ok  bool
-		err error
-	}
-	done := make(chan result, 1)
-	go func() {
-		ok, err := s.parley.Profile(ctx, e.Profile, file)
-		done <- result{ok, err}
-	}()
-	e.Say("parley: profiling")
-	_, err := s.measure(ctx, p, nil)
-	m := <-done
-	switch {
-	case err != nil:
-		return nil, err
-	case m.err != nil:
-		return nil, m.err
-	case !m.ok:
-		return nil, nil
-	}
-	return profileShares(ctx, file)
 }

@@ -4,12 +4,52 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"parley/bench/load"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
+
+// profile records a CPU profile of Parley in an extra run, so that profiling overhead does not
+// affect the results.
+func (e *Env) profile(ctx context.Context, s *subject, p load.Plan, file string) ([]Share, error) {
+	if e.Profile <= 0 {
+		return nil, nil
+	}
+	p.For = e.Profile + time.Second
+	if e.Profiles != "" {
+		file = filepath.Join(e.Profiles, filepath.Base(file))
+	}
+	e.Say("parley: profiling")
+	var ok bool
+	err := s.recordUnderLoad(ctx, p, func() (err error) {
+		ok, err = s.parley.Profile(ctx, e.Profile, file)
+		return err
+	})
+	if err != nil || !ok {
+		return nil, err
+	}
+	return profileShares(ctx, file)
+}
+
+// recordUnderLoad runs p on s, and calls record once the warm-up is over.
+func (s *subject) recordUnderLoad(ctx context.Context, p load.Plan, record func() error) error {
+	recorded := make(chan error, 1)
+	go func() {
+		err := sleep.For(ctx, p.Warm)
+		if err == nil {
+			err = record()
+		}
+		recorded <- err
+	}()
+	_, err := s.measure(ctx, p, nil)
+	return errors.Join(err, <-recorded)
+}
 
 // rule assigns a profile sample to a category if a function name in its stack contains text.
 type rule struct{ text, category string }

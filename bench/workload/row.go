@@ -65,6 +65,20 @@ type Share struct {
 	Percent float64 `json:"percent"`
 }
 
+// Curve is one server's delivery latency as a function of the offered load.
+type Curve struct {
+	Name      string  `json:"name"`
+	Points    []Point `json:"points"`    // by ascending rate
+	Sustained float64 `json:"sustained"` // highest rate that passed a sustained trial
+}
+
+// Point is the delivery latency at one rate.
+type Point struct {
+	PostsPerS float64 `json:"posts_per_s"`
+	P50       float64 `json:"p50_ms"`
+	P99       float64 `json:"p99_ms"`
+}
+
 // Row is one row of the results table. Floor holds the baseline's results and Against its name.
 type Row struct {
 	Workload string      `json:"workload"`
@@ -77,6 +91,7 @@ type Row struct {
 	Counts   load.Counts `json:"counts"` // summed over Parley and baseline runs
 	Notes    []string    `json:"notes,omitempty"`
 	Profile  []Share     `json:"profile,omitempty"`
+	Curves   []Curve     `json:"curves,omitempty"`
 }
 
 // Held returns the value that is compared with the targets.

@@ -12,13 +12,11 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"parley/bench/cluster"
 	"parley/bench/load"
 	"parley/internal/problem"
-	"parley/internal/process"
 )
 
 // Env holds the settings shared by all workloads.
@@ -39,6 +37,17 @@ type Env struct {
 	Profiles string // a directory to keep the profiles in; "" = they are not kept
 	// Say prints a progress line, which replaces the previous one.
 	Say func(line string)
+	// Texts is a Slack export whose messages open-loop workloads post; "" = generated texts.
+	Texts string
+
+	tls bool // clients connect over TLS
+}
+
+// withTLS returns a copy of e in which clients use TLS or not.
+func (e *Env) withTLS(on bool) *Env {
+	env := *e
+	env.tls = on
+	return &env
 }
 
 // Validate checks the settings and sets Say to a no-op if it is nil.
@@ -173,57 +182,6 @@ func (e *Env) progress(name string) func(load.Progress) {
 	}
 }
 
-// startHub starts the baseline hub. If durable is set, the hub syncs posts to a file in dir.
-func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, addr string, err error) {
-	args := append([]string(nil), e.Hub[1:]...)
-	if durable {
-		args = append(args, "--sync", filepath.Join(dir, "hub.log"))
-	}
-	out := filepath.Join(dir, "hub.out")
-	h.Process = process.New(process.Config{Name: "baseline hub", Binary: e.Hub[0], Args: args, LogFile: out, Ready: process.Line(out, "hub at ", &addr)})
-	ctx, cancel := context.WithTimeout(ctx, hubStartTimeout)
-	defer cancel()
-	if err := h.Start(ctx); err != nil {
-		h.Stop()
-		return h, "", err
-	}
-	return h, addr, nil
-}
-
-// hubStartTimeout limits the hub's startup, including compilation by `go run`.
-const hubStartTimeout = 2 * time.Minute
-
-// hub is the baseline server process.
-type hub struct{ *process.Process }
-
-// Stop implements server.
-func (h hub) Stop() { _ = h.Process.Stop() } // its data is disposable
-
-// hubSubject starts a hub and connects one socket per element of follows, subscribed to the listed
-// channel numbers.
-func (e *Env) hubSubject(ctx context.Context, dir string, durable bool, follows [][]int) (_ *subject, err error) {
-	s := &subject{name: "baseline"}
-	defer func() {
-		if err != nil {
-			s.close()
-		}
-	}()
-	p, addr, err := e.startHub(ctx, dir, durable)
-	if err != nil {
-		return nil, err
-	}
-	s.proc = p
-	cfg := load.Config{Name: "floor", Progress: e.progress(s.name)}
-	for _, chs := range follows {
-		ids := make([]string, len(chs))
-		for i, n := range chs {
-			ids[i] = fmt.Sprintf("C%026d", n) // same length as real channel IDs
-		}
-		cfg.Sockets = append(cfg.Sockets, load.Socket{Addr: addr, Token: strings.Join(ids, ".")})
-	}
-	return s, s.setLoad(load.Connect(ctx, cfg))
-}
-
 // setLoad stores l if err is nil, and returns err.
 func (s *subject) setLoad(l *load.Load, err error) error {
 	if err == nil {
@@ -241,7 +199,7 @@ func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, 
 		}
 	}()
 	e.Say("parley: starting")
-	s.parley, err = cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data"), Edges: edges})
+	s.parley, err = cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data"), Edges: edges, TLS: e.tls})
 	if err != nil {
 		return nil, err
 	}
@@ -260,17 +218,30 @@ func (e *Env) connect(ctx context.Context, c *cluster.Cluster, seeded cluster.Pe
 	if err != nil {
 		return nil, err
 	}
-	return e.openSockets(ctx, "bench", edges, seeded, online)
+	return e.connectAt(ctx, c, edges, seeded, online)
 }
 
-// openSockets opens a socket for each online user at the given edges. name must be unique among the
-// loads on a server.
+// connectAt is like connect, but uses only the given edges.
+func (e *Env) connectAt(ctx context.Context, c *cluster.Cluster, edges []string, seeded cluster.People, online func(user int) bool) (_ *load.Load, err error) {
+	cfg := e.socketsOf("bench", edges, seeded, online)
+	if cfg.TLS, err = c.ClientTLS(); err != nil {
+		return nil, err
+	}
+	return load.Connect(ctx, cfg)
+}
+
+// openSockets opens a socket for each online user at the given edges, without TLS. name must be
+// unique among the loads on a server.
 func (e *Env) openSockets(ctx context.Context, name string, edges []string, seeded cluster.People, online func(user int) bool) (*load.Load, error) {
+	return load.Connect(ctx, e.socketsOf(name, edges, seeded, online))
+}
+
+func (e *Env) socketsOf(name string, edges []string, seeded cluster.People, online func(user int) bool) load.Config {
 	cfg := load.Config{Name: name, Progress: e.progress("parley")}
 	for i, u := range seeded.Users {
 		if online == nil || online(i) {
 			cfg.Sockets = append(cfg.Sockets, load.Socket{Addr: edges[len(cfg.Sockets)%len(edges)], Token: u.Token})
 		}
 	}
-	return load.Connect(ctx, cfg)
+	return cfg
 }

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha1" //nolint:gosec // required by RFC 6455
 	"encoding/base64"
 	"encoding/binary"
@@ -11,13 +12,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"parley/bench/polltls"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-// conn is a client connection. An idle connection holds no buffer.
+// conn is a client connection. An idle connection without TLS holds no buffer.
 type conn struct {
 	fd       int
+	tls      *polltls.Conn // nil without TLS
 	upgraded bool
 	dirty    bool
 	part     []byte   // incomplete request or frame
@@ -26,17 +29,19 @@ type conn struct {
 	follows  []*channel
 }
 
-func (h *hub) accept() {
+func (h *hub) accept(ctx context.Context) {
 	for {
 		fd, _, err := unix.Accept4(h.listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		if err != nil {
 			return // no pending connection, or out of descriptors, which the client detects
 		}
-		if unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) != nil || h.watch(fd) != nil {
+		c := &conn{fd: fd}
+		if unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) != nil || h.tls != nil && h.startTLS(ctx, c) != nil || h.watch(fd) != nil {
 			_ = unix.Close(fd) // the client detects the closed connection
 			continue
 		}
-		h.conns[int32(fd)] = &conn{fd: fd} //nolint:gosec // file descriptors fit in an int32
+		h.conns[int32(fd)] = c //nolint:gosec // file descriptors fit in an int32
+		h.receive(c, nil)      // the TLS handshake may have read ahead
 	}
 }
 
@@ -64,7 +69,19 @@ func (h *hub) read(c *conn) {
 		h.drop(c)
 		return
 	}
-	b := h.buf[:n]
+	h.receive(c, h.buf[:n])
+}
+
+// receive processes bytes from a socket and keeps an incomplete request or frame.
+func (h *hub) receive(c *conn, b []byte) {
+	if c.tls != nil {
+		var err error
+		if h.plain, err = c.tls.Decrypt(h.plain[:0], b); err != nil {
+			h.drop(c)
+			return
+		}
+		b = h.plain
+	}
 	if len(c.part) > 0 {
 		c.part = append(c.part, b...)
 		b = c.part
@@ -212,6 +229,14 @@ func (h *hub) flush(c *conn) {
 	}
 	clear(c.pending)
 	c.pending = c.pending[:0]
+	if c.tls != nil {
+		var err error
+		if h.sealed, err = c.tls.Encrypt(h.sealed[:0], b); err != nil {
+			h.drop(c)
+			return
+		}
+		b = h.sealed
+	}
 	if len(c.blocked) > 0 {
 		c.blocked = append(c.blocked, b...)
 		if len(c.blocked) > maxUnsentBytes {

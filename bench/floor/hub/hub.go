@@ -5,11 +5,13 @@
 // It runs a single epoll loop. Each iteration reads all available posts, builds one shared frame
 // per post, and then sends each socket its pending frames in one write, copying them only if there
 // are several. With Sync, a post is acked and delivered only after an fdatasync that covers it.
-// Posts that arrive during a sync join the next group commit.
+// Posts that arrive during a sync join the next group commit. With TLS, each write is encrypted by
+// crypto/tls, as in the edge.
 package hub
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"net/netip"
@@ -24,6 +26,8 @@ import (
 type Config struct {
 	Addr string // IPv4 host:port; port 0 picks a free port
 	Sync string // file that posts are synced to before delivery; "" = none
+	// TLSDir is a directory with a certificate issued by package pki; "" = no TLS.
+	TLSDir string
 }
 
 // Limits and buffer sizes.
@@ -45,7 +49,9 @@ type hub struct {
 	buf, scratch         []byte
 	batch                []post // posts read in this loop iteration
 	dirty                []*conn
-	disk                 *disk // nil: nothing is stored
+	tls                  *tls.Config // nil: no TLS
+	plain, sealed        []byte      // buffers for decryption and encryption
+	disk                 *disk       // nil: nothing is stored
 }
 
 // channel holds a channel's head rev and its subscribed sockets.
@@ -56,10 +62,15 @@ type channel struct {
 }
 
 // Run serves until ctx ends, and calls ready with its address.
-func Run(ctx context.Context, cfg Config, ready func(addr string)) error {
+func Run(ctx context.Context, cfg Config, ready func(addr string)) (err error) {
 	h := &hub{conns: map[int32]*conn{}, channels: map[string]*channel{}, buf: make([]byte, readBytes), scratch: make([]byte, 0, joinBytes)}
 	if err := load.RaiseFiles(maxOpenFiles); err != nil {
 		return err
+	}
+	if cfg.TLSDir != "" {
+		if h.tls, err = loadTLS(cfg.TLSDir); err != nil {
+			return err
+		}
 	}
 	addr, err := h.open(cfg)
 	if err != nil {
@@ -75,7 +86,7 @@ func Run(ctx context.Context, cfg Config, ready func(addr string)) error {
 	}
 	ready(addr)
 	for ctx.Err() == nil {
-		if err := h.pollOnce(); err != nil {
+		if err := h.pollOnce(ctx); err != nil {
 			return err
 		}
 	}
@@ -143,7 +154,7 @@ func (h *hub) close() {
 }
 
 // pollOnce runs one loop iteration: it reads from all ready sockets and then writes.
-func (h *hub) pollOnce() error {
+func (h *hub) pollOnce(ctx context.Context) error {
 	var events [epollBatchSize]unix.EpollEvent
 	n, err := unix.EpollWait(h.poll, events[:], -1)
 	if err != nil && !errors.Is(err, unix.EINTR) {
@@ -152,7 +163,7 @@ func (h *hub) pollOnce() error {
 	for _, e := range events[:max(n, 0)] {
 		switch c := h.conns[e.Fd]; {
 		case int(e.Fd) == h.listener:
-			h.accept()
+			h.accept(ctx)
 		case int(e.Fd) == h.wake:
 			var b [8]byte
 			_, _ = unix.Read(h.wake, b[:]) // fails if the counter was already reset

@@ -16,12 +16,13 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // start runs a hub and returns its address.
-func start(t *testing.T, sync string) string {
+func start(t *testing.T, cfg hub.Config) string {
 	t.Helper()
+	cfg.Addr = "127.0.0.1:0"
 	ctx, stop := context.WithCancel(t.Context())
 	addr, done := make(chan string, 1), make(chan error, 1)
 	go func() {
-		done <- hub.Run(ctx, hub.Config{Addr: "127.0.0.1:0", Sync: sync}, func(a string) { addr <- a })
+		done <- hub.Run(ctx, cfg, func(a string) { addr <- a })
 	}()
 	t.Cleanup(func() {
 		stop()
@@ -58,7 +59,7 @@ func connect(t *testing.T, addr string, tokens ...string) *load.Load {
 func TestHub_FansOut(t *testing.T) {
 	dir := t.TempDir()
 	for _, sync := range []string{"", filepath.Join(dir, "log")} {
-		l := connect(t, start(t, sync), "Ca", "Ca.Cb", "Cb", "Ca.Cb")
+		l := connect(t, start(t, hub.Config{Sync: sync}), "Ca", "Ca.Cb", "Cb", "Ca.Cb")
 		r, err := l.Run(t.Context(), load.Plan{InFlight: 8, For: 200 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
@@ -79,7 +80,7 @@ func TestHub_FansOut(t *testing.T) {
 }
 
 func TestHub_SecondRunGoesOnWhereTheFirstEnded(t *testing.T) {
-	l := connect(t, start(t, ""), "Ca", "Ca")
+	l := connect(t, start(t, hub.Config{}), "Ca", "Ca")
 	for range 2 {
 		r, err := l.Run(t.Context(), load.Plan{InFlight: 2, For: 50 * time.Millisecond})
 		if err != nil || r.Posts == 0 || r.Faults() != 0 {

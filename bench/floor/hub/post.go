@@ -27,16 +27,16 @@ func (h *hub) handleFrame(c *conn, body []byte) {
 	}
 	raw := bytes.Clone(body)
 	h.batch = append(h.batch, post{
-		from: c, raw: raw, id: field(raw, `"id":"`), channel: field(raw, `"channel_id":"`),
-		text: field(raw, `"text":"`), clientMsgID: field(raw, `"client_msg_id":"`),
+		from: c, raw: raw, id: between(raw, `"id":"`, `"`), channel: between(raw, `"channel_id":"`, `"`),
+		text: between(raw, `"text":"`, `","client_msg_id":"`), clientMsgID: between(raw, `"client_msg_id":"`, `"`),
 	})
 }
 
-// field extracts a string value from a JSON object. It relies on the load generator's format: no
-// escaped quotes and no repeated names.
-func field(b []byte, name string) []byte {
-	_, rest, _ := bytes.Cut(b, []byte(name))
-	value, _, _ := bytes.Cut(rest, []byte{'"'})
+// between extracts a string value from a JSON object without unescaping it. It relies on the load
+// generator's field order.
+func between(b []byte, start, end string) []byte {
+	_, rest, _ := bytes.Cut(b, []byte(start))
+	value, _, _ := bytes.Cut(rest, []byte(end))
 	return value
 }
 

@@ -1,0 +1,57 @@
+package workload
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"parley/bench/load"
+)
+
+// The simulated server passes short trials up to one rate and sustained trials up to another. It
+// also fails its second trial, as if the machine had stalled.
+func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
+	for _, c := range []struct{ short, sustained, maxSustainedTrials int }{
+		{2000, 2000, 1}, {35_000, 35_000, 1}, {300, 300, 1}, {5000, 4200, 3}, {8000, 2500, 6}, {1000, 0, 6}, {0, 0, 0},
+	} {
+		s, trials, sustained := newRateSearch(), 0, 0
+		for ; !s.done && trials < 100; trials++ {
+			limit := c.short
+			if s.sustained {
+				limit, sustained = c.sustained, sustained+1
+			}
+			s.record(s.rate <= limit && trials != 1, s.rate > limit*3/2)
+		}
+		if got := s.result(); got > c.sustained || float64(got)*sustainedPrecision < float64(c.sustained) || sustained > c.maxSustainedTrials || trials > 20 {
+			t.Errorf("%+v: found %d in %d trials, %d of them sustained", c, got, trials, sustained)
+		}
+	}
+}
+
+func TestTrial_Failure(t *testing.T) {
+	for want, change := range map[string]func(*trial){
+		"":             func(*trial) {},
+		"p99 200ms":    func(t *trial) { t.Delivery.P99 = 200 * time.Millisecond },
+		"aborted":      func(t *trial) { t.Aborted = true },
+		"1 rejected":   func(t *trial) { t.Refused = 1 },
+		"degraded":     func(t *trial) { t.degraded = true },
+		"backlog grew": func(t *trial) { t.backlog = []float64{0, 50, 100, 150} },
+	} {
+		one := trial{rate: 1000, backlog: []float64{0, 900, 2000, 910}}
+		one.Delivery.P99 = 199 * time.Millisecond
+		change(&one)
+		if got := one.failure(); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("failure() = %q, want %q", got, want)
+		}
+	}
+}
+
+// An overloaded server may reject posts, but it must not lose any.
+func TestSearchResult_CountsLossesButNotRejections(t *testing.T) {
+	overloaded := trial{runResult: runResult{Result: load.Result{Counts: load.Counts{Refused: 5, Lost: 1}}}}
+	own := &searchResult{trials: []trial{overloaded}, rates: []float64{3000}}
+	r := own.row("open loop", &searchResult{name: earlierBuild, rates: []float64{1500}})
+	if r.Counts.Faults() != 1 || r.Ratio != 2 || r.Against != earlierBuild {
+		t.Errorf("%+v", r)
+	}
+}
