@@ -81,7 +81,7 @@ func (b Broadcast) Run(ctx context.Context, e *Env) ([]Row, error) {
 		}
 		return sleep.For(ctx, e.Profile)
 	})
-	return e.markTmpfs(rows), err
+	return rows, err
 }
 
 func (r *broadcastRig) close() {

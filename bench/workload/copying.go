@@ -59,7 +59,7 @@ func (c Copying) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 			return nil, err
 		}
 	}
-	return e.markTmpfs(c.rows(&all)), nil
+	return c.rows(&all), nil
 }
 
 // copyResults holds one value per run for each metric.

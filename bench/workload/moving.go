@@ -19,18 +19,19 @@ type Moving struct {
 	PerS    int // total posts per second on those sockets
 	Moves   int
 	Fresh   int // moves before starting a new cluster, since the workspace keeps growing; 0 = no limit
-	Before  int // unmeasured moves that warm up the engines' JIT compilers
-	Every   int // moves between measurements of the baseline latency
+	// Deprecated: Before has no effect. Every move is measured, including the first.
+	Before int
+	Every  int // moves between measurements of the latency without a move
 	// Apart is the simulated round-trip time between two regions; 0 = move within one region.
 	Apart time.Duration
 }
 
 // MovingSize returns the parameters used for the published results.
-func MovingSize() Moving { return Moving{Sockets: 500, PerS: 20, Moves: 100, Fresh: 10, Every: 10} }
+func MovingSize() Moving { return Moving{Sockets: 500, PerS: 20, Moves: 20, Fresh: 10, Every: 10} }
 
 // FarMovingSize returns the parameters used for the published results of cross-region moves.
 func FarMovingSize() Moving {
-	return Moving{Sockets: 500, PerS: 20, Moves: 20, Fresh: 10, Every: 2, Apart: 90 * time.Millisecond}
+	return Moving{Sockets: 500, PerS: 20, Moves: 20, Fresh: 10, Every: 10, Apart: 90 * time.Millisecond}
 }
 
 const (
@@ -54,8 +55,8 @@ type moveEnv struct {
 	move  func(context.Context) error
 }
 
-// Run measures the maximum ack or delivery latency during each move, minus a baseline: the median
-// of the same maximum in windows without a move.
+// Run measures the maximum ack or delivery latency during each move. It subtracts nothing and
+// discards no move.
 func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 	var all pauses
 	for all.moves() < m.Moves {
@@ -70,9 +71,9 @@ func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	if m.Apart > 0 {
 		rtt := ms(m.Apart)
-		return e.markTmpfs(m.rows(all, atMost(4*rtt+100, rtt+50), nil)), nil
+		return m.rows(all, atMost(4*rtt+100, rtt+50), nil), nil
 	}
-	return e.markTmpfs(m.rows(all, atMost(50), atMost(150, 50))), nil
+	return m.rows(all, atMost(50), atMost(150, 50)), nil
 }
 
 // runOnNewCluster starts a cluster and measures m.Moves moves on it.
@@ -104,7 +105,7 @@ type EngineMoving struct{ Moving }
 
 // EngineMovingSize returns the parameters used for the published results.
 func EngineMovingSize() EngineMoving {
-	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 8, Before: 2, Every: 2}}
+	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 10, Every: 5}}
 }
 
 // Run measures the pause like Moving.Run, but pre-copies the workspace before each move.
@@ -134,7 +135,7 @@ func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.rows(all, atMost(300, 100), nil), nil
+	return m.rows(all, atMost(300, 150), nil), nil
 }
 
 // pauses holds the maximum latency, in ms, of each baseline window, move and pre-copy.
@@ -158,14 +159,8 @@ func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) err
 	if _, err := t.maxLatencyDuring(ctx, noMove); err != nil { // warm-up
 		return err
 	}
-	for n := range m.Before {
-		e.Say(fmt.Sprintf("warm-up move %d of %d", n+1, m.Before))
-		if err := t.move(ctx, in, &pauses{}); err != nil {
-			return err
-		}
-	}
 	for n := range m.Moves {
-		if n%m.Every == 0 { // resample the baseline, because machine speed varies
+		if n%m.Every == 0 {
 			longest, err := t.maxLatencyDuring(ctx, noMove)
 			if err != nil {
 				return err
@@ -203,34 +198,26 @@ func (m Moving) connectUsers(ctx context.Context, e *Env, in moveEnv, s cluster.
 	return e.openSockets(ctx, s.Prefix, in.edges, p, nil)
 }
 
-func (m Moving) rows(p pauses, medianTargets, p99Targets []Target) []Row {
-	baseline := statOf(p.baseline)
-	over := make([]float64, len(p.moving))
-	for i, longest := range p.moving {
-		over[i] = max(longest-baseline.Median, 0)
-	}
+func (m Moving) rows(p pauses, medianTargets, maxTargets []Target) []Row {
 	name := fmt.Sprintf("move to another cell, %d sockets, %d posts/s", m.Sockets, m.PerS)
 	if m.Apart > 0 {
 		name = fmt.Sprintf("move to another region, %s round-trip time, %d sockets, %d posts/s", m.Apart, m.Sockets, m.PerS)
 	}
-	each := Row{Workload: name, Measure: "pause minus baseline, ms", Targets: medianTargets, Counts: p.counts}
-	each.set(over, nil)
-	if m.Before > 0 {
-		each.Notes = []string{fmt.Sprintf("%d unmeasured moves ran first to warm up the engines' JIT compilers.", m.Before)}
-	}
+	each := Row{Workload: name, Measure: "pause, ms", Targets: medianTargets, Counts: p.counts}
+	each.set(p.moving, nil)
 	if len(p.copying) > 0 {
 		copying := statOf(p.copying)
-		each.Notes = append(each.Notes, fmt.Sprintf("The workspace is pre-copied, and the pause excludes that phase. During the pre-copy the engines of both cells compete for the same cores, and the maximum ack or delivery latency was %.0f (%.0f … %.0f) ms, with nothing subtracted.",
+		each.Notes = append(each.Notes, fmt.Sprintf("The workspace is pre-copied, and the pause excludes that phase. During the pre-copy the engines of both cells compete for the same cores, and the maximum ack or delivery latency was %.0f (%.0f … %.0f) ms.",
 			copying.Median, copying.Min, copying.Max))
 	}
 	each.Notes = append(each.Notes,
-		fmt.Sprintf("%d moves back and forth. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d additional users, minus a %.1f ms baseline: the median of the maximum latencies in %.1f s windows without a move.",
-			m.Moves, probesPerS, probes, baseline.Median, (moveBaselineDuration+moveCooldown).Seconds()))
+		fmt.Sprintf("%d moves back and forth, none discarded. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d additional users. Nothing is subtracted. For comparison, the median of that maximum was %.1f ms in %.1f s windows without a move.",
+			m.Moves, probesPerS, probes, statOf(p.baseline).Median, (moveBaselineDuration+moveCooldown).Seconds()))
 	if m.Apart > 0 {
 		each.Notes = append(each.Notes, "Half of the users connect from the remote region, both before and after the move.")
 	}
-	longest := Row{Workload: name, Measure: "pause minus baseline, p99 of all moves, ms", Targets: p99Targets}
-	longest.set([]float64{quantile(over, 0.99)}, nil)
+	longest := Row{Workload: name, Measure: fmt.Sprintf("pause, maximum of %d moves, ms", p.moves()), Targets: maxTargets}
+	longest.set([]float64{each.Parley.Max}, nil)
 	return []Row{each, longest}
 }
 

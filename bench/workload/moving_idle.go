@@ -48,7 +48,7 @@ func (m IdleMoving) Run(ctx context.Context, e *Env) ([]Row, error) {
 			m.Moves, activeChannels)},
 	}
 	row.set(many.moving, few.moving)
-	return e.markTmpfs([]Row{row}), nil
+	return []Row{row}, nil
 }
 
 // measure starts a cluster, adds idle channels to its workspace and moves it back and forth.

@@ -76,7 +76,7 @@ func (p Push) Run(ctx context.Context, e *Env) ([]Row, error) {
 		_, err := p.post(ctx, senders, p.PerS)
 		return err
 	})
-	return e.markTmpfs([]Row{r}), err
+	return []Row{r}, err
 }
 
 // sender posts mentions of one user.

@@ -72,7 +72,7 @@ func (w SignIns) Run(ctx context.Context, e *Env) ([]Row, error) {
 	r.Notes = append(r.Notes, fmt.Sprintf("The last user had a session after %s. Each user has a separate connection, and retries after a 503.",
 		formatMedian(busy, func(m runResult) time.Duration { return m.Took })))
 	r.Profile, err = e.profileWhile(ctx, s.parley, filepath.Join(dir, "sign-in.pprof"), burst)
-	return e.markTmpfs([]Row{r}), err
+	return []Row{r}, err
 }
 
 func benchmarkEmail(user int) string { return fmt.Sprintf("employee-%d@example.com", user) }

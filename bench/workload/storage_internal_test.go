@@ -21,8 +21,17 @@ func TestMarkTmpfs(t *testing.T) {
 		if got := e.Storage(); got != c.storage {
 			t.Errorf("%s: Storage() = %q, want %q", c.dir, got, c.storage)
 		}
-		if got := e.markTmpfs([]Row{{Workload: "move"}})[0].Workload; got != c.workload {
+		if got := e.MarkTmpfs([]Row{{Workload: "move"}})[0].Workload; got != c.workload {
 			t.Errorf("%s: workload = %q, want %q", c.dir, got, c.workload)
+		}
+	}
+}
+
+func TestDescribeMount(t *testing.T) {
+	const mountinfo = "25 1 0:22 / /proc rw - proc proc rw\n28 1 259:2 / /data rw,relatime shared:1 - xfs /dev/nvme0n1p2 rw\n"
+	for device, want := range map[string]string{"259:2": "xfs on /dev/nvme0n1p2", "259:20": "unknown"} {
+		if got := describeMount(mountinfo, device); got != want {
+			t.Errorf("device %s: got %q, want %q", device, got, want)
 		}
 	}
 }

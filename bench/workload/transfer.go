@@ -72,7 +72,7 @@ func (t Transfer) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	latency, err := t.latency(ctx, e, s, edge)
-	return e.markTmpfs(append(rows, latency...)), err
+	return append(rows, latency...), err
 }
 
 // route holds two functions: the first uploads the file, and the second downloads and verifies the

@@ -46,7 +46,7 @@ func (u UploadMemory) Run(ctx context.Context, e *Env) ([]Row, error) {
 	r.set(growth[0], growth[1])
 	r.Notes = append(r.Notes, fmt.Sprintf("The result is the peak RSS, sampled every %s, minus the RSS before the upload. Each upload has a new process that "+
 		"contains the edge and the cell. The baseline is an upload of %d MB; the target applies to Parley's value.", rssSampleInterval, u.Bytes/10/megabyte))
-	return e.markTmpfs([]Row{r}), nil
+	return []Row{r}, nil
 }
 
 // uploadRSS starts a cluster, uploads a file, and returns the RSS before and its peak meanwhile.

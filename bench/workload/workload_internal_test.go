@@ -192,3 +192,10 @@ func TestClimb(t *testing.T) {
 		}
 	}
 }
+
+func TestMoving_ReportsWholePauses(t *testing.T) {
+	rows := MovingSize().rows(pauses{baseline: []float64{12}, moving: []float64{400, 30, 40}}, nil, nil)
+	if rows[0].Parley.Median != 40 || rows[1].Parley.Median != 400 || !strings.Contains(rows[1].Measure, "maximum of 3 moves") {
+		t.Errorf("%+v, want a median of 40 ms and a maximum of 400 ms", rows)
+	}
+}
