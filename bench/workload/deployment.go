@@ -31,7 +31,7 @@ func (s Search) startTrials(ctx context.Context, e *Env, t Typical, deployments 
 	if err := t.validate(); err != nil {
 		return nil, "", nil, err
 	}
-	if err := s.validate(); err != nil {
+	if err := s.validateSearch(); err != nil {
 		return nil, "", nil, err
 	}
 	ts := &trials{env: e, seed: s.Seed, count: map[*subject]uint64{}}

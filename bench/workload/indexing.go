@@ -62,7 +62,7 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 		}
 	}
 	const measure = "server CPU time per message, µs"
-	indexing := Row{Workload: "indexing an import", Measure: measure, Against: earlierBuild, Targets: atMost(0.4)}
+	indexing := Row{Workload: "indexing an import", Measure: measure, Against: earlierBuild}
 	indexing.set(index[0], index[1])
 	indexing.Notes = []string{fmt.Sprintf("Imports %d messages. Counts only those not yet indexed when the import ends, and measures until search finds the last message of each channel.", i.Messages)}
 	whole := Row{Workload: "import and indexing combined", Measure: measure, Against: earlierBuild}

@@ -19,7 +19,7 @@ type Search struct {
 	Seed    uint64        // of the arrival times, channels and texts
 }
 
-func (s Search) validate() error {
+func (s Search) validateSearch() error {
 	switch {
 	case s.Sustain < time.Second || s.Sustain > time.Hour:
 		return problem.Field("sustain", "must be 1 s to 1 h")

@@ -1,165 +1,108 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"time"
 
-	"parley/bench/cluster"
-	"parley/bench/load"
 	"parley/internal/problem"
 )
 
-// Standby measures what a synchronous standby costs. It runs the typical workload on two equal clusters, of
-// which only one has a standby: first in the same region, then in another one.
+// Standby measures what a synchronous standby costs. It puts open-loop load on three clusters: one
+// with a standby in the same region, one with a standby in another region, and one without.
 type Standby struct {
 	Typical
+	Search // the zero value selects that of StandbySize
+
 	RoundTrip time.Duration // simulated, between the regions
 }
 
 // StandbySize returns the parameters used for the published results.
-func StandbySize() Standby { return Standby{Typical: TypicalSize(), RoundTrip: 40 * time.Millisecond} }
+func StandbySize() Standby {
+	return Standby{Typical: TypicalSize(), Search: comparisonSearch(), RoundTrip: 40 * time.Millisecond}
+}
 
 // latencyPostsPerS is the post rate at which latency is measured. It is too low for posts to queue.
 const latencyPostsPerS = 50
 
-// Run measures throughput and post latency with and without a standby.
+// Run measures the highest rate and the post latency with and without a standby.
 func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
-	if err := s.validate(); err != nil {
-		return nil, err
-	}
 	if s.RoundTrip <= 0 || s.RoundTrip >= typicalP99Limit/2 {
 		return nil, problem.Field("round-trip", "must be above 0 and below %s", typicalP99Limit/2)
 	}
-	near, err := s.compare(ctx, e, 0)
-	if err != nil {
-		return nil, err
+	s.Search = cmp.Or(s.Search, comparisonSearch())
+	const near, far, none = 0, 1, 2
+	deployments := []deployment{
+		near: {name: "standby in the same region", binary: e.Parley, standby: true},
+		far:  {name: fmt.Sprintf("standby in another region, %s round trip", s.RoundTrip), binary: e.Parley, standby: true, apart: s.RoundTrip},
 	}
-	far, err := s.compare(ctx, e, s.RoundTrip)
-	return append(near, far...), err
-}
-
-// compare measures both clusters in alternating runs. apart is 0 for a single region.
-func (s Standby) compare(ctx context.Context, e *Env, apart time.Duration) ([]Row, error) {
-	dir, remove, err := e.tempDir("standby")
-	if err != nil {
-		return nil, err
+	if e.Floor {
+		deployments = append(deployments, deployment{name: "no standby", binary: e.Parley})
 	}
-	defer remove()
-	subjects, end, err := e.startSubjects(
-		ctx,
-		func() (*subject, error) { return s.start(ctx, e, filepath.Join(dir, "with"), apart, true) },
-		func() (*subject, error) { return s.start(ctx, e, filepath.Join(dir, "without"), apart, false) },
-	)
+	ts, _, end, err := s.startTrials(ctx, e, s.Typical, deployments)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	latencies, err := e.interleave(subjects, func(one *subject) (runResult, error) {
-		return one.measure(ctx, load.Plan{PerS: latencyPostsPerS, Warm: e.Warm, For: e.For}, without(subjects, one))
-	})
+	latencies, err := s.measureLatency(ctx, ts)
 	if err != nil {
 		return nil, err
 	}
-	best, rates, err := s.measure(ctx, e, subjects)
+	found, err := s.search(ctx, ts)
 	if err != nil {
 		return nil, err
 	}
-	rows := s.rows(apart, rates, latencies)
-	rows[0].Notes = append(rows[0].Notes, s.concurrencyNote(subjects, best, rates))
-	return rows, nil
+	var baseline *searchResult
+	var baselineLatency []runResult
+	if e.Floor {
+		baseline, baselineLatency = found[none], latencies[none]
+	}
+	rows := append(s.rows(found[near], baseline, latencies[near], baselineLatency), s.rows(found[far], baseline, latencies[far], baselineLatency)...)
+	s.describe(&rows[0], ts, found)
+	if !e.Floor {
+		return rows, nil
+	}
+	if s.Typical == TypicalSize() {
+		rows[0].Targets = atLeast(0.45, 0.6)
+	}
+	return append(rows, s.addedLatency(rows[len(rows)-1])), nil
 }
 
-// rows returns the throughput, the latency and, between regions, the added latency in round trips.
-func (s Standby) rows(apart time.Duration, rates, latencies [][]runResult) []Row {
-	const against = "no standby"
-	where := "standby in the same region"
-	if apart > 0 {
-		where = fmt.Sprintf("standby in another region, %s round trip", apart)
+// measureLatency measures each cluster at latencyPostsPerS. It fails if writes did not wait for a
+// standby, because they would be too fast.
+func (Standby) measureLatency(ctx context.Context, ts *trials) ([][]runResult, error) {
+	runs, err := ts.repeat(ctx, ts.subjects, latencyPostsPerS, ts.env.For)
+	out := make([][]runResult, len(runs))
+	for i := range runs {
+		for _, t := range runs[i] {
+			if t.degraded {
+				return nil, problem.New(problem.Unavailable, "the %s was degraded during a run; use an idle machine", ts.subjects[i].name)
+			}
+			out[i] = append(out[i], t.runResult)
+		}
 	}
-	throughput := Row{Workload: fmt.Sprintf("%s: typical, %d channels, %d sockets", where, s.Channels, s.Sockets), Measure: "posts/s, p99 < 200 ms", Against: against}
-	if apart == 0 && s.Typical == TypicalSize() {
-		throughput.Targets = atLeast(0.45, 0.6)
-	}
-	throughput.compare(rates, func(m runResult) float64 { return m.PostsPerS })
-	throughput.addDetails(rates)
-	latency := Row{Workload: fmt.Sprintf("%s: %d posts/s", where, latencyPostsPerS), Measure: "ack p50, ms", Against: against}
-	latency.compare(latencies, func(m runResult) float64 { return float64(m.Ack.P50) / float64(time.Millisecond) })
-	latency.addDetails(latencies)
-	if apart == 0 || len(latencies) < 2 {
-		return []Row{throughput, latency}
-	}
+	return out, err
+}
+
+// rows returns the highest rate and the latency of one cluster with a standby.
+func (s Standby) rows(with, baseline *searchResult, latencies, baselineLatencies []runResult) []Row {
+	throughput := with.row(fmt.Sprintf("%s: open loop, %d channels, %d sockets", with.name, s.Channels, s.Sockets), baseline)
+	latency := Row{Workload: fmt.Sprintf("%s: %d posts/s", with.name, latencyPostsPerS), Measure: "ack p50, ms", Against: throughput.Against}
+	latency.compare([][]runResult{latencies, baselineLatencies}, func(m runResult) float64 { return ms(m.Ack.P50) })
+	return []Row{throughput, latency}
+}
+
+// addedLatency converts the latency of a standby in another region to round trips.
+func (s Standby) addedLatency(latency Row) Row {
 	added := Row{
 		Workload: latency.Workload, Measure: "added ack p50, round trips", Targets: atMost(2, 1),
-		Notes: []string{"the difference between the two latencies of each pair of runs, which includes the standby's commit"},
+		Notes: []string{"The added latency is the difference within each pair of runs, and includes the standby's commit."},
 	}
 	var trips []float64
-	for i, with := range latencies[0] {
-		trips = append(trips, float64(with.Ack.P50-latencies[1][i].Ack.P50)/float64(apart))
+	for i, with := range latency.Parley.Runs {
+		trips = append(trips, (with-latency.Floor.Runs[i])/ms(s.RoundTrip))
 	}
 	added.set(trips, nil)
-	return []Row{throughput, latency, added}
-}
-
-// start starts a cluster with two cells, seeds its first workspace and connects the online users to the
-// edge of the primary's region.
-func (s Standby) start(ctx context.Context, e *Env, dir string, apart time.Duration, standby bool) (_ *subject, err error) {
-	out := &subject{name: "no standby"}
-	defer func() {
-		if err != nil {
-			out.close()
-		}
-	}()
-	cfg := cluster.Config{Binary: e.Parley, Dir: dir, Cells: 2}
-	if apart > 0 {
-		cfg.Cells, cfg.Apart = 1, apart
-	}
-	e.Say("parley: starting and seeding a cluster")
-	if out.parley, err = cluster.Start(ctx, cfg); err != nil {
-		return nil, err
-	}
-	out.proc = out.parley
-	seed, online := s.population()
-	seeded, err := out.parley.Seed(ctx, seed)
-	if err == nil && standby {
-		err = out.parley.AddStandby(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	edges, err := out.parley.Edges()
-	if err != nil {
-		return nil, err
-	}
-	if err := out.setLoad(e.openSockets(ctx, "bench", edges[:1], seeded, online)); err != nil {
-		return nil, err
-	}
-	if standby {
-		out.name, out.load = "standby", replicatedTraffic{out.load, out.parley}
-	}
-	return out, nil
-}
-
-// replicatedTraffic fails a run in which writes did not wait for the standby, because it would be too fast.
-type replicatedTraffic struct {
-	traffic
-	cluster *cluster.Cluster
-}
-
-// Run implements traffic.
-func (t replicatedTraffic) Run(ctx context.Context, p load.Plan) (load.Result, error) {
-	before, _, err := t.cluster.StandbyWaits(ctx)
-	if err != nil {
-		return load.Result{}, err
-	}
-	r, err := t.traffic.Run(ctx, p)
-	if err != nil {
-		return r, err
-	}
-	after, released, err := t.cluster.StandbyWaits(ctx)
-	if err == nil && (released > 0 || after == before) {
-		err = problem.New(problem.Unavailable, "the standby was degraded during the run (%.0f writes confirmed, %.0f released); use an idle machine", after-before, released)
-	}
-	return r, err
+	return added
 }
