@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 	f.DurationVar(&e.Profile, "profile", 0, "record a CPU profile of this duration in an extra run (requires the go tool)")
 	f.StringVar(&e.Profiles, "profiles", "", "directory to save profiles in")
 	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
-	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
+	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
 	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
@@ -47,6 +47,7 @@ func Command() *cobra.Command {
 		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
+		workspacesCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
 	)
 	return cmd
@@ -60,12 +61,13 @@ func fanoutCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench fanout --sockets 2000 --duration 10s"
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 1000, "number of connections, 1 to 50,000")
 	cmd.Flags().IntVar(&w.InFlight, "in-flight", 16, "number of concurrent posts")
+	cmd.Flags().BoolVar(&w.TLS, "tls", false, "connect clients over TLS, to Parley and to the baseline")
 	return cmd
 }
 
 func typicalCommand(e *workload.Env) *cobra.Command {
 	w := workload.TypicalSize()
-	cmd := workloadCommand(e, "typical", "Measure durable posts per second across many channels at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "typical", "Measure posts per second with a fixed number in flight (closed loop), at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Example = "  parley bench typical --runs 3 --duration 10s"
 	addPopulationFlags(cmd, &w)
 	return cmd
@@ -77,6 +79,7 @@ func idleCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench idle --sockets 1000 --channels 10"
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "number of connections, a multiple of 100")
 	cmd.Flags().IntVar(&w.Channels, "channels", 10, "subscribed channels per connection")
+	cmd.Flags().BoolVar(&w.TLS, "tls", false, "also measure TLS connections against plain ones")
 	return cmd
 }
 
@@ -160,6 +163,7 @@ func workloadCommand(e *workload.Env, use, short string, do runFunc) *cobra.Comm
 		if err != nil {
 			return err
 		}
+		rows = e.MarkTmpfs(rows)
 		if o := cmd.Flags().Lookup("output"); o != nil && o.Value.String() == "json" {
 			err = report.JSON(cmd.OutOrStdout(), rows)
 		} else {

@@ -14,6 +14,7 @@ import (
 type Fanout struct {
 	Sockets  int
 	InFlight int
+	TLS      bool
 }
 
 // Run measures deliveries per second.
@@ -21,6 +22,7 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if f.Sockets < 1 || f.Sockets > 50_000 || f.InFlight < 1 || f.InFlight > 10_000 {
 		return nil, problem.Field("sockets", "must be 1 to 50,000, and posts in flight 1 to 10,000")
 	}
+	e = e.withTLS(f.TLS)
 	dir, remove, err := e.tempDir("fanout")
 	if err != nil {
 		return nil, err
@@ -53,20 +55,26 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 		Workload: fmt.Sprintf("fan-out, %d sockets, %d in flight", f.Sockets, f.InFlight), Measure: "deliveries/s", Against: "raw hub",
 		Targets: f.targets(),
 	}
+	profile := fmt.Sprintf("fanout-%dx%d.pprof", f.Sockets, f.InFlight)
+	if f.TLS {
+		r.Workload, r.Against, profile = r.Workload+", TLS", "raw TLS hub", "tls-"+profile
+	}
 	r.compare(runs, func(m runResult) float64 { return m.DeliveriesPerS })
 	r.addDetails(runs)
-	r.Profile, err = e.profile(ctx, subjects[0], load.Plan{InFlight: f.InFlight, Warm: e.Warm / 2}, filepath.Join(dir, fmt.Sprintf("fanout-%dx%d.pprof", f.Sockets, f.InFlight)))
+	r.Profile, err = e.profile(ctx, subjects[0], load.Plan{InFlight: f.InFlight, Warm: e.Warm / 2}, filepath.Join(dir, profile))
 	return []Row{r}, err
 }
 
 // targets returns the performance targets, which exist only for the published sizes.
 func (f Fanout) targets() []Target {
 	switch f {
-	case Fanout{1000, 16}:
+	case Fanout{Sockets: 1000, InFlight: 16, TLS: true}:
+		return atLeast(0.8, 0.9)
+	case Fanout{Sockets: 1000, InFlight: 16}:
 		return atLeast(0.75, 0.85)
-	case Fanout{5000, 16}:
+	case Fanout{Sockets: 5000, InFlight: 16}:
 		return atLeast(0.4, 0.7)
-	case Fanout{1000, 1}:
+	case Fanout{Sockets: 1000, InFlight: 1}:
 		return atLeast(0.75, 0.92)
 	default:
 		return nil

@@ -16,7 +16,8 @@ import (
 // Idle measures the memory used by connections that send only heartbeats.
 type Idle struct {
 	Sockets  int
-	Channels int // subscriptions per socket
+	Channels int  // subscriptions per socket
+	TLS      bool // also measure TLS connections against plain ones
 }
 
 const (
@@ -27,11 +28,18 @@ const (
 	idleWait   = 5 * time.Second
 )
 
+func (i Idle) validate() error {
+	if i.Sockets < idleMembers || i.Sockets > 50_000 || i.Sockets%idleMembers != 0 || i.Channels < 1 || i.Channels > 100 {
+		return problem.Field("sockets", "must be a multiple of %d up to 50,000, in 1 to 100 channels each", idleMembers)
+	}
+	return nil
+}
+
 // Run measures how much the sockets increase the memory of the process that hosts edge and cell.
 // Each run starts a new process, so that the sockets cannot reuse memory left over from seeding.
 func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
-	if i.Sockets < idleMembers || i.Sockets > 50_000 || i.Sockets%idleMembers != 0 || i.Channels < 1 || i.Channels > 100 {
-		return nil, problem.Field("sockets", "must be a multiple of %d up to 50,000, in 1 to 100 channels each", idleMembers)
+	if err := i.validate(); err != nil {
+		return nil, err
 	}
 	dir, remove, err := e.tempDir("idle")
 	if err != nil {
@@ -46,7 +54,8 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 		Workload: fmt.Sprintf("idle, %d sockets with %d channels each", i.Sockets, i.Channels), Measure: "edge + cell RSS per socket, KB",
 		Targets: atMost(10, 6.5),
 	}
-	var parley, baseline, peaks []float64
+	withTLS := Row{Workload: r.Workload + ", TLS", Measure: r.Measure, Against: "without TLS", Targets: atMost(2, 1.5)}
+	var parley, secure, baseline, peaks []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
 		kb, peak, counts, err := i.measureParley(ctx, e, dir, seeded)
@@ -54,6 +63,12 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 			return nil, err
 		}
 		parley, peaks, r.Counts = append(parley, kb), append(peaks, peak), addCounts(r.Counts, counts)
+		if i.TLS {
+			if kb, _, counts, err = i.measureParley(ctx, e.withTLS(true), dir, seeded); err != nil {
+				return nil, err
+			}
+			secure, withTLS.Counts = append(secure, kb), addCounts(withTLS.Counts, counts)
+		}
 		if !e.Floor {
 			continue
 		}
@@ -67,7 +82,11 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if r.Floor != nil {
 		r.Notes = append(r.Notes, "The baseline is the raw hub's memory per socket. The targets apply to the absolute value, not the ratio.")
 	}
-	return []Row{r}, nil
+	if !i.TLS {
+		return []Row{r}, nil
+	}
+	withTLS.set(secure, parley)
+	return []Row{r, withTLS}, nil
 }
 
 func (i Idle) seed(ctx context.Context, e *Env, dir string) (cluster.People, error) {
@@ -83,7 +102,7 @@ func (i Idle) seed(ctx context.Context, e *Env, dir string) (cluster.People, err
 // measureParley restarts the cluster and measures its memory before and after connecting the
 // sockets.
 func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded cluster.People) (kb, peak float64, sum load.Counts, err error) {
-	c, err := cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data")})
+	c, err := cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data"), TLS: e.tls})
 	if err != nil {
 		return 0, 0, sum, err
 	}
