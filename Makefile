@@ -208,13 +208,19 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 
 ##@ Benchmarks
 
+# Each page is generated from one commit. Results are saved after every workload, so the same command resumes an
+# interrupted run. ONLY measures workloads again and saves them without writing the page.
+BENCH_DIR ?= /var/tmp
+BEFORE    ?= 77a5384
+bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ONLY)") \
+	$(if $(QUICK),--quick,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json $(if $(ONLY),,--resume --write docs/$(1).md))
+
 .PHONY: bench
-bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 40 minutes (BEFORE=commit; QUICK=1: 5 minutes, print only; ONLY=push,transfer: print only)
+bench: build ## Generate docs/benchmarks.md; 90 minutes, resumable (TEXTS=export.zip BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
-	bin/parley-bench bench report --parley bin/parley --compare-with "$$before" --duration 4s --profile 4s $(if $(QUICK),--quick) \
-		$(if $(ONLY),--only "$(ONLY)") $(if $(QUICK)$(ONLY),,--write docs/benchmarks.md)
+	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --duration 4s --profile 4s $(call bench_flags,benchmarks)
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries
@@ -224,8 +230,8 @@ engine-binaries: build
 	tools/engines/engines install cell-1
 
 .PHONY: bench-engines
-bench-engines: engine-binaries ## Benchmark a cell on real engines and update docs/benchmarks-engines.md; 15 minutes (ONLY=posts,lag; QUICK=1: print only)
-	bin/parley-bench bench engines --parley bin/parley --runs 3 $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--quick,--rows bin/bench-engines.json --write docs/benchmarks-engines.md)
+bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; 20 minutes, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
+	bin/parley-bench bench engines --runs 3 $(call bench_flags,benchmarks-engines)
 
 .PHONY: replay-engines
 replay-engines: engine-binaries ## Replay a Slack export on real engines and check store consistency (REPLAY=export.zip FOR=5m)

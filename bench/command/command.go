@@ -192,55 +192,6 @@ func prepare(cmd *cobra.Command, e *workload.Env) (*statusLine, error) {
 	return l, e.Validate()
 }
 
-// reportCommand returns the command that runs all workloads and writes the report.
-func reportCommand(e *workload.Env) *cobra.Command {
-	c := report.Config{}
-	cmd := &cobra.Command{Use: "report", Short: "Run every workload and write the report", Args: cobra.NoArgs}
-	cmd.Example = "  parley bench report --quick --write benchmarks.md"
-	cmd.Flags().BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
-	cmd.Flags().StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
-	cmd.Flags().StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
-	cmd.Flags().StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run, named as in the progress output (default: all)")
-	addEtcdFlag(cmd, e)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		l, err := prepare(cmd, e)
-		if err != nil {
-			return err
-		}
-		defer l.clear()
-		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
-	}
-	return cmd
-}
-
-// enginesCommand returns the command that benchmarks cells on external databases.
-func enginesCommand(e *workload.Env) *cobra.Command {
-	c := report.Config{Engines: true}
-	cmd := &cobra.Command{
-		Use: "engines", Short: "Benchmark a cell on external databases against the databases alone", Args: cobra.NoArgs,
-		Long: "Wipe and start the database sets cell-1 and cell-2 of tools/engines, run the benchmarks, write the\n" +
-			"report, and stop the databases. Requires etcd and the source tree; `make bench-engines` provides\n" +
-			"both.",
-		Example: `  parley bench engines --only posts,moves --runs 3`,
-	}
-	f := cmd.Flags()
-	f.BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
-	f.StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
-	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
-	f.StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
-	f.StringVar(&c.Rows, "rows", "", "file to save results in; the report includes saved results of workloads that are not rerun")
-	addEngineFlags(cmd, e)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		l, err := prepare(cmd, e)
-		if err != nil {
-			return err
-		}
-		defer l.clear()
-		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
-	}
-	return cmd
-}
-
 // addEtcdFlag adds --etcd, for workloads that run cells as separate processes.
 func addEtcdFlag(cmd *cobra.Command, e *workload.Env) {
 	cmd.Flags().StringVar(&e.Etcd, "etcd", "bin/etcd", "path to the etcd binary")

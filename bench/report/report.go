@@ -25,7 +25,7 @@ func Table(w io.Writer, rows []workload.Row) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "WORKLOAD\tMETRIC\tPARLEY\tBASELINE\tRATIO\tREQUIRED\tGOAL\tERRORS")
 	for _, r := range rows {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Workload, r.Measure, formatStat(&r.Parley), formatStat(r.Floor), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Workload, r.Measure, formatStat(&r.Parley), formatBaseline(r), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -53,10 +53,21 @@ func Faults(rows []workload.Row) error {
 	return nil
 }
 
-// formatStat formats a median with its minimum and maximum.
+// formatBaseline formats the baseline's result with its name.
+func formatBaseline(r workload.Row) string {
+	if r.Floor == nil || r.Against == "" {
+		return formatStat(r.Floor)
+	}
+	return r.Against + ": " + formatStat(r.Floor)
+}
+
+// formatStat formats a median with its minimum and maximum, or the result of a single run.
 func formatStat(s *workload.Stat) string {
 	if s == nil {
 		return "–"
+	}
+	if len(s.Runs) == 1 {
+		return formatNumber(s.Median)
 	}
 	return fmt.Sprintf("%s (%s … %s)", formatNumber(s.Median), formatNumber(s.Min), formatNumber(s.Max))
 }
@@ -78,7 +89,7 @@ func formatNumber(v float64) string {
 }
 
 func formatRatio(r workload.Row) string {
-	if r.Floor == nil {
+	if r.Floor == nil || r.Floor.Median == 0 {
 		return "–"
 	}
 	return fmt.Sprintf("%.2f", r.Ratio)

@@ -89,7 +89,7 @@ func TestRun_WritesThePageAndTheBenchmarkLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Benchmarks", "| Go | go1", "| message store, 64 concurrent channels | commits/s |", "raw Pebble: "} {
+	for _, want := range []string{"# Benchmarks", "| Go | go1", "| message store, 64 concurrent channels", "| commits/s |", "raw Pebble: "} {
 		if !strings.Contains(string(page), want) {
 			t.Errorf("%q is not in the page:\n%s", want, page)
 		}
@@ -121,34 +121,5 @@ func TestRun_RefusesUnknownNames(t *testing.T) {
 	err := report.Run(context.Background(), &workload.Env{}, report.Config{Only: []string{"nothing"}}, nil)
 	if !problem.Is(err, problem.Invalid) {
 		t.Errorf("got %v", err)
-	}
-}
-
-// A report keeps the rows of earlier partial runs, and a repeated measurement replaces its old row.
-func TestRun_KeepsRowsOfOtherParts(t *testing.T) {
-	dir := t.TempDir()
-	rows := filepath.Join(dir, "rows.json")
-	other := row()
-	b, err := json.Marshal([]workload.Row{other})
-	if err == nil {
-		err = os.WriteFile(rows, b, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := &workload.Env{Runs: 1, For: 100 * time.Millisecond, Dir: dir}
-	if err := e.Validate(); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		var page bytes.Buffer
-		if err := report.Run(t.Context(), e, report.Config{Only: []string{"commit"}, Rows: rows}, &page); err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range []string{"| fan-out, 2 sockets |", "| message store, 64 concurrent channels |"} {
-			if n := strings.Count(page.String(), want); n != 1 {
-				t.Errorf("%q appears %d times, want 1:\n%s", want, n, page.String())
-			}
-		}
 	}
 }

@@ -103,7 +103,9 @@ func (r *Row) Held() float64 {
 }
 
 // Judged reports whether the row has targets and the measurements needed to evaluate them.
-func (r *Row) Judged() bool { return len(r.Targets) > 0 && (r.Against == "" || r.Floor != nil) }
+func (r *Row) Judged() bool {
+	return len(r.Targets) > 0 && (r.Against == "" || r.Floor != nil && r.Floor.Median > 0)
+}
 
 // set computes the row's statistics and ratio from per-run values.
 func (r *Row) set(parley, baseline []float64) {

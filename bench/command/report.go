@@ -1,0 +1,51 @@
+package command
+
+import (
+	"github.com/spf13/cobra"
+
+	"parley/bench/report"
+	"parley/bench/workload"
+)
+
+// reportCommand returns the command that runs all workloads and writes the report.
+func reportCommand(e *workload.Env) *cobra.Command {
+	cmd := pageCommand(e, report.Config{}, "comma-separated workloads to run, named as in the progress output (default: all)")
+	cmd.Use, cmd.Short = "report", "Run every workload and write the report"
+	cmd.Example = "  parley bench report --quick --write benchmarks.md\n" +
+		"  parley bench report --rows results.json --resume --write benchmarks.md"
+	addEtcdFlag(cmd, e)
+	return cmd
+}
+
+// enginesCommand returns the command that benchmarks cells on external databases.
+func enginesCommand(e *workload.Env) *cobra.Command {
+	cmd := pageCommand(e, report.Config{Engines: true}, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
+	cmd.Use, cmd.Short = "engines", "Benchmark a cell on external databases against the databases alone"
+	cmd.Long = "Wipe and start the database sets cell-1 and cell-2 of tools/engines, run the benchmarks, write the\n" +
+		"report, and stop the databases. Requires etcd and the source tree; `make bench-engines` provides\n" +
+		"both."
+	cmd.Example = `  parley bench engines --only posts,moves --runs 3`
+	addEngineFlags(cmd, e)
+	return cmd
+}
+
+// pageCommand returns an unnamed command that runs workloads and writes a page.
+func pageCommand(e *workload.Env, c report.Config, onlyUsage string) *cobra.Command {
+	cmd := &cobra.Command{Args: cobra.NoArgs}
+	f := cmd.Flags()
+	f.BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
+	f.StringVar(&c.Markdown, "write", "", "Markdown file to write the report to, with its plots next to it (default: standard output)")
+	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
+	f.StringSliceVar(&c.Only, "only", nil, onlyUsage)
+	f.StringVar(&c.Rows, "rows", "", "file to save results in after each workload; the report includes its results, which must be from the same commit, machine and options")
+	f.BoolVar(&c.Resume, "resume", false, "skip the workloads that have results in --rows")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		l, err := prepare(cmd, e)
+		if err != nil {
+			return err
+		}
+		defer l.clear()
+		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
+	}
+	return cmd
+}

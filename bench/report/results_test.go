@@ -1,0 +1,141 @@
+package report_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/bench/report"
+	"parley/bench/workload"
+	"parley/internal/problem"
+)
+
+// checkout is a Git repository, which is the working directory, and a file of results outside it.
+type checkout struct {
+	t   *testing.T
+	env *workload.Env
+	cfg report.Config
+}
+
+// newCheckout measures the commit workload in a new repository.
+func newCheckout(t *testing.T) *checkout {
+	t.Helper()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is not installed")
+	}
+	data := t.TempDir()
+	t.Chdir(t.TempDir())
+	c := &checkout{
+		t: t, env: &workload.Env{Runs: 1, For: 100 * time.Millisecond, Dir: data, Say: func(string) {}},
+		cfg: report.Config{Only: []string{"commit"}, Rows: filepath.Join(data, "rows.json"), Markdown: "docs/benchmarks.md"},
+	}
+	c.git("init")
+	c.write("docs/benchmarks.md", "an older page")
+	c.write("main.go", "package main")
+	c.git("add", ".")
+	c.git("commit", "-m", "First")
+	c.page()
+	c.cfg.Resume = true
+	return c
+}
+
+func (c *checkout) git(args ...string) string {
+	c.t.Helper()
+	cmd := exec.Command("git", append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
+	cmd.Env = []string{"GIT_CONFIG_NOSYSTEM=1"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		c.t.Fatalf("git %v: %v: %s", args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func (c *checkout) write(file, content string) {
+	c.t.Helper()
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		c.t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *checkout) read(file string) string {
+	c.t.Helper()
+	b, err := os.ReadFile(file)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return string(b)
+}
+
+func (c *checkout) run() error { return report.Run(c.t.Context(), c.env, c.cfg, new(bytes.Buffer)) }
+
+func (c *checkout) page() string {
+	c.t.Helper()
+	if err := c.run(); err != nil {
+		c.t.Fatal(err)
+	}
+	return c.read(c.cfg.Markdown)
+}
+
+// store adds a workload's row to the file of results.
+func (c *checkout) store(name string, r workload.Row) {
+	c.t.Helper()
+	var file map[string]any
+	if err := json.Unmarshal([]byte(c.read(c.cfg.Rows)), &file); err != nil {
+		c.t.Fatal(err)
+	}
+	file["workloads"].(map[string]any)[name] = map[string]any{"rows": []workload.Row{r}}
+	b, err := json.Marshal(file)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.write(c.cfg.Rows, string(b))
+}
+
+func TestRun_ResumesFromStoredResults(t *testing.T) {
+	c := newCheckout(t)
+	r := row()
+	r.Curves = curves()
+	c.store("open-loop TLS", r)
+	c.cfg.Only = []string{"open-loop TLS", "commit"} // measuring the first would fail without a parley binary
+	c.page()
+	c.cfg.Only, c.cfg.Resume = []string{"commit"}, false
+	page := c.page() // the plot is now an untracked file, and the page is modified
+	for _, want := range []string{
+		"| commit | " + c.git("rev-parse", "HEAD")[:12] + " |", "| uncommitted changes | none |", "| open-loop message texts | generated |",
+		"not run: open-loop, workspaces,", "### Open-loop load", "| fan-out, 2 sockets |", "(benchmarks-open-loop-tls.svg)", "| commits/s |",
+	} {
+		if n := strings.Count(page, want); n != 1 {
+			t.Errorf("%q appears %d times, want 1:\n%s", want, n, page)
+		}
+	}
+	if svg := c.read("docs/benchmarks-open-loop-tls.svg"); !strings.Contains(svg, "Parley") {
+		t.Errorf("the plot has no legend:\n%s", svg)
+	}
+}
+
+func TestRun_RefusesToMixResults(t *testing.T) {
+	c := newCheckout(t)
+	page := c.read(c.cfg.Markdown)
+	refused := func(kind problem.Kind, want string) {
+		t.Helper()
+		if err := c.run(); !problem.Is(err, kind) || !strings.Contains(err.Error(), want) || c.read(c.cfg.Markdown) != page {
+			t.Errorf("got %v, want an error about %s and an unchanged page", err, want)
+		}
+	}
+	c.env.Before = "parley-1234"
+	refused(problem.Conflict, `"earlier build"`)
+	c.write("main.go", "package edited")
+	refused(problem.Conflict, `"uncommitted changes"`)
+	c.git("commit", "-m", "Second", "main.go")
+	refused(problem.Conflict, `"commit"`)
+	c.write(c.cfg.Rows, "[]") // the earlier format, which has no commit
+	refused(problem.Invalid, "delete the file")
+}
