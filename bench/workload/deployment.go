@@ -48,9 +48,12 @@ func (s Search) startTrials(ctx context.Context, e *Env, t Typical, deployments 
 		}
 		remove()
 	}
+	quiet := *e
+	quiet.Say = func(string) {} // the load generator's progress would hide the server and the rate of a trial
 	for i, d := range deployments {
+		e.Say(d.name + ": starting and seeding")
 		stop := keepAlive(ctx, ts.subjects)
-		one, err := d.start(ctx, e, t, filepath.Join(dir, strconv.Itoa(i)))
+		one, err := d.start(ctx, &quiet, t, filepath.Join(dir, strconv.Itoa(i)))
 		if stop(); err != nil {
 			end()
 			return nil, "", nil, problem.Wrap(err, problem.KindOf(err), "%s: %s", d.name, problem.Show(err))
@@ -73,7 +76,6 @@ func (d deployment) start(ctx context.Context, e *Env, t Typical, dir string) (*
 	if d.standby && d.apart == 0 {
 		cfg.Cells = 2
 	}
-	e.Say(d.name + ": starting and seeding")
 	c, err := cluster.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
