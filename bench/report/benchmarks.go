@@ -141,7 +141,7 @@ func embeddedSections(s *sizes) []section {
 		}},
 		{title: "Other workloads", onRequest: true, benchmarks: []benchmark{
 			{"typical", 0, s.openLoop.Typical.Run},
-			{"builds", few, s.openLoop.CompareBuilds}, //nolint:staticcheck // keeps --only builds working
+			{"builds", few, s.openLoop.CompareBuilds},
 		}},
 	}
 }

@@ -30,12 +30,13 @@ func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 
 func TestTrial_Failure(t *testing.T) {
 	for want, change := range map[string]func(*trial){
-		"":             func(*trial) {},
-		"p99 200ms":    func(t *trial) { t.Delivery.P99 = 200 * time.Millisecond },
-		"aborted":      func(t *trial) { t.Aborted = true },
-		"1 rejected":   func(t *trial) { t.Refused = 1 },
-		"degraded":     func(t *trial) { t.degraded = true },
-		"backlog grew": func(t *trial) { t.backlog = []float64{0, 50, 100, 150} },
+		"":               func(*trial) {},
+		"p99 200ms":      func(t *trial) { t.Delivery.P99 = 200 * time.Millisecond },
+		"aborted":        func(t *trial) { t.Aborted = true },
+		"1 rejected":     func(t *trial) { t.Refused = 1 },
+		"degraded":       func(t *trial) { t.degraded = true },
+		"did not report": func(t *trial) { t.backlogUnknown = true },
+		"backlog grew":   func(t *trial) { t.backlog = []float64{0, 50, 100, 150} },
 	} {
 		one := trial{rate: 1000, backlog: []float64{0, 900, 2000, 910}}
 		one.Delivery.P99 = 199 * time.Millisecond

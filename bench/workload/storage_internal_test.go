@@ -28,7 +28,7 @@ func TestMarkTmpfs(t *testing.T) {
 }
 
 func TestDescribeMount(t *testing.T) {
-	const mountinfo = "25 1 0:22 / /proc rw - proc proc rw\n28 1 259:2 / /data rw,relatime shared:1 - xfs /dev/nvme0n1p2 rw\n"
+	const mountinfo = "25 1 0:22 / /run rw - tmpfs none rw\n28 1 259:2 / /data rw,relatime shared:1 - xfs /dev/nvme0n1p2 rw\n"
 	for device, want := range map[string]string{"259:2": "xfs on /dev/nvme0n1p2", "259:20": "unknown"} {
 		if got := describeMount(mountinfo, device); got != want {
 			t.Errorf("device %s: got %q, want %q", device, got, want)

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	pending "parley/bench/backlog"
 	"parley/bench/load"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 )
 
 const (
@@ -30,10 +28,11 @@ const (
 type trial struct {
 	runResult
 
-	rate      int
-	sustained bool
-	backlog   []float64 // sampled every backlogInterval in a sustained trial of Parley
-	degraded  bool      // some writes did not wait for the standby
+	rate           int
+	sustained      bool
+	backlog        []float64 // sampled every backlogInterval in a sustained trial of Parley
+	backlogUnknown bool
+	degraded       bool // some writes did not wait for the standby
 }
 
 // failure returns why the server did not keep up, or "" if it did.
@@ -49,6 +48,8 @@ func (t *trial) failure() string {
 		return fmt.Sprintf("%d errors, of which %d rejected posts", t.Faults(), t.Refused)
 	case t.degraded:
 		return "the standby was degraded"
+	case t.backlogUnknown:
+		return "the server did not report its backlog"
 	case known && growth > maxBacklogGrowth*float64(t.rate):
 		return fmt.Sprintf("the backlog grew by %.0f per second", growth)
 	default:
@@ -106,41 +107,45 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 	if stop(); err != nil {
 		return t, err
 	}
-	samples := func() ([]float64, error) { return nil, nil }
+	samples := func() ([]float64, bool) { return nil, false }
 	if sustained {
 		samples = s.sampleBacklog(ctx, p.Warm+p.For)
 	}
 	t.runResult, err = s.measureTotalCPU(ctx, p, others, ts.env.Say)
-	var sampleErr, standbyErr error
-	t.backlog, sampleErr = samples()
-	t.degraded, standbyErr = degraded(ctx)
-	return t, errors.Join(err, sampleErr, standbyErr)
+	if t.backlog, t.backlogUnknown = samples(); err != nil {
+		return t, err
+	}
+	t.degraded, err = degraded(ctx)
+	return t, err
 }
 
 // sampleBacklog reads the backlog every backlogInterval for d. finish stops it and returns the
-// samples, or an error if most reads failed.
-func (s *subject) sampleBacklog(ctx context.Context, d time.Duration) (finish func() ([]float64, error)) {
+// samples. unknown is set if most reads failed, which happens when a server is overloaded.
+func (s *subject) sampleBacklog(ctx context.Context, d time.Duration) (finish func() (samples []float64, unknown bool)) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	var samples []float64
-	var failures []error
-	done := make(chan struct{})
+	failures, done := 0, make(chan struct{})
 	go func() {
 		defer close(done)
-		for sleep.For(ctx, backlogInterval) == nil {
+		tick := time.NewTicker(backlogInterval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
 			if w, err := s.parley.Behind(ctx); err == nil {
 				samples = append(samples, w.All)
 			} else if ctx.Err() == nil {
-				failures = append(failures, err)
+				failures++
 			}
 		}
 	}()
-	return func() ([]float64, error) {
+	return func() ([]float64, bool) {
 		cancel()
 		<-done
-		if len(failures) > len(samples) {
-			return nil, failures[0]
-		}
-		return samples, nil
+		return samples, failures > len(samples)
 	}
 }
 
