@@ -4,8 +4,10 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
 
 // AddStandby gives the first workspace a standby in the other cell and waits until it is ready.
@@ -42,14 +44,28 @@ func (c *Cluster) WatchStandby(ctx context.Context) (degraded func(context.Conte
 	}, err
 }
 
+// Timeout and retry interval of a request for the standby's status.
+const (
+	statusTimeout  = time.Minute
+	statusInterval = time.Second
+)
+
+// standbyReady retries failed requests, because the control plane can lose its leader while the
+// process is overloaded.
 func (c *Cluster) standbyReady(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
 	var w struct {
 		Standby struct {
 			Status string `json:"status"`
 		} `json:"standby"`
 	}
-	err := c.command(ctx, callTimeout, &w, "workspace", "show", c.info.Workspaces[0].Slug)
-	return w.Standby.Status == "ready", err
+	for {
+		err := c.command(ctx, callTimeout, &w, "workspace", "show", c.info.Workspaces[0].Slug)
+		if err == nil || sleep.For(ctx, statusInterval) != nil {
+			return w.Standby.Status == "ready", err
+		}
+	}
 }
 
 // StandbyWaits returns how many writes a standby has confirmed, and how many stopped waiting for it because

@@ -115,6 +115,7 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 	if t.backlog, t.backlogUnknown = samples(); err != nil {
 		return t, err
 	}
+	defer keepAlive(ctx, ts.subjects)()
 	t.degraded, err = degraded(ctx)
 	return t, err
 }
