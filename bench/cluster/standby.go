@@ -4,8 +4,10 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
 
 // AddStandby gives the first workspace a standby in the other cell and waits until it is ready.
@@ -14,7 +16,56 @@ func (c *Cluster) AddStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.standby = to
 	return c.command(ctx, moveTimeout, &struct{}{}, "workspace", "update", w.Slug, "--standby", string(to))
+}
+
+// WatchStandby waits until the first workspace's standby is ready, if it has one. degraded reports
+// whether any write since then has not waited for the standby.
+func (c *Cluster) WatchStandby(ctx context.Context) (degraded func(context.Context) (bool, error), err error) {
+	if c.standby == "" {
+		return func(context.Context) (bool, error) { return false, nil }, nil
+	}
+	ready, err := c.standbyReady(ctx)
+	if err == nil && !ready {
+		err = c.AddStandby(ctx) // keeps the existing standby and waits for it
+	}
+	if err != nil {
+		return nil, err
+	}
+	confirmedBefore, releasedBefore, err := c.StandbyWaits(ctx)
+	return func(ctx context.Context) (bool, error) {
+		confirmed, released, err := c.StandbyWaits(ctx)
+		if err != nil {
+			return false, err
+		}
+		ready, err := c.standbyReady(ctx)
+		return !ready || released > releasedBefore || confirmed == confirmedBefore, err
+	}, err
+}
+
+// Timeout and retry interval of a request for the standby's status.
+const (
+	statusTimeout  = time.Minute
+	statusInterval = time.Second
+)
+
+// standbyReady retries failed requests, because the control plane can lose its leader while the
+// process is overloaded.
+func (c *Cluster) standbyReady(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	var w struct {
+		Standby struct {
+			Status string `json:"status"`
+		} `json:"standby"`
+	}
+	for {
+		err := c.command(ctx, callTimeout, &w, "workspace", "show", c.info.Workspaces[0].Slug)
+		if err == nil || sleep.For(ctx, statusInterval) != nil {
+			return w.Standby.Status == "ready", err
+		}
+	}
 }
 
 // StandbyWaits returns how many writes a standby has confirmed, and how many stopped waiting for it because

@@ -39,13 +39,15 @@ func Command() *cobra.Command {
 	f.DurationVar(&e.Profile, "profile", 0, "record a CPU profile of this duration in an extra run (requires the go tool)")
 	f.StringVar(&e.Profiles, "profiles", "", "directory to save profiles in")
 	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
-	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
+	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare posting and indexing with")
 	flagalias.Add(f, "compare-with", "before")
+	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
 	cmd.AddCommand(
-		fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
+		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
+		workspacesCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
 	)
 	return cmd
@@ -59,17 +61,15 @@ func fanoutCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench fanout --sockets 2000 --duration 10s"
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 1000, "number of connections, 1 to 50,000")
 	cmd.Flags().IntVar(&w.InFlight, "in-flight", 16, "number of concurrent posts")
+	cmd.Flags().BoolVar(&w.TLS, "tls", false, "connect clients over TLS, to Parley and to the baseline")
 	return cmd
 }
 
 func typicalCommand(e *workload.Env) *cobra.Command {
 	w := workload.TypicalSize()
-	cmd := workloadCommand(e, "typical", "Measure durable posts per second across many channels at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "typical", "Measure posts per second with a fixed number in flight (closed loop), at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Example = "  parley bench typical --runs 3 --duration 10s"
-	cmd.Flags().IntVar(&w.Sockets, "sockets", w.Sockets, "total number of connections")
-	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "number of channels")
-	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members per channel")
-	cmd.Flags().IntVar(&w.Online, "online", w.Online, "connected members per channel")
+	addPopulationFlags(cmd, &w)
 	return cmd
 }
 
@@ -79,6 +79,7 @@ func idleCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench idle --sockets 1000 --channels 10"
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "number of connections, a multiple of 100")
 	cmd.Flags().IntVar(&w.Channels, "channels", 10, "subscribed channels per connection")
+	cmd.Flags().BoolVar(&w.TLS, "tls", false, "also measure TLS connections against plain ones")
 	return cmd
 }
 
@@ -162,6 +163,7 @@ func workloadCommand(e *workload.Env, use, short string, do runFunc) *cobra.Comm
 		if err != nil {
 			return err
 		}
+		rows = e.MarkTmpfs(rows)
 		if o := cmd.Flags().Lookup("output"); o != nil && o.Value.String() == "json" {
 			err = report.JSON(cmd.OutOrStdout(), rows)
 		} else {
@@ -188,55 +190,6 @@ func prepare(cmd *cobra.Command, e *workload.Env) (*statusLine, error) {
 	l := newStatusLine(cmd.ErrOrStderr())
 	e.Say = l.update
 	return l, e.Validate()
-}
-
-// reportCommand returns the command that runs all workloads and writes the report.
-func reportCommand(e *workload.Env) *cobra.Command {
-	c := report.Config{}
-	cmd := &cobra.Command{Use: "report", Short: "Run every workload and write the report", Args: cobra.NoArgs}
-	cmd.Example = "  parley bench report --quick --write benchmarks.md"
-	cmd.Flags().BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
-	cmd.Flags().StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
-	cmd.Flags().StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
-	cmd.Flags().StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run, named as in the progress output (default: all)")
-	addEtcdFlag(cmd, e)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		l, err := prepare(cmd, e)
-		if err != nil {
-			return err
-		}
-		defer l.clear()
-		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
-	}
-	return cmd
-}
-
-// enginesCommand returns the command that benchmarks cells on external databases.
-func enginesCommand(e *workload.Env) *cobra.Command {
-	c := report.Config{Engines: true}
-	cmd := &cobra.Command{
-		Use: "engines", Short: "Benchmark a cell on external databases against the databases alone", Args: cobra.NoArgs,
-		Long: "Wipe and start the database sets cell-1 and cell-2 of tools/engines, run the benchmarks, write the\n" +
-			"report, and stop the databases. Requires etcd and the source tree; `make bench-engines` provides\n" +
-			"both.",
-		Example: `  parley bench engines --only posts,moves --runs 3`,
-	}
-	f := cmd.Flags()
-	f.BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
-	f.StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
-	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
-	f.StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
-	f.StringVar(&c.Rows, "rows", "", "file to save results in; the report includes saved results of workloads that are not rerun")
-	addEngineFlags(cmd, e)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		l, err := prepare(cmd, e)
-		if err != nil {
-			return err
-		}
-		defer l.clear()
-		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
-	}
-	return cmd
 }
 
 // addEtcdFlag adds --etcd, for workloads that run cells as separate processes.
@@ -294,6 +247,7 @@ func hubCommand() *cobra.Command {
 	cmd.Example = "  parley bench hub --listen 127.0.0.1:9000"
 	cmd.Flags().StringVar(&c.Addr, "listen", "127.0.0.1:0", "IPv4 address and port to listen on")
 	cmd.Flags().StringVar(&c.Sync, "sync", "", "sync posts to this file before delivering them")
+	cmd.Flags().StringVar(&c.TLSDir, "tls-dir", "", "serve TLS with the certificate in this directory")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return hub.Run(cmd.Context(), c, func(addr string) { fmt.Fprintln(cmd.OutOrStdout(), "hub at "+addr) })
 	}
