@@ -18,6 +18,10 @@ const (
 	MaxRandom = 90 * time.Minute
 )
 
+// randomPostsPerSecond keeps the canaries small. Every move and every new standby copies a whole canary,
+// and that must take less than a wave until the end of the drill.
+const randomPostsPerSecond = 8
+
 // Random returns a drill of about the given length that overlaps process faults, moves, failovers and leader
 // transfers. Its canaries are in cells, and its faults hit regions. The same arguments give the same drill.
 func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
@@ -25,7 +29,7 @@ func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
 	d := Defaults()
 	d.Name = fmt.Sprint("random-", seed)
 	d.Description = fmt.Sprintf("Random faults, moves and failovers for %s, from seed %d.", length, seed)
-	d.Load = Load{Cells: cells, Users: 9, Channels: 3, PostsPerSecond: 20, Standby: "auto"}
+	d.Load = Load{Cells: cells, Users: 9, Channels: 3, PostsPerSecond: randomPostsPerSecond, Standby: "auto"}
 	d.Budgets.PauseMax = 90 * time.Second
 	for wave := time.Duration(0); wave+waveLength <= length; wave += waveLength {
 		at := wave
