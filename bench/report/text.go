@@ -45,7 +45,8 @@ const openLoopNotes = `- Posts arrive at random times (a Poisson process) in ran
   source of the message texts.
 - A trial passes if the delivery p99 is below 200 ms and there are no errors. Short trials double the rate and then bisect it to
   within 10 %. A sustained trial must confirm the result, or the search continues at lower rates, to within 15 %. A result of 0 means
-  that no sustained trial passed.
+  that sustained trials failed at up to six decreasing rates and passed at none.
+- A failed trial is retried once, and the rate passes if the retry does. A short trial that overloaded the server is not retried.
 - A sustained trial also fails if the backlog of history writes, indexing and notification work grows by more than 3 % of the post
   rate. The users have no registered devices, so the notifications worker reads every post but sends no push.
 - An overloaded server may reject posts. That fails the trial and is not counted under errors.

@@ -10,10 +10,11 @@ const (
 	// Short trials double the rate until one fails, and then bisect to within shortPrecision.
 	shortPrecision = 1.1
 	// Sustained trials lower the rate by sustainedStep until one passes, and then bisect to within
-	// sustainedPrecision.
+	// sustainedPrecision. The search gives up if none of the first maxSustainedRates rates passes,
+	// which also limits the bisection to about three more rates.
 	sustainedStep      = 0.8
 	sustainedPrecision = 1.15
-	maxSustainedTrials = 6
+	maxSustainedRates  = 6
 )
 
 // rateSearch finds the highest rate that a server sustains. Short trials find an upper bound, and
@@ -24,9 +25,9 @@ type rateSearch struct {
 	sustained bool
 	done      bool
 
-	passed, failed  int // highest passed and lowest failed rate of this phase; 0 = none
-	retrying        bool
-	sustainedTrials int
+	passed, failed int // highest passed and lowest failed rate of this phase; 0 = none
+	retrying       bool
+	sustainedRates int // rates decided by sustained trials
 }
 
 func newRateSearch() *rateSearch { return &rateSearch{rate: firstRate} }
@@ -34,10 +35,11 @@ func newRateSearch() *rateSearch { return &rateSearch{rate: firstRate} }
 // result returns the highest rate that passed a sustained trial, or 0 if none did.
 func (s *rateSearch) result() int { return s.passed }
 
-// record takes the outcome of a trial and chooses the next one. A short trial that fails without
-// overloading the server is repeated once, because one stall of the machine decides its p99.
+// record takes the outcome of a trial and chooses the next one. A failed trial is repeated once,
+// because one stall of the machine can decide its p99. The exception is a short trial that
+// overloaded the server.
 func (s *rateSearch) record(passed, overloaded bool) {
-	if s.retrying = !passed && !overloaded && !s.sustained && !s.retrying; s.retrying {
+	if s.retrying = !passed && !s.retrying && (s.sustained || !overloaded); s.retrying {
 		return
 	}
 	if passed {
@@ -67,13 +69,13 @@ func (s *rateSearch) nextShort() {
 }
 
 func (s *rateSearch) nextSustained() {
-	s.sustainedTrials++
+	s.sustainedRates++
 	switch {
-	case s.sustainedTrials == maxSustainedTrials || s.failed == 0 || s.passed > 0 && s.within(sustainedPrecision):
+	case s.failed == 0 || s.passed > 0 && s.within(sustainedPrecision):
 		s.done = true
 	case s.passed == 0: // the steps grow, because short trials can overestimate a server severalfold
-		s.rate = int(float64(s.rate) * math.Pow(sustainedStep, float64(s.sustainedTrials)))
-		s.done = s.rate < minRate
+		s.rate = int(float64(s.rate) * math.Pow(sustainedStep, float64(s.sustainedRates)))
+		s.done = s.rate < minRate || s.sustainedRates == maxSustainedRates
 	default:
 		s.bisect()
 	}

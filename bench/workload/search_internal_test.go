@@ -12,7 +12,7 @@ import (
 // also fails its second trial, as if the machine had stalled.
 func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 	for _, c := range []struct{ short, sustained, maxSustainedTrials int }{
-		{2000, 2000, 1}, {35_000, 35_000, 1}, {300, 300, 1}, {5000, 4200, 3}, {8000, 2500, 6}, {1000, 0, 6}, {0, 0, 0},
+		{2000, 2000, 1}, {35_000, 35_000, 1}, {300, 300, 1}, {5000, 4200, 5}, {8000, 2500, 12}, {1000, 0, 12}, {0, 0, 0},
 	} {
 		s, trials, sustained := newRateSearch(), 0, 0
 		for ; !s.done && trials < 100; trials++ {
@@ -22,8 +22,33 @@ func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 			}
 			s.record(s.rate <= limit && trials != 1, s.rate > limit*3/2)
 		}
-		if got := s.result(); got > c.sustained || float64(got)*sustainedPrecision < float64(c.sustained) || sustained > c.maxSustainedTrials || trials > 20 {
+		if got := s.result(); got > c.sustained || float64(got)*sustainedPrecision < float64(c.sustained) || sustained > c.maxSustainedTrials || trials > 26 {
 			t.Errorf("%+v: found %d in %d trials, %d of them sustained", c, got, trials, sustained)
+		}
+	}
+}
+
+func TestRateSearch_RetriesAFailedSustainedTrial(t *testing.T) {
+	for _, aborted := range []bool{false, true} {
+		s := &rateSearch{rate: 2000, sustained: true}
+		s.record(false, aborted)
+		s.record(true, false)
+		if !s.done || s.result() != 2000 {
+			t.Errorf("aborted %t: %+v, want a result of 2000", aborted, s)
+		}
+	}
+}
+
+// Short trials overestimate the sustained rate by a factor of up to 25.
+func TestRateSearch_ReachesItsPrecisionInBoundedTime(t *testing.T) {
+	const start, maxTrials = 10_000, 2 * (maxSustainedRates + 4)
+	for limit := start / 25; limit <= start; limit++ {
+		s, trials := &rateSearch{rate: start, sustained: true}, 0
+		for ; !s.done && trials < maxTrials; trials++ {
+			s.record(s.rate <= limit, false)
+		}
+		if got := s.result(); !s.done || got > limit || float64(got)*sustainedPrecision < float64(limit) {
+			t.Fatalf("limit %d: %+v after %d trials", limit, s, trials)
 		}
 	}
 }
