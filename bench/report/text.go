@@ -48,7 +48,8 @@ const openLoopNotes = `- Posts arrive at random times (a Poisson process) in ran
   that sustained trials failed at up to six decreasing rates and passed at none.
 - A failed trial is retried once, and the rate passes if the retry does. A short trial that overloaded the server is not retried.
 - A sustained trial also fails if the backlog of history writes, indexing and notification work grows by more than 3 % of the post
-  rate. The users have no registered devices, so the notifications worker reads every post but sends no push.
+  rate, or if the server reports its backlog too rarely to tell. The users have no registered devices, so the notifications worker
+  reads every post but sends no push.
 - An overloaded server may reject posts. That fails the trial and is not counted under errors.
 - Server CPU time runs from an empty backlog until the backlog is empty again, so it includes background work.
 - The raw durable hub group-commits with fdatasync before it acks or delivers. It does not authenticate, keep history or index. The

@@ -1,11 +1,13 @@
 package workload
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"parley/bench/load"
+	"parley/internal/problem"
 )
 
 // The simulated server passes short trials up to one rate and sustained trials up to another. It
@@ -79,5 +81,53 @@ func TestSearchResult_CountsLossesButNotRejections(t *testing.T) {
 	r := own.row("open loop", &searchResult{name: earlierBuild, rates: []float64{1500}})
 	if r.Counts.Faults() != 1 || r.Ratio != 2 || r.Against != earlierBuild {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestBacklogUnknown(t *testing.T) {
+	for _, c := range []struct {
+		samples, failures int
+		d                 time.Duration
+		want              bool
+	}{
+		{60, 0, time.Minute, false},
+		{4, 0, time.Minute, false},
+		{3, 0, time.Minute, true},
+		{0, 0, time.Minute, true},
+		{20, 40, time.Minute, true},
+		{2, 0, 2 * time.Second, false},
+	} {
+		if got := backlogUnknown(make([]float64, c.samples), c.failures, c.d); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+// stubHub is a server and its load generator. Its runs return at once and have no errors.
+type stubHub struct {
+	server
+	traffic
+
+	total load.Counts
+}
+
+func (*stubHub) CPU() (time.Duration, error) { return 0, nil }
+
+func (*stubHub) Run(context.Context, load.Plan) (load.Result, error) {
+	return load.Result{Took: time.Second}, nil
+}
+
+func (h *stubHub) Counts() load.Counts { return h.total }
+
+// A socket that breaks between trials is in the counts of no trial.
+func TestTrials_FailAfterASocketBroke(t *testing.T) {
+	h := &stubHub{}
+	s, ts := &subject{proc: h, load: h}, &trials{env: &Env{Say: func(string) {}}}
+	if _, err := ts.run(t.Context(), s, load.Plan{}, false); err != nil {
+		t.Fatal(err)
+	}
+	h.total.Broken = 1
+	if _, err := ts.run(t.Context(), s, load.Plan{}, false); !problem.Is(err, problem.Unavailable) {
+		t.Errorf("got %v, want kind unavailable", err)
 	}
 }

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,6 +19,9 @@ const (
 	backlogInterval   = time.Second
 	// minBacklogDuration is the shortest fixed-rate run in which the backlog is sampled.
 	minBacklogDuration = 20 * time.Second
+	// minSamplingDuration is the shortest trial that must yield enough samples to compute the
+	// backlog's growth. It leaves time for twice the required number.
+	minSamplingDuration = 8 * backlogInterval
 	// maxBacklogGrowth is the growth per second, as a share of the post rate, up to which a backlog
 	// counts as stable.
 	maxBacklogGrowth = 0.03
@@ -100,7 +104,7 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 	if s.parley == nil {
 		t.runResult, err = s.measure(ctx, p, others)
 		t.serverCPU = time.Duration(float64(t.serverCPU) * (t.Took + p.Warm).Seconds() / t.Took.Seconds()) // with the warm-up
-		return t, err
+		return t, cmp.Or(err, s.checkSockets())
 	}
 	stop := keepAlive(ctx, ts.subjects)
 	degraded, err := s.parley.WatchStandby(ctx)
@@ -112,7 +116,8 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 		samples = s.sampleBacklog(ctx, p.Warm+p.For)
 	}
 	t.runResult, err = s.measureTotalCPU(ctx, p, others, ts.env.Say)
-	if t.backlog, t.backlogUnknown = samples(); err != nil {
+	t.backlog, t.backlogUnknown = samples()
+	if err = cmp.Or(err, s.checkSockets()); err != nil {
 		return t, err
 	}
 	defer keepAlive(ctx, ts.subjects)()
@@ -120,8 +125,17 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 	return t, err
 }
 
+// checkSockets returns an error if any socket has broken, during a trial or between trials. The load
+// generator does not reconnect, so later trials would be invalid too.
+func (s *subject) checkSockets() error {
+	if l, ok := s.load.(interface{ Counts() load.Counts }); ok && l.Counts().Broken > 0 {
+		return problem.New(problem.Unavailable, "%d sockets broke, which invalidates this trial and all later ones", l.Counts().Broken)
+	}
+	return nil
+}
+
 // sampleBacklog reads the backlog every backlogInterval for d. finish stops it and returns the
-// samples. unknown is set if most reads failed, which happens when a server is overloaded.
+// samples. unknown is the result of backlogUnknown.
 func (s *subject) sampleBacklog(ctx context.Context, d time.Duration) (finish func() (samples []float64, unknown bool)) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	var samples []float64
@@ -146,8 +160,15 @@ func (s *subject) sampleBacklog(ctx context.Context, d time.Duration) (finish fu
 	return func() ([]float64, bool) {
 		cancel()
 		<-done
-		return samples, failures > len(samples)
+		return samples, backlogUnknown(samples, failures, d)
 	}
+}
+
+// backlogUnknown reports whether sampling for d says too little about the backlog. An overloaded
+// server fails most reads, or responds so slowly that there are too few samples.
+func backlogUnknown(samples []float64, failures int, d time.Duration) bool {
+	_, enough := pending.Growth(samples)
+	return failures > len(samples) || !enough && d >= minSamplingDuration
 }
 
 // repeat runs Env.Runs trials at one rate on each subject, alternating between them.
