@@ -107,6 +107,8 @@ func formatTarget(r workload.Row, n int) string {
 	}
 	s := fmt.Sprintf("%s %g", sign, t.Value)
 	switch {
+	case !r.Valid():
+		return s + " invalid"
 	case !r.Judged():
 		return s
 	case t.Met(r.Held()):

@@ -51,6 +51,18 @@ func TestTable_JudgesNothingWithoutItsFloor(t *testing.T) {
 	}
 }
 
+func TestTable_GivesNoPassToInvalidRows(t *testing.T) {
+	aborted, lossy := row(), row()
+	aborted.Aborted, lossy.Counts.Lost = true, 1
+	var b bytes.Buffer
+	if err := report.Table(&b, []workload.Row{aborted, lossy}); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(b.String(), "pass") || strings.Count(b.String(), "≥ 0.5 invalid") != 2 {
+		t.Errorf("want two invalid rows:\n%s", b.String())
+	}
+}
+
 func TestJSON_CanBeReadBack(t *testing.T) {
 	var b bytes.Buffer
 	if err := report.JSON(&b, []workload.Row{row()}); err != nil {

@@ -216,7 +216,7 @@ func (m Moving) rows(p pauses, medianTargets, maxTargets []Target) []Row {
 	if m.Apart > 0 {
 		each.Notes = append(each.Notes, "Half of the users connect from the remote region, both before and after the move.")
 	}
-	longest := Row{Workload: name, Measure: fmt.Sprintf("pause, maximum of %d moves, ms", p.moves()), Targets: maxTargets}
+	longest := Row{Workload: name, Measure: fmt.Sprintf("pause, maximum of %d moves, ms", p.moves()), Targets: maxTargets, Counts: p.counts}
 	longest.set([]float64{each.Parley.Max}, nil)
 	return []Row{each, longest}
 }

@@ -152,6 +152,7 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 		for i := range runs {
 			for _, t := range runs[i] {
 				values[i] = append(values[i], metric.of(&t))
+				r.Counts, r.Aborted = addCounts(r.Counts, t.Counts), r.Aborted || t.Aborted
 			}
 		}
 		if len(subjects) > 1 {
@@ -166,7 +167,7 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 			if why := t.failure(); why != "" {
 				note += "; did not keep up: " + why
 			}
-			rows[0].Notes, rows[0].Counts = append(rows[0].Notes, note), addCounts(rows[0].Counts, t.Counts)
+			rows[0].Notes = append(rows[0].Notes, note)
 		}
 	}
 	return rows

@@ -92,6 +92,7 @@ type Row struct {
 	Notes    []string    `json:"notes,omitempty"`
 	Profile  []Share     `json:"profile,omitempty"`
 	Curves   []Curve     `json:"curves,omitempty"`
+	Aborted  bool        `json:"aborted,omitempty"` // a run of Parley or the baseline ended early
 }
 
 // Held returns the value that is compared with the targets.
@@ -102,9 +103,12 @@ func (r *Row) Held() float64 {
 	return r.Parley.Median
 }
 
-// Judged reports whether the row has targets and the measurements needed to evaluate them.
+// Valid reports whether all of the row's runs completed without errors.
+func (r *Row) Valid() bool { return !r.Aborted && r.Counts.Faults() == 0 }
+
+// Judged reports whether the row has targets and the valid measurements needed to evaluate them.
 func (r *Row) Judged() bool {
-	return len(r.Targets) > 0 && (r.Against == "" || r.Floor != nil && r.Floor.Median > 0)
+	return len(r.Targets) > 0 && r.Valid() && (r.Against == "" || r.Floor != nil && r.Floor.Median > 0)
 }
 
 // set computes the row's statistics and ratio from per-run values.

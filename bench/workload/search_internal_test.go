@@ -131,3 +131,16 @@ func TestTrials_FailAfterASocketBroke(t *testing.T) {
 		t.Errorf("got %v, want kind unavailable", err)
 	}
 }
+
+func TestFixedRateRows_AreInvalidAfterErrorsOrAnAbort(t *testing.T) {
+	for _, result := range []load.Result{{Aborted: true}, {Counts: load.Counts{Refused: 1}}, {Counts: load.Counts{Lost: 2}}} {
+		bad := trial{runResult: runResult{Result: result}}
+		for _, runs := range [][][]trial{{{bad, {}}, {{}}}, {{{}}, {bad, {}}}} {
+			for _, r := range OpenLoopSize().fixedRateRows([]*subject{{name: "Parley"}, {name: earlierBuild}}, runs) {
+				if r.Valid() || r.Counts != result.Counts {
+					t.Errorf("%s after %+v: valid %t, counts %+v", r.Measure, result, r.Valid(), r.Counts)
+				}
+			}
+		}
+	}
+}

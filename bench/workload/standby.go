@@ -96,7 +96,7 @@ func (s Standby) rows(with, baseline *searchResult, latencies, baselineLatencies
 // addedLatency converts the latency of a standby in another region to round trips.
 func (s Standby) addedLatency(latency Row) Row {
 	added := Row{
-		Workload: latency.Workload, Measure: "added ack p50, round trips", Targets: atMost(2, 1),
+		Workload: latency.Workload, Measure: "added ack p50, round trips", Targets: atMost(2, 1), Counts: latency.Counts,
 		Notes: []string{"The added latency is the difference within each pair of runs, and includes the standby's commit."},
 	}
 	var trips []float64
