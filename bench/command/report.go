@@ -12,7 +12,7 @@ func reportCommand(e *workload.Env) *cobra.Command {
 	cmd := pageCommand(e, report.Config{}, "comma-separated workloads to run, named as in the progress output (default: all)")
 	cmd.Use, cmd.Short = "report", "Run every workload and write the report"
 	cmd.Example = "  parley bench report --quick --write benchmarks.md\n" +
-		"  parley bench report --rows results.json --resume --write benchmarks.md"
+		"  parley bench report --rows bin/results.json --resume --write docs/benchmarks.md"
 	addEtcdFlag(cmd, e)
 	return cmd
 }
@@ -38,7 +38,7 @@ func pageCommand(e *workload.Env, c report.Config, onlyUsage string) *cobra.Comm
 	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
 	f.StringSliceVar(&c.Only, "only", nil, onlyUsage)
 	f.StringVar(&c.Rows, "rows", "", "file to save results in after each workload; the report includes its results, which must be from the same commit, machine and options")
-	f.BoolVar(&c.Resume, "resume", false, "skip the workloads that have results in --rows")
+	f.BoolVar(&c.Resume, "resume", false, "skip the workloads that have results without errors in --rows")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l, err := prepare(cmd, e)
 		if err != nil {

@@ -31,9 +31,10 @@ func newCheckout(t *testing.T) *checkout {
 	data := t.TempDir()
 	t.Chdir(t.TempDir())
 	c := &checkout{
-		t: t, env: &workload.Env{Runs: 1, For: 100 * time.Millisecond, Dir: data, Say: func(string) {}},
+		t: t, env: &workload.Env{Runs: 1, For: 100 * time.Millisecond, Dir: data, Parley: filepath.Join(data, "parley"), Say: func(string) {}},
 		cfg: report.Config{Only: []string{"commit"}, Rows: filepath.Join(data, "rows.json"), Markdown: "docs/benchmarks.md"},
 	}
+	c.write(c.env.Parley, "a binary without a revision")
 	c.git("init")
 	c.write("docs/benchmarks.md", "an older page")
 	c.write("main.go", "package main")
@@ -109,7 +110,7 @@ func TestRun_ResumesFromStoredResults(t *testing.T) {
 	c.cfg.Only, c.cfg.Resume = []string{"commit"}, false
 	page := c.page() // the plot is now an untracked file, and the page is modified
 	for _, want := range []string{
-		"| commit | " + c.git("rev-parse", "HEAD")[:12] + " |", "| uncommitted changes | none |", "| open-loop message texts | generated |",
+		"| commit | " + c.git("rev-parse", "HEAD")[:12] + " in the working tree;", "records no revision", "| uncommitted changes | none |", "| open-loop message texts | generated |",
 		"not run: open-loop, workspaces,", "### Open-loop load", "| fan-out, 2 sockets |", "(benchmarks-open-loop-tls.svg)", "| commits/s |",
 	} {
 		if n := strings.Count(page, want); n != 1 {
@@ -138,4 +139,46 @@ func TestRun_RefusesToMixResults(t *testing.T) {
 	refused(problem.Conflict, `"commit"`)
 	c.write(c.cfg.Rows, "[]") // the earlier format, which has no commit
 	refused(problem.Invalid, "delete the file")
+}
+
+func TestRun_RefusesToResumeWithAnotherBinaryWithoutARevision(t *testing.T) {
+	c := newCheckout(t)
+	c.write(c.env.Parley, "an older binary")
+	if err := c.run(); !problem.Is(err, problem.Conflict) {
+		t.Errorf("got %v, want kind conflict", err)
+	}
+}
+
+func TestRun_FailsIfTheCodeChangesDuringAWorkload(t *testing.T) {
+	for name, change := range map[string]func(*checkout){
+		"binary":   func(c *checkout) { c.write(c.env.Parley, "rebuilt") },
+		"edit":     func(c *checkout) { c.write("main.go", "package edited") },
+		"new file": func(c *checkout) { c.write("driver/new.go", "package driver") },
+		"commit":   func(c *checkout) { c.git("commit", "--allow-empty", "-m", "Second") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCheckout(t)
+			rows := c.read(c.cfg.Rows)
+			c.cfg.Resume, c.env.Say = false, func(string) { change(c) }
+			if err := c.run(); !problem.Is(err, problem.Conflict) || c.read(c.cfg.Rows) != rows {
+				t.Errorf("got %v, want kind conflict and unchanged results", err)
+			}
+		})
+	}
+}
+
+func TestRun_MayWriteItsResultsIntoTheWorkingTree(t *testing.T) {
+	c := newCheckout(t)
+	c.cfg.Rows = "results.json"
+	c.page()
+}
+
+func TestRun_MeasuresStoredResultsWithErrorsAgain(t *testing.T) {
+	c := newCheckout(t)
+	r := row()
+	r.Counts.Broken = 1
+	c.store("commit", r)
+	if page := c.page(); strings.Contains(page, r.Workload) {
+		t.Errorf("the page has the stored row:\n%s", page)
+	}
 }

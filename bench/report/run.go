@@ -23,7 +23,7 @@ type Config struct {
 	// the stored results of workloads that were not rerun. They must come from the same commit,
 	// machine and options.
 	Rows   string
-	Resume bool // skip the workloads that have results in Rows
+	Resume bool // skip the workloads that have results without errors in Rows
 }
 
 // Duration and number of runs in quick mode.
@@ -45,18 +45,22 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	code := c.codeVersions(ctx, &env)
 	r, err := c.openResults(ctx, &env)
 	if err != nil {
 		return err
 	}
 	p := page{config: c, sections: sections, results: r}
 	for _, b := range selected {
-		if _, stored := r.Workloads[b.name]; stored && c.Resume {
+		if m, stored := r.Workloads[b.name]; stored && c.Resume && Faults(m.Rows) == nil {
 			continue
 		}
 		m, err := c.measure(ctx, env, b)
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if err := checkUnchanged(code, c.codeVersions(ctx, &env), b.name); err != nil {
+			return err
 		}
 		if r.Workloads[b.name] = m; err != nil {
 			delete(r.Workloads, b.name)
@@ -75,12 +79,15 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	return Faults(p.rows(sections...))
 }
 
+// saves reports whether the results are written to a page or kept for one.
+func (c Config) saves() bool { return c.Markdown != "" || c.Rows != "" }
+
 // openResults returns the results to which this invocation may add.
 func (c Config) openResults(ctx context.Context, e *workload.Env) (*results, error) {
 	if c.Resume && c.Rows == "" {
 		return nil, problem.Field("resume", "requires --rows")
 	}
-	if c.Markdown != "" || c.Rows != "" {
+	if c.saves() {
 		if err := checkSameCommit(e.Parley); err != nil {
 			return nil, err
 		}

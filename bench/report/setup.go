@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"debug/buildinfo"
+	"encoding/hex"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,8 +43,8 @@ func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
 		setup = append(setup, setting{"engines' directory", workload.Disk(workload.EnginesDir())})
 	} else {
 		setup = append(setup,
-			setting{"earlier build", baseName(e.Before, "parley-", "not measured: make bench BEFORE=COMMIT")},
-			setting{"open-loop message texts", baseName(e.Texts, "", "generated")})
+			setting{"earlier build", describeEarlierBuild(e.Before)},
+			setting{"open-loop message texts", describeTexts(e.Texts)})
 	}
 	runs := fmt.Sprintf("up to %d of %s each, after a warm-up of %s, unless noted under Details", e.Runs, e.For, e.Warm)
 	if c.Quick {
@@ -54,12 +56,28 @@ func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
 	return append(setup, setting{"runs", runs})
 }
 
-// baseName returns the name of a file without prefix, or none if file is empty.
-func baseName(file, prefix, none string) string {
-	if file == "" {
-		return none
+// describeEarlierBuild returns the commit of a binary. If the binary records none, it relies on the
+// file name, in which bench/build.sh puts the commit.
+func describeEarlierBuild(binary string) string {
+	if binary == "" {
+		return "not measured: make bench BEFORE=COMMIT"
 	}
-	return strings.TrimPrefix(filepath.Base(file), prefix)
+	if commit := buildSetting(binary, "vcs.revision"); len(commit) >= commitDigits {
+		return commit[:commitDigits]
+	}
+	return strings.TrimPrefix(filepath.Base(binary), "parley-") + " according to the file name; " + noRevision(binary)
+}
+
+// noRevision identifies a binary without version control information by its checksum.
+func noRevision(binary string) string {
+	return fmt.Sprintf("the binary (SHA-256 %.12s) records no revision", fileChecksum(binary))
+}
+
+func describeTexts(file string) string {
+	if file == "" {
+		return "generated"
+	}
+	return filepath.Base(file)
 }
 
 const (
@@ -71,15 +89,18 @@ const (
 )
 
 // sourceState returns the commit that the binary was built from and describes uncommitted changes.
-// A binary without version control information is assumed to be built from the working tree.
+// A binary may have no version control information, for example after a build in a linked worktree
+// or with -buildvcs=false. sourceState then describes the working tree and says so.
 func sourceState(ctx context.Context, binary string) (commit, changes string) {
 	commit = buildSetting(binary, "vcs.revision")
 	head, err := git(ctx, "rev-parse", "HEAD")
 	switch {
-	case err == nil && (commit == "" || commit == head):
+	case err == nil && commit == "":
+		return fmt.Sprintf("%s in the working tree; %s and may be from another commit", head[:commitDigits], noRevision(binary)), uncommitted(ctx)
+	case err == nil && commit == head:
 		return head[:commitDigits], uncommitted(ctx)
 	case len(commit) < commitDigits:
-		return unknown, unknown
+		return unknown + "; " + noRevision(binary), unknown
 	case buildSetting(binary, "vcs.modified") == "true":
 		return commit[:commitDigits], "**yes**"
 	default:
@@ -136,6 +157,50 @@ func checkSameCommit(binary string) error {
 		return problem.New(problem.Conflict, "cannot mix commits on one page: this program is built from %.12s and %s from %.12s; rebuild both", own, binary, measured)
 	}
 	return nil
+}
+
+// codeVersions identifies the code that the next workload would run. Workloads start the binaries
+// anew, and the driver benchmarks compile the working tree. Edits to the tree are allowed while
+// results are only printed.
+func (c Config) codeVersions(ctx context.Context, e *workload.Env) []setting {
+	versions := []setting{{e.Parley, fileChecksum(e.Parley)}, {e.Before, fileChecksum(e.Before)}}
+	if !c.saves() {
+		return versions
+	}
+	// Other untracked files do not count, because the run itself may write results and profiles.
+	for _, args := range [][]string{
+		{"rev-parse", "HEAD"},
+		{"diff", "HEAD", "--", ":/", generatedPages},
+		{"ls-files", "--others", "--exclude-standard", "--", ":/*.go"},
+	} {
+		out, _ := git(ctx, args...) // outside a repository, the output is the same every time
+		versions = append(versions, setting{"the working tree", out})
+	}
+	return versions
+}
+
+// checkUnchanged compares two results of codeVersions, of which now follows the named workload.
+func checkUnchanged(start, now []setting, name string) error {
+	for i := range start {
+		if start[i] != now[i] {
+			return problem.New(problem.Conflict, "cannot mix commits on one page: %s changed during the run, so the results of %q were discarded; undo the change or start over", start[i].Name, name)
+		}
+	}
+	return nil
+}
+
+// fileChecksum returns the SHA-256 of a file, or "unknown" if it cannot be read.
+func fileChecksum(file string) string {
+	f, err := os.Open(file)
+	if err != nil {
+		return unknown
+	}
+	defer func() { _ = f.Close() }() // read-only file
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return unknown
+	}
+	return hex.EncodeToString(h.Sum(nil))
 }
 
 // procValue returns the first value of a key in a file of "key: value" lines.
