@@ -209,18 +209,20 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 ##@ Benchmarks
 
 # Each page is generated from one commit. Results are saved after every workload, so the same command resumes an
-# interrupted run. ONLY measures workloads again and saves them without writing the page.
+# interrupted run. QUICK and ONLY print their results and save nothing. TEXTS_CREDIT is a line for the page that names
+# the source and license of TEXTS. ROUNDS is the number of searches for each highest rate.
 BENCH_DIR ?= /var/tmp
 BEFORE    ?= 77a5384
 bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ONLY)") \
-	$(if $(QUICK),--quick,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json $(if $(ONLY),,--resume --write docs/$(1).md))
+	$(if $(QUICK),--quick,$(if $(ONLY),,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json --resume --write docs/$(1).md))
 
 .PHONY: bench
-bench: build ## Generate docs/benchmarks.md; 90 minutes, resumable (TEXTS=export.zip BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
+bench: build ## Generate docs/benchmarks.md; 90 minutes or more, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
-	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --duration 4s --profile 4s $(call bench_flags,benchmarks)
+	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --texts-credit "$$TEXTS_CREDIT" \
+		$(if $(ROUNDS),--rounds "$(ROUNDS)") --duration 4s --profile 4s $(call bench_flags,benchmarks)
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries

@@ -66,6 +66,7 @@ func TestCommand_RefusesNonsense(t *testing.T) {
 		{"fanout", "--for", "1ms"},
 		{"fanout", "--sockets", "0"},
 		{"report", "--only", "nothing"},
+		{"report", "--rounds", "21"},
 		{"hub", "--listen", "somewhere"},
 	} {
 		if _, err := run(t, args...); !problem.Is(err, problem.Invalid) {

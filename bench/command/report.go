@@ -9,17 +9,20 @@ import (
 
 // reportCommand returns the command that runs all workloads and writes the report.
 func reportCommand(e *workload.Env) *cobra.Command {
-	cmd := pageCommand(e, report.Config{}, "comma-separated workloads to run, named as in the progress output (default: all)")
+	c := &report.Config{}
+	cmd := pageCommand(e, c, "comma-separated workloads to run, named as in the progress output (default: all)")
 	cmd.Use, cmd.Short = "report", "Run every workload and write the report"
 	cmd.Example = "  parley bench report --quick --write benchmarks.md\n" +
 		"  parley bench report --rows bin/results.json --resume --write docs/benchmarks.md"
+	cmd.Flags().IntVar(&c.Rounds, "rounds", 1, "number of searches for the highest rate of each server")
+	cmd.Flags().StringVar(&c.TextsCredit, "texts-credit", "", "source and license of --texts, which the report prints")
 	addEtcdFlag(cmd, e)
 	return cmd
 }
 
 // enginesCommand returns the command that benchmarks cells on external databases.
 func enginesCommand(e *workload.Env) *cobra.Command {
-	cmd := pageCommand(e, report.Config{Engines: true}, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
+	cmd := pageCommand(e, &report.Config{Engines: true}, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
 	cmd.Use, cmd.Short = "engines", "Benchmark a cell on external databases against the databases alone"
 	cmd.Long = "Wipe and start the database sets cell-1 and cell-2 of tools/engines, run the benchmarks, write the\n" +
 		"report, and stop the databases. Requires etcd and the source tree; `make bench-engines` provides\n" +
@@ -30,7 +33,7 @@ func enginesCommand(e *workload.Env) *cobra.Command {
 }
 
 // pageCommand returns an unnamed command that runs workloads and writes a page.
-func pageCommand(e *workload.Env, c report.Config, onlyUsage string) *cobra.Command {
+func pageCommand(e *workload.Env, c *report.Config, onlyUsage string) *cobra.Command {
 	cmd := &cobra.Command{Args: cobra.NoArgs}
 	f := cmd.Flags()
 	f.BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
@@ -45,7 +48,7 @@ func pageCommand(e *workload.Env, c report.Config, onlyUsage string) *cobra.Comm
 			return err
 		}
 		defer l.clear()
-		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
+		return report.Run(cmd.Context(), e, *c, cmd.OutOrStdout())
 	}
 	return cmd
 }

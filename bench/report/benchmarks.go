@@ -164,14 +164,15 @@ func engineSections(quick bool) []section {
 
 // sections returns the sections of the page that c selects.
 func (c Config) sections() []section {
-	switch {
-	case c.Engines:
+	if c.Engines {
 		return engineSections(c.Quick)
-	case c.Quick:
-		return embeddedSections(quickSizes())
-	default:
-		return embeddedSections(publishedSizes())
 	}
+	s := publishedSizes()
+	if c.Quick {
+		s = quickSizes()
+	}
+	s.openLoop.Rounds, s.workspaces.Rounds, s.standby.Rounds = c.rounds(), c.rounds(), c.rounds()
+	return embeddedSections(s)
 }
 
 // selectBenchmarks returns the named workloads in page order, or those of a complete page if only is

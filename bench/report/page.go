@@ -32,6 +32,9 @@ func (p *page) write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "| synced write of 4 KiB, median | %s |\n", workload.Short(p.results.SyncLatency))
 	fmt.Fprintf(w, "| date | %s |\n", p.results.Began.UTC().Format("2006-01-02 15:04 UTC"))
+	if credit := p.results.TextsCredit; credit != "" {
+		fmt.Fprintf(w, "\nSource of the message texts: %s\n", credit)
+	}
 	fmt.Fprintf(w, "\n## Results\n")
 	if missing := p.missing(); len(missing) > 0 {
 		fmt.Fprintf(w, "\nNot measured:\n\n- %s\n", strings.Join(missing, "\n- "))

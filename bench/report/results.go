@@ -18,6 +18,7 @@ type results struct {
 	Began       time.Time           `json:"began"`
 	SyncLatency time.Duration       `json:"sync_latency_ns"` // of the data directory
 	Workloads   map[string]measured `json:"workloads"`       // by benchmark name
+	TextsCredit string              `json:"texts_credit,omitempty"`
 }
 
 // measured is the outcome of one workload.

@@ -131,6 +131,8 @@ func TestRun_RefusesToMixResults(t *testing.T) {
 			t.Errorf("got %v, want an error about %s and an unchanged page", err, want)
 		}
 	}
+	c.cfg.Rounds = 3
+	refused(problem.Conflict, `"searches for each highest rate" was "1" and is now "3"`)
 	c.env.Before = "parley-1234"
 	refused(problem.Conflict, `"earlier build"`)
 	c.write("main.go", "package edited")
@@ -180,5 +182,15 @@ func TestRun_MeasuresStoredResultsWithErrorsAgain(t *testing.T) {
 	c.store("commit", r)
 	if page := c.page(); strings.Contains(page, r.Workload) {
 		t.Errorf("the page has the stored row:\n%s", page)
+	}
+}
+
+func TestRun_PrintsAndKeepsTheCreditForTheTexts(t *testing.T) {
+	c := newCheckout(t)
+	for _, credit := range []string{"A corpus, CC BY 4.0.", ""} {
+		c.cfg.TextsCredit = credit
+		if page := c.page(); !strings.Contains(page, "Source of the message texts: A corpus, CC BY 4.0.\n") {
+			t.Errorf("with the credit %q, the page has none:\n%s", credit, page)
+		}
 	}
 }

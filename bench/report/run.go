@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -24,7 +25,13 @@ type Config struct {
 	// machine and options.
 	Rows   string
 	Resume bool // skip the workloads that have results without errors in Rows
+	Rounds int  // searches for the highest rate of each server; 0 = 1
+	// TextsCredit names the source and license of the message texts. The page prints it, and Rows keeps
+	// it for later invocations.
+	TextsCredit string
 }
+
+func (c Config) rounds() int { return cmp.Or(c.Rounds, 1) }
 
 // Duration and number of runs in quick mode.
 const (
@@ -35,6 +42,9 @@ const (
 // Run runs the selected workloads and writes the report. A failed workload is listed in the report
 // and does not stop the others.
 func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
+	if c.Rounds < 0 || c.Rounds > workload.MaxRounds {
+		return problem.Field("rounds", "must be 1 to %d", workload.MaxRounds)
+	}
 	env := *e
 	if c.Quick {
 		env.Runs, env.For, env.Warm = quickRuns, quickDuration, quickDuration/2
@@ -93,11 +103,14 @@ func (c Config) openResults(ctx context.Context, e *workload.Env) (*results, err
 		}
 	}
 	r, err := loadResults(c.Rows, describeSetup(ctx, e, c))
-	if err != nil || r.SyncLatency > 0 {
-		return r, err
+	if err != nil {
+		return nil, err
 	}
-	if r.SyncLatency, err = workload.SyncLatency(e.DataDir()); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot write to the data directory %s; choose another with --dir", e.DataDir())
+	r.TextsCredit = cmp.Or(c.TextsCredit, r.TextsCredit)
+	if r.SyncLatency == 0 {
+		if r.SyncLatency, err = workload.SyncLatency(e.DataDir()); err != nil {
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot write to the data directory %s; choose another with --dir", e.DataDir())
+		}
 	}
 	return r, r.save(c.Rows) // fail now if the file is not writable
 }

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -44,7 +45,8 @@ func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
 	} else {
 		setup = append(setup,
 			setting{"earlier build", describeEarlierBuild(e.Before)},
-			setting{"open-loop message texts", describeTexts(e.Texts)})
+			setting{"open-loop message texts", describeTexts(e.Texts)},
+			setting{"searches for each highest rate", strconv.Itoa(c.rounds())})
 	}
 	runs := fmt.Sprintf("up to %d of %s each, after a warm-up of %s, unless noted under Details", e.Runs, e.For, e.Warm)
 	if c.Quick {

@@ -19,12 +19,15 @@ type Search struct {
 	Seed    uint64        // of the arrival times, channels and texts
 }
 
+// MaxRounds is the upper limit of Search.Rounds.
+const MaxRounds = 20
+
 func (s Search) validateSearch() error {
 	switch {
 	case s.Sustain < time.Second || s.Sustain > time.Hour:
 		return problem.Field("sustain", "must be 1 s to 1 h")
-	case s.Rounds < 1 || s.Rounds > 20:
-		return problem.Field("rounds", "must be 1 to 20")
+	case s.Rounds < 1 || s.Rounds > MaxRounds:
+		return problem.Field("rounds", "must be 1 to %d", MaxRounds)
 	}
 	return nil
 }
