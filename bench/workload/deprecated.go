@@ -6,10 +6,7 @@ import "context"
 //
 // Deprecated: Use OpenLoop, which this method calls.
 func (t Typical) CompareBuilds(ctx context.Context, e *Env) ([]Row, error) {
-	if e.Before == "" {
-		return nil, nil
-	}
-	o, env := OpenLoopSize(), *e
-	o.Typical, env.Floor = t, false
-	return o.Run(ctx, &env)
+	o := OpenLoopSize()
+	o.Typical = t
+	return o.CompareBuilds(ctx, e)
 }

@@ -73,6 +73,16 @@ func (o OpenLoop) Run(ctx context.Context, e *Env) ([]Row, error) {
 	return rows, err
 }
 
+// CompareBuilds is like Run without the raw durable hub. It measures nothing unless Env.Before is set.
+func (o OpenLoop) CompareBuilds(ctx context.Context, e *Env) ([]Row, error) {
+	if e.Before == "" {
+		return nil, nil
+	}
+	env := *e
+	env.Floor = false
+	return o.Run(ctx, &env)
+}
+
 // name returns the workload name of a row.
 func (o OpenLoop) name(rate string) string {
 	name := fmt.Sprintf("open loop, %s: %d channels × %d online of %d, %d sockets", rate, o.Channels, o.Online, o.Members, o.Sockets)
