@@ -117,7 +117,7 @@ func embeddedSections(s *sizes) []section {
 			{"standby", few, s.standby.Run},
 			{"restore", 1, s.restore.Run},
 		}},
-		{title: "Chat features", benchmarks: []benchmark{
+		{title: "Chat features", notes: chatNotes, benchmarks: []benchmark{
 			{"connect", few, s.connect.Run},
 			{"presence", few, s.presence.Run},
 			{"autocomplete", few, s.autocomplete.Run},

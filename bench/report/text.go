@@ -55,6 +55,8 @@ const openLoopNotes = `- Posts arrive at random times (a Poisson process) in ran
 - Server CPU time runs from an empty backlog until the backlog is empty again, so it includes background work.
 - The raw durable hub group-commits with fdatasync before it acks or delivers. It does not authenticate, keep history or index. The
   load generator needs about as much CPU as the hub, and may limit its result.
+- All servers of a workload keep running, with their sockets connected, while one of them is measured. An idle server's background
+  work takes CPU time from the measured one. In the workspaces row, this can lower the baseline and so raise the ratio.
 - The targets against the earlier build were set for 77a5384.
 `
 
@@ -65,10 +67,17 @@ const fanOutNotes = `- Fan-out is closed-loop: a post is in flight until it is a
 
 const moveNotes = `- A move's pause is the maximum ack or delivery latency that any probe saw. Nothing is subtracted, and the first move on a new cluster
   counts like any other.
+- Moves on external database servers and moves with idle channels copy the workspace first, and their pause excludes that pre-copy.
 `
 
 const standbyNotes = `- The primary and the standby share the machine's cores and disk, which they would not in production.
+- All three clusters keep running while one of them is measured. The background work of the idle clusters, including their
+  standbys, takes CPU time from the measured one, which can lower the baseline and so raise the throughput ratios.
 - The search for the highest rate is that of the open-loop workloads. A trial also fails if a write did not wait for the standby.
+`
+
+const chatNotes = `- The indexing row has no target. Its former target, at most 0.4 of the CPU time of build 0996845, was narrowly missed when it was
+  last measured. That target applies only to 0996845, which is no longer the default earlier build.
 `
 
 const notificationNotes = `- The push service is a mock on loopback, and the push delay is 0. A broadcast yields to user requests; Details gives its duration.
