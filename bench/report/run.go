@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,8 +24,14 @@ type Config struct {
 	// the stored results of workloads that were not rerun. They must come from the same commit,
 	// machine and options.
 	Rows   string
-	Resume bool // skip the workloads that have results in Rows
+	Resume bool // skip the workloads that have results without errors in Rows
+	Rounds int  // searches for the highest rate of each server; 0 = 1
+	// TextsCredit names the source and license of the message texts. The page prints it, and Rows keeps
+	// it for later invocations.
+	TextsCredit string
 }
+
+func (c Config) rounds() int { return cmp.Or(c.Rounds, 1) }
 
 // Duration and number of runs in quick mode.
 const (
@@ -35,6 +42,9 @@ const (
 // Run runs the selected workloads and writes the report. A failed workload is listed in the report
 // and does not stop the others.
 func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
+	if c.Rounds < 0 || c.Rounds > workload.MaxRounds {
+		return problem.Field("rounds", "must be 1 to %d", workload.MaxRounds)
+	}
 	env := *e
 	if c.Quick {
 		env.Runs, env.For, env.Warm = quickRuns, quickDuration, quickDuration/2
@@ -45,18 +55,22 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	code := c.codeVersions(ctx, &env)
 	r, err := c.openResults(ctx, &env)
 	if err != nil {
 		return err
 	}
 	p := page{config: c, sections: sections, results: r}
 	for _, b := range selected {
-		if _, stored := r.Workloads[b.name]; stored && c.Resume {
+		if m, stored := r.Workloads[b.name]; stored && c.Resume && Faults(m.Rows) == nil {
 			continue
 		}
 		m, err := c.measure(ctx, env, b)
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if err := checkUnchanged(code, c.codeVersions(ctx, &env), b.name); err != nil {
+			return err
 		}
 		if r.Workloads[b.name] = m; err != nil {
 			delete(r.Workloads, b.name)
@@ -75,22 +89,28 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	return Faults(p.rows(sections...))
 }
 
+// saves reports whether the results are written to a page or kept for one.
+func (c Config) saves() bool { return c.Markdown != "" || c.Rows != "" }
+
 // openResults returns the results to which this invocation may add.
 func (c Config) openResults(ctx context.Context, e *workload.Env) (*results, error) {
 	if c.Resume && c.Rows == "" {
 		return nil, problem.Field("resume", "requires --rows")
 	}
-	if c.Markdown != "" || c.Rows != "" {
+	if c.saves() {
 		if err := checkSameCommit(e.Parley); err != nil {
 			return nil, err
 		}
 	}
 	r, err := loadResults(c.Rows, describeSetup(ctx, e, c))
-	if err != nil || r.SyncLatency > 0 {
-		return r, err
+	if err != nil {
+		return nil, err
 	}
-	if r.SyncLatency, err = workload.SyncLatency(e.DataDir()); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot write to the data directory %s; choose another with --dir", e.DataDir())
+	r.TextsCredit = cmp.Or(c.TextsCredit, r.TextsCredit)
+	if r.SyncLatency == 0 {
+		if r.SyncLatency, err = workload.SyncLatency(e.DataDir()); err != nil {
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot write to the data directory %s; choose another with --dir", e.DataDir())
+		}
 	}
 	return r, r.save(c.Rows) // fail now if the file is not writable
 }

@@ -13,6 +13,7 @@ configuration. The server and the load generator share the machine's cores, so t
 - Parley's results cover the full path: socket → edge → QUIC → cell → synced write → QUIC → edge → socket. The control plane, etcd
   and the workers run in the same process.
 - The load generator checks every socket's revs. Errors (lost, duplicated, reordered or rejected messages, and broken sockets) must be 0.
+  If a row has errors or an aborted run, its targets are marked "invalid" instead of "pass" or "miss".
 - At a fixed rate, latency counts from the time at which a post was scheduled, even if the load generator sent it late.
 - Values are medians of the runs, with the minimum and maximum in parentheses. Ratios are computed from the medians. A value without
   parentheses comes from a single run.
@@ -45,13 +46,17 @@ const openLoopNotes = `- Posts arrive at random times (a Poisson process) in ran
   source of the message texts.
 - A trial passes if the delivery p99 is below 200 ms and there are no errors. Short trials double the rate and then bisect it to
   within 10 %. A sustained trial must confirm the result, or the search continues at lower rates, to within 15 %. A result of 0 means
-  that no sustained trial passed.
+  that sustained trials failed at up to six decreasing rates and passed at none.
+- A failed trial is retried once, and the rate passes if the retry does. A short trial that overloaded the server is not retried.
 - A sustained trial also fails if the backlog of history writes, indexing and notification work grows by more than 3 % of the post
-  rate. The users have no registered devices, so the notifications worker reads every post but sends no push.
+  rate, or if the server reports its backlog too rarely to tell. The users have no registered devices, so the notifications worker
+  reads every post but sends no push.
 - An overloaded server may reject posts. That fails the trial and is not counted under errors.
 - Server CPU time runs from an empty backlog until the backlog is empty again, so it includes background work.
 - The raw durable hub group-commits with fdatasync before it acks or delivers. It does not authenticate, keep history or index. The
   load generator needs about as much CPU as the hub, and may limit its result.
+- All servers of a workload keep running, with their sockets connected, while one of them is measured. An idle server's background
+  work takes CPU time from the measured one. In the workspaces row, this can lower the baseline and so raise the ratio.
 - The targets against the earlier build were set for 77a5384.
 `
 
@@ -62,10 +67,17 @@ const fanOutNotes = `- Fan-out is closed-loop: a post is in flight until it is a
 
 const moveNotes = `- A move's pause is the maximum ack or delivery latency that any probe saw. Nothing is subtracted, and the first move on a new cluster
   counts like any other.
+- Moves on external database servers and moves with idle channels copy the workspace first, and their pause excludes that pre-copy.
 `
 
 const standbyNotes = `- The primary and the standby share the machine's cores and disk, which they would not in production.
+- All three clusters keep running while one of them is measured. The background work of the idle clusters, including their
+  standbys, takes CPU time from the measured one, which can lower the baseline and so raise the throughput ratios.
 - The search for the highest rate is that of the open-loop workloads. A trial also fails if a write did not wait for the standby.
+`
+
+const chatNotes = `- The indexing row has no target. Its former target, at most 0.4 of the CPU time of build 0996845, was narrowly missed when it was
+  last measured. That target applies only to 0996845, which is no longer the default earlier build.
 `
 
 const notificationNotes = `- The push service is a mock on loopback, and the push delay is 0. A broadcast yields to user requests; Details gives its duration.

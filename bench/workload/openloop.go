@@ -73,6 +73,16 @@ func (o OpenLoop) Run(ctx context.Context, e *Env) ([]Row, error) {
 	return rows, err
 }
 
+// CompareBuilds is like Run without the raw durable hub. It measures nothing unless Env.Before is set.
+func (o OpenLoop) CompareBuilds(ctx context.Context, e *Env) ([]Row, error) {
+	if e.Before == "" {
+		return nil, nil
+	}
+	env := *e
+	env.Floor = false
+	return o.Run(ctx, &env)
+}
+
 // name returns the workload name of a row.
 func (o OpenLoop) name(rate string) string {
 	name := fmt.Sprintf("open loop, %s: %d channels × %d online of %d, %d sockets", rate, o.Channels, o.Online, o.Members, o.Sockets)
@@ -152,6 +162,7 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 		for i := range runs {
 			for _, t := range runs[i] {
 				values[i] = append(values[i], metric.of(&t))
+				r.Counts, r.Aborted = addCounts(r.Counts, t.Counts), r.Aborted || t.Aborted
 			}
 		}
 		if len(subjects) > 1 {
@@ -166,7 +177,7 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 			if why := t.failure(); why != "" {
 				note += "; did not keep up: " + why
 			}
-			rows[0].Notes, rows[0].Counts = append(rows[0].Notes, note), addCounts(rows[0].Counts, t.Counts)
+			rows[0].Notes = append(rows[0].Notes, note)
 		}
 	}
 	return rows

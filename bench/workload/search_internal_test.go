@@ -1,18 +1,20 @@
 package workload
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"parley/bench/load"
+	"parley/internal/problem"
 )
 
 // The simulated server passes short trials up to one rate and sustained trials up to another. It
 // also fails its second trial, as if the machine had stalled.
 func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 	for _, c := range []struct{ short, sustained, maxSustainedTrials int }{
-		{2000, 2000, 1}, {35_000, 35_000, 1}, {300, 300, 1}, {5000, 4200, 3}, {8000, 2500, 6}, {1000, 0, 6}, {0, 0, 0},
+		{2000, 2000, 1}, {35_000, 35_000, 1}, {300, 300, 1}, {5000, 4200, 5}, {8000, 2500, 12}, {1000, 0, 12}, {0, 0, 0},
 	} {
 		s, trials, sustained := newRateSearch(), 0, 0
 		for ; !s.done && trials < 100; trials++ {
@@ -22,8 +24,33 @@ func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 			}
 			s.record(s.rate <= limit && trials != 1, s.rate > limit*3/2)
 		}
-		if got := s.result(); got > c.sustained || float64(got)*sustainedPrecision < float64(c.sustained) || sustained > c.maxSustainedTrials || trials > 20 {
+		if got := s.result(); got > c.sustained || float64(got)*sustainedPrecision < float64(c.sustained) || sustained > c.maxSustainedTrials || trials > 26 {
 			t.Errorf("%+v: found %d in %d trials, %d of them sustained", c, got, trials, sustained)
+		}
+	}
+}
+
+func TestRateSearch_RetriesAFailedSustainedTrial(t *testing.T) {
+	for _, aborted := range []bool{false, true} {
+		s := &rateSearch{rate: 2000, sustained: true}
+		s.record(false, aborted)
+		s.record(true, false)
+		if !s.done || s.result() != 2000 {
+			t.Errorf("aborted %t: %+v, want a result of 2000", aborted, s)
+		}
+	}
+}
+
+// Short trials overestimate the sustained rate by a factor of up to 25.
+func TestRateSearch_ReachesItsPrecisionInBoundedTime(t *testing.T) {
+	const start, maxTrials = 10_000, 2 * (maxSustainedRates + 4)
+	for limit := start / 25; limit <= start; limit++ {
+		s, trials := &rateSearch{rate: start, sustained: true}, 0
+		for ; !s.done && trials < maxTrials; trials++ {
+			s.record(s.rate <= limit, false)
+		}
+		if got := s.result(); !s.done || got > limit || float64(got)*sustainedPrecision < float64(limit) {
+			t.Fatalf("limit %d: %+v after %d trials", limit, s, trials)
 		}
 	}
 }
@@ -54,5 +81,66 @@ func TestSearchResult_CountsLossesButNotRejections(t *testing.T) {
 	r := own.row("open loop", &searchResult{name: earlierBuild, rates: []float64{1500}})
 	if r.Counts.Faults() != 1 || r.Ratio != 2 || r.Against != earlierBuild {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestBacklogUnknown(t *testing.T) {
+	for _, c := range []struct {
+		samples, failures int
+		d                 time.Duration
+		want              bool
+	}{
+		{60, 0, time.Minute, false},
+		{4, 0, time.Minute, false},
+		{3, 0, time.Minute, true},
+		{0, 0, time.Minute, true},
+		{20, 40, time.Minute, true},
+		{2, 0, 2 * time.Second, false},
+	} {
+		if got := backlogUnknown(make([]float64, c.samples), c.failures, c.d); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+// stubHub is a server and its load generator. Its runs return at once and have no errors.
+type stubHub struct {
+	server
+	traffic
+
+	total load.Counts
+}
+
+func (*stubHub) CPU() (time.Duration, error) { return 0, nil }
+
+func (*stubHub) Run(context.Context, load.Plan) (load.Result, error) {
+	return load.Result{Took: time.Second}, nil
+}
+
+func (h *stubHub) Counts() load.Counts { return h.total }
+
+// A socket that breaks between trials is in the counts of no trial.
+func TestTrials_FailAfterASocketBroke(t *testing.T) {
+	h := &stubHub{}
+	s, ts := &subject{proc: h, load: h}, &trials{env: &Env{Say: func(string) {}}}
+	if _, err := ts.run(t.Context(), s, load.Plan{}, false); err != nil {
+		t.Fatal(err)
+	}
+	h.total.Broken = 1
+	if _, err := ts.run(t.Context(), s, load.Plan{}, false); !problem.Is(err, problem.Unavailable) {
+		t.Errorf("got %v, want kind unavailable", err)
+	}
+}
+
+func TestFixedRateRows_AreInvalidAfterErrorsOrAnAbort(t *testing.T) {
+	for _, result := range []load.Result{{Aborted: true}, {Counts: load.Counts{Refused: 1}}, {Counts: load.Counts{Lost: 2}}} {
+		bad := trial{runResult: runResult{Result: result}}
+		for _, runs := range [][][]trial{{{bad, {}}, {{}}}, {{{}}, {bad, {}}}} {
+			for _, r := range OpenLoopSize().fixedRateRows([]*subject{{name: "Parley"}, {name: earlierBuild}}, runs) {
+				if r.Valid() || r.Counts != result.Counts {
+					t.Errorf("%s after %+v: valid %t, counts %+v", r.Measure, result, r.Valid(), r.Counts)
+				}
+			}
+		}
 	}
 }
