@@ -236,7 +236,7 @@ func TestOperatorsCommands(t *testing.T) {
 		{"cell delete eu-2 --if-version 1", 4, `^$`, `read it again`},
 		{"cell delete eu-2", 0, `^$`, `^cell eu-2 deleted \(audit A\w{26}\)\n$`},
 		{"cell delete eu-2", 3, `^$`, `cell "eu-2" not found`},
-		{"cell delete eu-1", 4, `^$`, `in use by workspaces acme, solo; .*: parley workspace delete acme\n`},
+		{"cell delete eu-1", 4, `^$`, `in use by workspaces acme, solo; .*: parley cell drain eu-1\n`},
 		{"workspace delete solo", 2, `^$`, `^error: --yes is required`},
 		{"workspace delete solo --dry-run", 0, `^$`, `^workspace solo \(solo\) in cell eu-1, \w+\ndry run: workspace solo deleted\n$`},
 		{"workspace delete solo --yes --if-version 1", 4, `^$`, `read it again`},
