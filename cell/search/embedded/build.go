@@ -3,9 +3,7 @@ package embedded
 import (
 	"slices"
 	"strings"
-	"time"
 
-	"parley/cell/search"
 	"parley/cell/search/text"
 )
 
@@ -64,7 +62,7 @@ func newBuilder() *builder {
 }
 
 // build writes a segment. docs must be sorted by ID.
-func (b *builder) build(w *writer, docs []*search.Doc, now time.Time) error {
+func (b *builder) build(w *writer, docs []stampedDoc) error {
 	b.meta, b.ends = b.meta[:0], b.ends[:0]
 	for i := range b.kinds {
 		t := &b.kinds[i]
@@ -73,14 +71,14 @@ func (b *builder) build(w *writer, docs []*search.Doc, now time.Time) error {
 		t.names, t.counts, t.occurrences = t.names[:0], t.counts[:0], t.occurrences[:0]
 	}
 	for i, d := range docs {
-		b.add(uint32(i), d, now)
+		b.add(uint32(i), d)
 	}
 	clear(b.text.Words[:cap(b.text.Words)]) // tokens also reference the message texts
 	clear(b.text.Extras[:cap(b.text.Extras)])
 	return b.write(w)
 }
 
-func (b *builder) add(n uint32, d *search.Doc, now time.Time) {
+func (b *builder) add(n uint32, d stampedDoc) {
 	words := 0
 	if !d.Gone {
 		t := &b.text
@@ -98,7 +96,7 @@ func (b *builder) add(n uint32, d *search.Doc, now time.Time) {
 		b.kinds[kindAuthor].add(string(d.Author), n, 0)
 		b.kinds[kindChannel].add(string(d.Channel.Channel), n, 0)
 	}
-	b.meta = appendMeta(b.meta, d, now, words)
+	b.meta = appendMeta(b.meta, d, words)
 	b.ends = append(b.ends, len(b.meta))
 }
 

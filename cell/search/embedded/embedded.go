@@ -1,6 +1,8 @@
 // Package embedded implements search.Index for a single-process cell, as an on-disk inverted index
 // per workspace, generation and year. Each write creates an immutable segment file. A background
-// merger combines small segments into larger ones and yields to user requests.
+// merger combines small segments into larger ones and yields to user requests. A write that spans many
+// workspaces goes to a shared journal instead. A workspace's documents move from there to a segment
+// when it is searched, or at the next checkpoint.
 //
 // A document's year comes from its message's timestamp, which never changes, so all versions of a
 // document go to the same index.
@@ -59,10 +61,13 @@ func (c Config) Validate() error {
 
 // DB manages all search indexes of a cell.
 type DB struct {
-	cfg       Config
-	mergeWake chan struct{} // signals that an index may need a merge
-	stop      context.CancelFunc
-	stopped   chan struct{}
+	cfg            Config
+	journal        *journal
+	limits         journalLimits
+	mergeWake      chan struct{} // signals that an index may need a merge
+	checkpointWake chan struct{} // signals that a checkpoint may be due
+	stop           context.CancelFunc
+	background     sync.WaitGroup
 
 	builders sync.Pool
 
@@ -82,9 +87,13 @@ type key struct {
 	year  int
 }
 
-// Open creates the directory if necessary and starts the merger. Individual indexes are opened on
-// demand.
+// Open creates the directory if necessary, loads the journal and starts the background work.
+// Individual indexes are opened on demand.
 func Open(cfg Config) (*DB, error) {
+	return open(cfg, journalLimits{minPlaces: defaultMinPlaces, checkpointBytes: defaultCheckpointBytes})
+}
+
+func open(cfg Config, limits journalLimits) (*DB, error) {
 	if cfg.OpenMax == 0 {
 		cfg.OpenMax = defaultOpenMax
 	}
@@ -100,17 +109,31 @@ func Open(cfg Config) (*DB, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "cannot create search index directory %s", cfg.Dir)
 	}
+	j, err := openJournal(cfg.Dir, cfg.Log)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Internal, "cannot read the search journal in %s", cfg.Dir)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &DB{cfg: cfg, mergeWake: make(chan struct{}, 1), stop: cancel, stopped: make(chan struct{}), indexes: map[key]*yearIndex{}}
+	d := &DB{
+		cfg: cfg, journal: j, limits: limits, mergeWake: make(chan struct{}, 1), checkpointWake: make(chan struct{}, 1), stop: cancel,
+		indexes: map[key]*yearIndex{},
+	}
 	d.builders.New = func() any { return newBuilder() }
-	go d.mergeLoop(ctx)
+	d.background.Go(func() { d.mergeLoop(ctx) })
+	d.background.Go(func() { d.checkpointLoop(ctx) })
 	return d, nil
 }
 
 // Close waits for in-flight operations and closes all indexes. It must be called only once.
 func (d *DB) Close() error {
 	d.stop()
-	<-d.stopped
+	d.background.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if err := d.checkpoint(ctx, 0); err != nil {
+		d.cfg.Log.Info("left documents in the search journal for the next start", "err", err)
+	}
+	d.journal.close()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
@@ -256,48 +279,16 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 	return years, nil
 }
 
-// Put implements search.Index. It never returns *search.Refused.
-func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
-	var order []key
-	byIndex := map[key][]*search.Doc{}
-	for i := range docs {
-		k := key{docs[i].Channel.Place, yearOf(docs[i].TS)}
-		if byIndex[k] == nil {
-			order = append(order, k)
-		}
-		byIndex[k] = append(byIndex[k], &docs[i])
-	}
-	now := time.Now()
-	for _, k := range order {
-		if err := ctx.Err(); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "search index write timed out or was canceled")
-		}
-		err := d.withIndex(k, true, func(p *yearIndex) error {
-			if err := p.put(byIndex[k], &d.builders, now); err != nil {
-				return problem.Wrap(err, problem.Unavailable, "cannot write to the search index")
-			}
-			if pickMerge(*p.segs.Load()) != nil {
-				d.scheduleMerge()
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d *DB) scheduleMerge() {
+// notify does a non-blocking send on a channel of capacity 1.
+func notify(wake chan<- struct{}) {
 	select {
-	case d.mergeWake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
 
 // mergeLoop runs merges one at a time until ctx is done.
 func (d *DB) mergeLoop(ctx context.Context) {
-	defer close(d.stopped)
 	for {
 		select {
 		case <-ctx.Done():
@@ -337,6 +328,9 @@ func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, 
 // deleteDocs deletes up to limit documents that satisfy pred from all indexes of a workspace
 // generation.
 func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pred func(*docMeta) bool) (n int, err error) {
+	if err := d.flush(ctx, place); err != nil {
+		return 0, err
+	}
 	years, err := d.years(place)
 	if err != nil {
 		return 0, err
@@ -364,7 +358,7 @@ func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pr
 			return n, nil
 		}
 	}
-	d.scheduleMerge()
+	notify(d.mergeWake)
 	return n, nil
 }
 

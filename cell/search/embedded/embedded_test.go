@@ -19,18 +19,37 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestIndex(t *testing.T) {
-	for name, most := range map[string]int{"all open": 0, "one open at a time": 1} {
+	for name, o := range map[string]opener{
+		"all open":             embedded.Open,
+		"one open at a time":   func(c embedded.Config) (*embedded.DB, error) { c.OpenMax = 1; return embedded.Open(c) },
+		"journal":              journaled(1 << 20),
+		"frequent checkpoints": journaled(2 << 10),
+	} {
 		t.Run(name, func(t *testing.T) {
-			searchtest.Run(t, harness(most))
+			searchtest.Run(t, harness(o))
 		})
 	}
 }
 
-func TestForget(t *testing.T) { purgetest.Index(t, harness(0)) }
+func TestForget(t *testing.T) {
+	t.Run("segments", func(t *testing.T) { purgetest.Index(t, harness(embedded.Open)) })
+	t.Run("journal", func(t *testing.T) { purgetest.Index(t, harness(journaled(1<<20))) })
+}
+
+type opener func(embedded.Config) (*embedded.DB, error)
+
+func journaled(checkpointBytes int) opener {
+	return func(c embedded.Config) (*embedded.DB, error) { return embedded.OpenJournaled(c, checkpointBytes) }
+}
 
 func open(t *testing.T, cfg embedded.Config) *embedded.DB {
 	t.Helper()
-	db, err := embedded.Open(cfg)
+	return openWith(t, embedded.Open, cfg)
+}
+
+func openWith(t *testing.T, o opener, cfg embedded.Config) *embedded.DB {
+	t.Helper()
+	db, err := o(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,12 +61,12 @@ func open(t *testing.T, cfg embedded.Config) *embedded.DB {
 	return db
 }
 
-// harness returns a harness factory with the given limit on open indexes.
-func harness(most int) func(t *testing.T) searchtest.Harness {
+// harness returns a harness factory that opens the index with o.
+func harness(o opener) func(t *testing.T) searchtest.Harness {
 	return func(t *testing.T) searchtest.Harness {
 		t.Helper()
 		dir := t.TempDir()
-		db := open(t, embedded.Config{Dir: dir, OpenMax: most})
+		db := openWith(t, o, embedded.Config{Dir: dir})
 		return searchtest.Harness{
 			Index: db,
 			// Killing the process would leave the files in their current state.
@@ -59,7 +78,7 @@ func harness(most int) func(t *testing.T) searchtest.Harness {
 					t.Fatal(err)
 				}
 				dir = left
-				db = open(t, embedded.Config{Dir: dir, OpenMax: most})
+				db = openWith(t, o, embedded.Config{Dir: dir})
 				return db
 			},
 		}

@@ -2,10 +2,15 @@ package embedded
 
 import "time"
 
-// StopMerging permanently stops background merges.
+// OpenJournaled is like Open, but every small Put goes to the journal.
+func OpenJournaled(cfg Config, checkpointBytes int) (*DB, error) {
+	return open(cfg, journalLimits{minPlaces: 1, checkpointBytes: checkpointBytes})
+}
+
+// StopMerging permanently stops background merges and checkpoints.
 func (d *DB) StopMerging() {
 	d.stop()
-	<-d.stopped
+	d.background.Wait()
 }
 
 // AwaitMerges waits until nothing is left to merge.
@@ -13,7 +18,7 @@ func (d *DB) AwaitMerges() {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for d.nextToMerge() != nil {
-		d.scheduleMerge()
+		notify(d.mergeWake)
 		<-tick.C
 	}
 }

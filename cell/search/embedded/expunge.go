@@ -10,10 +10,13 @@ import (
 
 var _ search.Expunger = (*DB)(nil)
 
-// Expunge implements search.Expunger. It rewrites every segment that has a deleted or superseded
-// document, including those of indexes that are not open. A failure in one index does not stop it.
+// Expunge implements search.Expunger. It deletes the journal files, and rewrites every segment that has
+// a deleted or superseded document, including those of indexes that are not open. A failure in one
+// index does not stop it.
 func (d *DB) Expunge(ctx context.Context) error {
-	places, failed := d.listGenerations()
+	failed := d.checkpoint(ctx, checkpointDelayFactor)
+	places, err := d.listGenerations()
+	failed = errors.Join(failed, err)
 	for _, place := range places {
 		years, err := d.years(place)
 		failed = errors.Join(failed, err)

@@ -16,6 +16,9 @@ const ctxCheckInterval = 4096
 // Find implements search.Index. With Newest, it searches backward year by year until it has enough
 // hits. With Relevant, it searches all years.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
+	if err := d.flush(ctx, q.Place); err != nil && ctx.Err() == nil { // on a full disk, older messages must stay searchable
+		d.cfg.Log.Warn("failed to index a workspace's latest messages; the search omits them", "workspace", q.Place.Workspace, "err", err)
+	}
 	years, err := d.years(q.Place)
 	if err != nil || q.Limit <= 0 {
 		return nil, err

@@ -25,6 +25,7 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 		_, err := d.deleteDocs(ctx, place, math.MaxInt, func(f *docMeta) bool { return which[topology.ChannelID(f.channel)] })
 		return err
 	}
+	drainErr := d.drainJournal(ctx, place, func([]stampedDoc) error { return nil }) // on a full disk, still free the space
 	years, err := d.years(place)
 	if err != nil {
 		return err
@@ -34,7 +35,7 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 			return problem.Wrap(err, problem.Unavailable, "cannot delete documents from the search index")
 		}
 	}
-	return nil
+	return drainErr
 }
 
 // removeAll deletes an index from disk. It fails with a retriable error if the index is in use.
@@ -49,6 +50,9 @@ func (d *DB) removeAll(k key) error {
 
 // EachIndexed implements purge.Index.
 func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) error) error {
+	if err := d.checkpoint(ctx, checkpointDelayFactor); err != nil {
+		return problem.Wrap(err, problem.Unavailable, "cannot read the search index")
+	}
 	places, err := d.listGenerations()
 	if err != nil {
 		return err

@@ -9,9 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"parley/cell/search"
 )
 
 // yearIndex is the open index for one workspace generation and year.
@@ -66,9 +63,9 @@ func (p *yearIndex) replace(segs []*segment) error {
 }
 
 // put stores the documents whose version is at least the stored one.
-func (p *yearIndex) put(docs []*search.Doc, builders *sync.Pool, now time.Time) error {
+func (p *yearIndex) put(docs []stampedDoc, builders *sync.Pool) error {
 	// For each ID, the last document with the highest version wins.
-	slices.SortStableFunc(docs, func(a, b *search.Doc) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Version, b.Version)) })
+	slices.SortStableFunc(docs, func(a, b stampedDoc) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Version, b.Version)) })
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
 	segs := slices.Clone(*p.segs.Load())
@@ -92,7 +89,7 @@ func (p *yearIndex) put(docs []*search.Doc, builders *sync.Pool, now time.Time) 
 	f, err := p.write(func(w *writer) error {
 		b, _ := builders.Get().(*builder)
 		defer builders.Put(b)
-		return b.build(w, newest, now)
+		return b.build(w, newest)
 	})
 	if err != nil {
 		return err

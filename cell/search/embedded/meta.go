@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"encoding/binary"
-	"time"
 
 	"parley/cell/search"
 	"parley/internal/topology"
@@ -28,9 +27,9 @@ const (
 
 const metaHeaderSize = 17
 
-func appendMeta(b []byte, d *search.Doc, now time.Time, words int) []byte {
-	b = binary.LittleEndian.AppendUint64(b, uint64(d.TS)) //nolint:gosec // bit-preserving cast, reversed by parseMeta
-	b = binary.LittleEndian.AppendUint64(b, uint64(now.UnixMilli()))
+func appendMeta(b []byte, d stampedDoc, words int) []byte {
+	b = binary.LittleEndian.AppendUint64(b, uint64(d.TS))    //nolint:gosec // bit-preserving cast, reversed by parseMeta
+	b = binary.LittleEndian.AppendUint64(b, uint64(d.stamp)) //nolint:gosec // likewise
 	var flags byte
 	if d.Private {
 		flags |= flagPrivate
