@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"parley/internal/gctune"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/tracing"
@@ -74,6 +75,7 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 		return nil
 	}
 	k.metrics.sockets.Inc()
+	gctune.ConnectionOpened()
 	k.pool.assign(s)
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"parley/app/devcluster"
+	"parley/internal/gctune"
 	"parley/internal/topology"
 )
 
@@ -53,7 +54,7 @@ func devCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		startGCTuner(cmd.Context())
+		gctune.Start(cmd.Context())
 		return devcluster.Run(cmd.Context(), c, log, func(info devcluster.Info) { info.Print(cmd.OutOrStdout(), programName(cmd), c.Data) })
 	}
 	return cmd

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"parley/app/roles"
+	"parley/internal/gctune"
 	"parley/internal/settings"
 )
 
@@ -109,7 +110,7 @@ func (r role[C]) serve(ctx context.Context, c C, log *slog.Logger) error {
 	for _, risk := range c.Risks() {
 		log.Warn("potentially unsafe configuration", "risk", risk)
 	}
-	startGCTuner(ctx)
+	gctune.Start(ctx)
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"parley/internal/gctune"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
@@ -35,6 +36,9 @@ func (l *sessionLifecycle) open(p *peer, f frame.Open) {
 	if reason := l.admission.admit(); reason != nil {
 		p.sendControl(frame.Refused{Session: f.Session, Kind: reason.Kind, Detail: reason.Msg, RetryMS: retryMS})
 		return
+	}
+	if !f.Rehomed { // users wait for a rehomed session, so it must not trigger a collection
+		gctune.ConnectionOpened()
 	}
 	s := newSession(l.tasks.ctx, l.sessionDeps, p, f)
 	if !p.add(s) {

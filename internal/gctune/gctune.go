@@ -1,0 +1,120 @@
+// Package gctune adapts the garbage collector to a server's load. An idle server keeps its heap small.
+// A busy one collects rarely, because each collection scans the whole live heap and delays requests.
+package gctune
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// minPercent is the minimum GOGC value. Most of the live heap belongs to idle connections, and
+	// Go's default of 100 would double the memory that each one uses.
+	minPercent = 50
+	maxPercent = 800
+	// A busy server raises GOGC to collect about once per targetInterval. maxHeadroom limits the
+	// resulting garbage, in bytes.
+	targetInterval = 20 * time.Second
+	maxHeadroom    = 320 << 20
+	// The tuner runs every sampleInterval and looks at the last window.
+	sampleInterval = time.Second
+	window         = 5 * time.Second
+	// While connections ramp up, GOGC stays at minPercent, so that they do not fragment a large heap.
+	// That is the case if a window's new connections need more than 1/rampUpDivisor of the live heap.
+	// Heap growth alone does not tell, because caches also grow when load begins.
+	connectionBytes = 8 << 10
+	rampUpDivisor   = 16
+	// A server is idle if it allocated less than 1/idleDivisor of the live heap, or less than
+	// minBusyBytes, in a window. It then returns memory to the OS at most once per trimCooldown, if the
+	// excess is above both 10% of the live heap and minTrimBytes.
+	idleDivisor  = 8
+	minBusyBytes = 16 << 20
+	trimCooldown = 15 * time.Second
+	minTrimBytes = 8 << 20
+)
+
+var connections atomic.Uint64 //nolint:gochecknoglobals // like the collector, it belongs to the process
+
+// ConnectionOpened records a new client socket or session, whose memory is long-lived.
+func ConnectionOpened() { connections.Add(1) }
+
+// Start tunes the garbage collector in the background until ctx is done. It does nothing if $GOGC is
+// set.
+func Start(ctx context.Context) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(minPercent)
+		go run(ctx)
+	}
+}
+
+func run(ctx context.Context) {
+	t := time.NewTicker(sampleInterval)
+	defer t.Stop()
+	var samples [window / sampleInterval]heapStats
+	for i := range samples {
+		samples[i] = readHeap()
+	}
+	percent, trimmed := minPercent, time.Now()
+	for i := 0; ; i = (i + 1) % len(samples) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		now, before := readHeap(), samples[i]
+		if now.idleSince(before) && now.shouldTrim() && time.Since(trimmed) >= trimCooldown {
+			debug.FreeOSMemory() // collects first
+			now, trimmed = readHeap(), time.Now()
+		}
+		if p := now.percent(before); p != percent {
+			percent = p
+			debug.SetGCPercent(p)
+		}
+		samples[i] = now
+	}
+}
+
+// heapStats is a snapshot of the Go heap, in bytes.
+type heapStats struct {
+	allocated uint64 // total since process start
+	live      uint64 // live heap at the last collection
+	held      uint64 // live objects, garbage, and free memory not yet returned to the OS
+
+	connections uint64 // number opened since process start
+}
+
+func readHeap() heapStats {
+	s := []metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+	}
+	metrics.Read(s)
+	return heapStats{
+		allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64(),
+		connections: connections.Load(),
+	}
+}
+
+// idleSince reports whether allocation since before was low enough to afford an extra collection.
+func (h heapStats) idleSince(before heapStats) bool {
+	return h.allocated-before.allocated < max(h.live/idleDivisor, minBusyBytes)
+}
+
+// shouldTrim reports whether enough memory can be released to justify a collection.
+func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, minTrimBytes) }
+
+// percent returns the GOGC value for the allocation rate since before, a snapshot taken one window
+// ago. It rounds down to a multiple of 10 so that the value rarely changes.
+func (h heapStats) percent(before heapStats) int {
+	if (h.connections-before.connections)*connectionBytes > h.live/rampUpDivisor {
+		return minPercent
+	}
+	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), maxHeadroom)
+	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
+}
