@@ -21,9 +21,9 @@ import (
 const Group = "notifications"
 
 const (
-	// gatherDelay and scanInterval batch the work for many posts. Together they add up to 300 ms to
+	// gatherDelay and scanInterval batch the work for many posts. Together they add up to 200 ms to
 	// a notification that has no delay.
-	gatherDelay  = 200 * time.Millisecond
+	gatherDelay  = 100 * time.Millisecond
 	scanInterval = 100 * time.Millisecond
 	// postponeDelay is the wait after a store error or during the cutover of a move.
 	postponeDelay = 500 * time.Millisecond

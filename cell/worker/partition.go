@@ -23,8 +23,12 @@ type partition struct {
 	at        atomic.Uint64 // position of the last handled event
 	committed eventlog.Position
 	due       time.Time // when to commit, if at is ahead of committed
+	lastBatch time.Time
 	started   bool
 	lastRev   map[topology.ChannelRef]topology.Rev
+
+	dueCtx    context.Context //nolint:containedctx // cached by untilDue; ends with the context of consume
+	cancelDue context.CancelFunc
 
 	// Used with dynamic partition assignment (see group.go).
 	stop  context.CancelFunc
@@ -96,18 +100,30 @@ func (p *partition) poll(ctx context.Context) error {
 func (p *partition) wait(ctx context.Context) error {
 	waiting := ctx
 	if p.position() != p.committed {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithDeadline(ctx, p.due)
-		defer cancel()
+		waiting = p.untilDue(ctx)
 	}
 	err := p.w.deps.Events.Wait(waiting, p.id, p.position())
 	if ctx.Err() == nil && waiting.Err() != nil {
 		return nil // a commit is due
 	}
-	if err == nil && p.w.cfg.Gather > 0 {
-		_ = sleep.For(ctx, p.w.cfg.Gather)
+	if err == nil {
+		_ = sleep.For(ctx, time.Until(p.lastBatch.Add(p.w.cfg.Gather)))
+		p.lastBatch = time.Now()
 	}
 	return err
+}
+
+// untilDue returns a context that expires when the next commit is due. The waits between two commits
+// share it, because a timer for each wait would cost more than a small batch.
+func (p *partition) untilDue(ctx context.Context) context.Context {
+	if p.dueCtx != nil {
+		if deadline, _ := p.dueCtx.Deadline(); deadline.Equal(p.due) {
+			return p.dueCtx
+		}
+		p.cancelDue()
+	}
+	p.dueCtx, p.cancelDue = context.WithDeadline(ctx, p.due)
+	return p.dueCtx
 }
 
 // processBatch reads and handles one batch while holding one of the worker's concurrency slots.

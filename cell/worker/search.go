@@ -21,9 +21,8 @@ import (
 )
 
 const (
-	// searchBatchDelay is how long a partition waits for more events before it queues them for
-	// indexing.
-	searchBatchDelay = 200 * time.Millisecond
+	// searchBatchDelay is the minimum interval at which a partition queues events for indexing.
+	searchBatchDelay = 100 * time.Millisecond
 	searchBatch      = 2_000
 	// Indexing a thousand messages costs little more than ten, so the flush interval grows with the
 	// message rate: by flushIntervalStep for each message per second, from minFlushInterval to
@@ -181,9 +180,13 @@ func (s *searchIndexer) indexSpans(ctx context.Context, l lane, spans []*span) e
 		return err
 	}
 	defer done()
-	var docs []search.Doc
+	results, count := s.readAll(ctx, l, spans), 0
+	for _, r := range results {
+		count += len(r.docs)
+	}
+	docs := make([]search.Doc, 0, count)
 	var read, failed []*span
-	for i, r := range s.readAll(ctx, l, spans) {
+	for i, r := range results {
 		switch {
 		case r.err != nil:
 			err = r.err

@@ -36,8 +36,8 @@ type Config struct {
 	// more events after a crash. A shorter one causes more log syncs, which also delay posts. All
 	// partitions commit at the same time, so that the event log can batch them.
 	CommitEvery time.Duration
-	// Gather is how long the worker waits for more events before it handles a batch, from 0 to 1 s.
-	// A batch costs little more than one event, but waiting adds latency.
+	// Gather is the minimum interval between a partition's batches, from 0 to 1 s. A batch costs little
+	// more than one event, but a longer interval adds latency under load.
 	Gather time.Duration
 	// RetryMax is the maximum backoff before a failed batch is retried (default 10 s). The backoff
 	// starts at 50 ms.
