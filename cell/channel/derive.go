@@ -79,7 +79,7 @@ func (cp *commitPipeline) deriveLoop() {
 // batchDelay, up to maxBatchDelay.
 func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Duration, operation string, next func() (round func() error)) {
 	backoff := minDeriveBackoff
-	for cp.s.deps.Pacer.WaitResumed(cp.ctx) == nil {
+	for cp.ctx.Err() == nil {
 		round := next()
 		if round == nil {
 			select {

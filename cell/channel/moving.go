@@ -91,7 +91,6 @@ func exactHeads(ctx context.Context, chs []topology.ChannelRef, mode headsMode, 
 // stopWrites performs the three steps of Shut.
 func (s *Server) stopWrites(ctx context.Context, places placeSet, held map[topology.Shard]*shard) error {
 	s.admission.revokeAdmissions(places)
-	s.deps.Pacer.Pause()
 	if err := waitForGroupCommits(ctx, held); err != nil {
 		return err
 	}

@@ -25,16 +25,22 @@ func (p *Pacer) Together(ctx context.Context, k Kind, size, limit int) (done fun
 	return p.AcquireBatch(ctx, k, size, limit)
 }
 
-// Hush calls Pause.
+// Pause does nothing.
 //
-// Deprecated: Use [Pacer.Pause].
-func (p *Pacer) Hush() {
-	p.Pause()
-}
+// Deprecated: Background work continues during a cutover.
+func (*Pacer) Pause() {}
 
-// Quiet calls WaitResumed.
+// Hush does nothing.
 //
-// Deprecated: Use [Pacer.WaitResumed].
-func (p *Pacer) Quiet(ctx context.Context) error {
-	return p.WaitResumed(ctx)
-}
+// Deprecated: Background work continues during a cutover.
+func (*Pacer) Hush() {}
+
+// WaitResumed returns ctx.Err().
+//
+// Deprecated: Background work is never paused.
+func (*Pacer) WaitResumed(ctx context.Context) error { return ctx.Err() }
+
+// Quiet returns ctx.Err().
+//
+// Deprecated: Background work is never paused.
+func (*Pacer) Quiet(ctx context.Context) error { return ctx.Err() }

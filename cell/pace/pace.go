@@ -65,12 +65,10 @@ type Pacer struct {
 	boost       *procBoost              // if nil, GOMAXPROCS is never changed
 	cpuTime     func() time.Duration    // returns the process's CPU time; if nil, wall time is used
 
-	mu         sync.Mutex
-	nextStart  [numKinds]time.Time
-	credit     [numKinds]time.Duration // remaining burstCredit
-	batches    [numKinds]*batch        // batches that still accept members
-	pauseStart time.Time               // start of the current or most recent pause
-	pauseEnd   time.Time               // end of that pause
+	mu        sync.Mutex
+	nextStart [numKinds]time.Time
+	credit    [numKinds]time.Duration // remaining burstCredit
+	batches   [numKinds]*batch        // batches that still accept members
 }
 
 // New returns a Pacer that uses the clock now, or time.Now if now is nil.
@@ -152,10 +150,7 @@ func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	p.mu.Lock()
 	d := p.nextStart[k].Sub(p.now())
 	p.mu.Unlock()
-	if err := sleep.For(ctx, d); err != nil {
-		return err
-	}
-	return p.WaitResumed(ctx)
+	return sleep.For(ctx, d)
 }
 
 // Idle reports whether there have been no recent user requests, in which case background work can

@@ -225,10 +225,6 @@ func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int)
 
 // pass copies all new data and returns the level that the copy has reached.
 func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
-	if c.cutover.Load() {
-		c.Own.Pacer.Pause()
-		defer c.Own.Pacer.Pause() // all clients resume here next
-	}
 	row, source, heads, err := c.fetchState(ctx)
 	if err != nil {
 		return 0, err

@@ -65,9 +65,6 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 		return o.size(ctx, ws)
 	}
 	step := directory.Step(in.Step)
-	if step == directory.StepFence { // the write pause starts here
-		o.target.Own.Pacer.Pause()
-	}
 	row, err := o.target.Directory.Move(ctx, directory.Order{
 		Workspace: ws, Move: in.Move, Step: step, Epoch: in.Epoch, Owner: in.Owner, Slug: in.Slug, Name: in.Name,
 		Swap: in.Swap, Assignment: in.Assignment,

@@ -107,7 +107,6 @@ func (m *Manager) open(ctx context.Context, steps []*step) {
 	for i, s := range steps {
 		rows[i] = s.row
 	}
-	m.deps.Target.Own.Pacer.Pause() // their clients resume here next
 	rows, err := m.dir.OpenPromoted(ctx, rows)
 	var places []topology.Place
 	for i, s := range steps {
