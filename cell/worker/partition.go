@@ -104,7 +104,7 @@ func (p *partition) wait(ctx context.Context) error {
 	}
 	err := p.w.deps.Events.Wait(waiting, p.id, p.position())
 	if ctx.Err() == nil && waiting.Err() != nil {
-		return nil // a commit is due
+		return nil //nolint:nilerr // the wait ended because a commit is due
 	}
 	if err == nil {
 		_ = sleep.For(ctx, time.Until(p.lastBatch.Add(p.w.cfg.Gather)))

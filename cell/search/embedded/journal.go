@@ -25,7 +25,7 @@ import (
 // would need three syncs each. It is a series of numbered files that hold records:
 //
 //	length    4 bytes, little-endian
-//	checksum  4 bytes, CRC-32 of the body
+//	checksum  4 bytes, CRC-32 of what follows
 //	body      journalRecord as JSON
 //
 // A process never appends to a file that another process or a failed write has left behind, so only
@@ -63,8 +63,8 @@ func (r *journalRecord) place() topology.Place {
 	return topology.Place{Workspace: r.Workspace, Generation: r.Generation}
 }
 
-// appendRecord encodes docs, which come from one Put and belong to place.
-func appendRecord(b []byte, place topology.Place, docs []stampedDoc) []byte {
+// encodeRecord encodes docs, which come from one Put and belong to place.
+func encodeRecord(place topology.Place, docs []stampedDoc) []byte {
 	r := journalRecord{Workspace: place.Workspace, Generation: place.Generation, Docs: make([]journalDoc, len(docs))}
 	for i, d := range docs {
 		r.Stamp, r.Docs[i] = d.stamp, journalDoc{
@@ -72,8 +72,8 @@ func appendRecord(b []byte, place topology.Place, docs []stampedDoc) []byte {
 			Private: d.Private, Text: d.Text, Gone: d.Gone, Tags: d.Tags,
 		}
 	}
-	body, _ := json.Marshal(r)                                 //nolint:errchkjson // strings and numbers always encode
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(body))) //nolint:gosec // bounded by maxPendingBytes
+	body, _ := json.Marshal(r)                                    //nolint:errchkjson // strings and numbers always encode
+	b := binary.LittleEndian.AppendUint32(nil, uint32(len(body))) //nolint:gosec // bounded by maxPendingBytes
 	return append(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(body)), body...)
 }
 
@@ -211,7 +211,7 @@ func (j *journal) close() {
 func (j *journal) add(docs map[topology.Place][]stampedDoc) error {
 	records := make(map[topology.Place][]byte, len(docs))
 	for place, ds := range docs {
-		records[place] = appendRecord(nil, place, ds)
+		records[place] = encodeRecord(place, ds)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -258,7 +258,7 @@ func (j *journal) drain(ctx context.Context, place topology.Place, store func([]
 		}
 		stored += len(records)
 	}
-	if err := j.write(appendRecord(nil, place, nil)); err != nil {
+	if err := j.write(encodeRecord(place, nil)); err != nil {
 		return err
 	}
 	delete(j.pending, place)

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"parley/cell/search"
@@ -22,7 +23,7 @@ func TestJournal_RecordKeepsEveryField(t *testing.T) {
 			t.Errorf("set %s in fullDoc, and store it in journalDoc", field.Name)
 		}
 	}
-	got := parseDocs(appendRecord(nil, want.Channel.Place, []stampedDoc{want}))
+	got := parseDocs(encodeRecord(want.Channel.Place, []stampedDoc{want}))
 	if !reflect.DeepEqual(got, []stampedDoc{want}) {
 		t.Errorf("decoded %+v, want %+v", got, want)
 	}
@@ -31,13 +32,13 @@ func TestJournal_RecordKeepsEveryField(t *testing.T) {
 // Whatever follows a complete record, replay keeps that record unless a later one makes it obsolete.
 func FuzzJournalReplay(f *testing.F) {
 	d := fullDoc()
-	record := appendRecord(nil, d.Channel.Place, []stampedDoc{d})
-	for _, seed := range [][]byte{nil, record, record[:len(record)-1], make([]byte, 64), appendRecord(nil, d.Channel.Place, nil)} {
+	record := encodeRecord(d.Channel.Place, []stampedDoc{d})
+	for _, seed := range [][]byte{nil, record, record[:len(record)-1], make([]byte, 64), encodeRecord(d.Channel.Place, nil)} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, rest []byte) {
 		j := &journal{pending: map[topology.Place][]byte{}}
-		ignored := j.replay(append(record[:len(record):len(record)], rest...))
+		ignored := j.replay(slices.Concat(record, rest))
 		if ignored > len(rest) || ignored == len(rest) && len(parseDocs(j.pending[d.Channel.Place])) != 1 {
 			t.Errorf("the complete record was lost; %d of %d further bytes were ignored", ignored, len(rest))
 		}
