@@ -58,22 +58,28 @@ type moveEnv struct {
 // Run measures the maximum ack or delivery latency during each move. It subtracts nothing and
 // discards no move.
 func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
-	var all pauses
-	for all.moves() < m.Moves {
-		one := m
-		one.Moves = m.Moves - all.moves()
-		if m.Fresh > 0 {
-			one.Moves = min(one.Moves, m.Fresh)
-		}
-		if err := one.runOnNewCluster(ctx, e, &all); err != nil {
-			return nil, err
-		}
+	all, err := m.collect(ctx, e, Moving.runOnNewCluster)
+	if err != nil {
+		return nil, err
 	}
 	if m.Apart > 0 {
 		rtt := ms(m.Apart)
 		return m.rows(all, atMost(4*rtt+100, rtt+50), nil), nil
 	}
 	return m.rows(all, atMost(50), atMost(150, 50)), nil
+}
+
+// collect measures m.Moves moves, in calls of run with at most m.Fresh moves each.
+func (m Moving) collect(ctx context.Context, e *Env, run func(Moving, context.Context, *Env, *pauses) error) (all pauses, err error) {
+	for err == nil && all.moves() < m.Moves {
+		one := m
+		one.Moves = m.Moves - all.moves()
+		if m.Fresh > 0 {
+			one.Moves = min(one.Moves, m.Fresh)
+		}
+		err = run(one, ctx, e, &all)
+	}
+	return all, err
 }
 
 // runOnNewCluster starts a cluster and measures m.Moves moves on it.
@@ -103,39 +109,44 @@ func (m Moving) runOnNewCluster(ctx context.Context, e *Env, to *pauses) error {
 // EngineMoving is the Moving workload for two cells on external database servers.
 type EngineMoving struct{ Moving }
 
-// EngineMovingSize returns the parameters used for the published results.
+// EngineMovingSize returns the parameters used for the published results. The probes' posts during
+// one copy lengthen the next, so on a small machine ten moves on one cluster exceed moveTimeout.
 func EngineMovingSize() EngineMoving {
-	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 10, Every: 5}}
+	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 10, Fresh: 5, Every: 5}}
 }
 
 // Run measures the pause like Moving.Run, but pre-copies the workspace before each move.
-func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
-	dir, remove, err := e.tempDir("engine-moving")
-	if err != nil {
-		return nil, err
-	}
-	defer remove()
-	s, err := e.startSite(ctx, dir, 2)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, s.Stop()) }()
-	const slug = "moving"
-	if err := s.Free(ctx, slug); err != nil {
-		return nil, err
-	}
-	var all pauses
-	var number string
-	err = m.measure(ctx, e, moveEnv{
-		seed:  func(ctx context.Context, seed cluster.Seed) (cluster.People, error) { return s.Seed(ctx, slug, seed) },
-		edges: []string{s.Edge()},
-		copy:  func(ctx context.Context) (err error) { number, err = s.CopyAhead(ctx, slug); return err },
-		move:  func(ctx context.Context) error { return s.Switch(ctx, number) },
-	}, &all)
+func (m EngineMoving) Run(ctx context.Context, e *Env) ([]Row, error) {
+	all, err := m.collect(ctx, e, Moving.runOnNewEngines)
 	if err != nil {
 		return nil, err
 	}
 	return m.rows(all, atMost(300, 150), nil), nil
+}
+
+// runOnNewEngines starts two cells on empty engines and measures m.Moves moves between them.
+func (m Moving) runOnNewEngines(ctx context.Context, e *Env, to *pauses) (err error) {
+	dir, remove, err := e.tempDir("engine-moving")
+	if err != nil {
+		return err
+	}
+	defer remove()
+	s, err := e.startSite(ctx, dir, 2)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Stop()) }()
+	const slug = "moving"
+	if err := s.Free(ctx, slug); err != nil {
+		return err
+	}
+	var number string
+	return m.measure(ctx, e, moveEnv{
+		seed:  func(ctx context.Context, seed cluster.Seed) (cluster.People, error) { return s.Seed(ctx, slug, seed) },
+		edges: []string{s.Edge()},
+		copy:  func(ctx context.Context) (err error) { number, err = s.CopyAhead(ctx, slug); return err },
+		move:  func(ctx context.Context) error { return s.Switch(ctx, number) },
+	}, to)
 }
 
 // pauses holds the maximum latency, in ms, of each baseline window, move and pre-copy.
@@ -213,6 +224,9 @@ func (m Moving) rows(p pauses, medianTargets, maxTargets []Target) []Row {
 	each.Notes = append(each.Notes,
 		fmt.Sprintf("%d moves back and forth, none discarded. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d additional users. Nothing is subtracted. For comparison, the median of that maximum was %.1f ms in %.1f s windows without a move.",
 			m.Moves, probesPerS, probes, statOf(p.baseline).Median, (moveBaselineDuration+moveCooldown).Seconds()))
+	if m.Fresh > 0 && m.Fresh < m.Moves {
+		each.Notes = append(each.Notes, fmt.Sprintf("The workspace keeps growing, so a new cluster starts after every %d moves.", m.Fresh))
+	}
 	if m.Apart > 0 {
 		each.Notes = append(each.Notes, "Half of the users connect from the remote region, both before and after the move.")
 	}
