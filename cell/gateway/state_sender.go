@@ -71,7 +71,7 @@ func (ss *stateSender) sendAllReadStates(s *session) error {
 		}
 	}
 	if s.ctx.Err() != nil {
-		return nil //nolint:nilerr // the session is closed, so there is nothing to retry or to log
+		return nil // the session is closed, so there is nothing to retry or to log
 	}
 	if err != nil { // the session is already live, so retry in the background
 		ss.log.Warn("failed to load read states; will retry", "user", string(s.open.User), "err", err)
