@@ -94,11 +94,12 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 // bannerPrinted returns a readiness probe for the last line of the startup banner, which older
 // builds word differently.
 func bannerPrinted(log string) func(context.Context) error {
+	older, current := process.Line(log, "Ctrl-C", new(string)), process.Line(log, "Press Ctrl-C", new(string))
 	return func(ctx context.Context) error {
-		if process.Line(log, "Ctrl-C", new(string))(ctx) == nil {
+		if older(ctx) == nil {
 			return nil
 		}
-		return process.Line(log, "Press Ctrl-C", new(string))(ctx)
+		return current(ctx)
 	}
 }
 

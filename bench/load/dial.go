@@ -123,7 +123,7 @@ func dial(ctx context.Context, s Socket, secure *tls.Config, source int) (c *con
 		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot configure the socket")
 	}
 	if err := connect(fd, to); err != nil {
-		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot connect to %s", s.Addr)
+		return nil, nil, problem.Wrap(err, problem.Unavailable, "cannot connect to %s: %v", s.Addr, err)
 	}
 	c = &conn{fd: fd}
 	if secure != nil {

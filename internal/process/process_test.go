@@ -177,3 +177,17 @@ func TestProcess_IsMeasured(t *testing.T) {
 		t.Error("RSS succeeded for a stopped process")
 	}
 }
+
+func TestLine_IgnoresTheOutputOfAnEarlierProcess(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "log")
+	for _, port := range []string{"7", "8"} {
+		var rest string
+		p := process.New(process.Config{
+			Name: "it", Binary: "/bin/sh", Args: []string{"-c", "sleep 0.1; echo ready at " + port + "; exec sleep 60"},
+			LogFile: log, Ready: process.Line(log, "ready at ", &rest),
+		})
+		if err := errors.Join(p.Start(t.Context()), p.Stop()); err != nil || rest != port {
+			t.Fatalf("ready at %q, %v; want port %s", rest, err, port)
+		}
+	}
+}

@@ -44,14 +44,16 @@ func Port(addr string) func(context.Context) error {
 }
 
 // Line returns a readiness probe that succeeds when the log file contains a complete line that
-// starts with prefix. It stores the remainder of the line in rest.
+// starts with prefix. It stores the remainder of the line in rest. Create the probe before starting
+// the process: it ignores what the file already contains, which an earlier process wrote.
 func Line(log, prefix string, rest *string) func(context.Context) error {
+	earlier, _ := os.ReadFile(log) // the probe reports a file that cannot be read
 	return func(context.Context) error {
 		content, err := os.ReadFile(log)
 		if err != nil {
 			return err
 		}
-		for line := range strings.Lines(string(content)) {
+		for line := range strings.Lines(strings.TrimPrefix(string(content), string(earlier))) {
 			if after, ok := strings.CutPrefix(line, prefix); ok && strings.HasSuffix(line, "\n") {
 				*rest = strings.TrimSpace(after)
 				return nil
