@@ -75,6 +75,7 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		if r.Workloads[b.name] = m; err != nil {
 			delete(r.Workloads, b.name)
 			p.failed = append(p.failed, fmt.Sprintf("%s: %s", b.name, problem.Show(err)))
+			env.Say(fmt.Sprintf("%s: failed: %s", b.name, problem.Show(err)))
 		}
 		if err := r.save(c.Rows); err != nil {
 			return err
