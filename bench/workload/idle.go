@@ -107,13 +107,7 @@ func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded clus
 		return 0, 0, sum, err
 	}
 	defer c.Stop()
-	if err := sleep.For(ctx, idleWait); err != nil {
-		return 0, 0, sum, err
-	}
-	if err := c.Collect(ctx); err != nil {
-		return 0, 0, sum, err
-	}
-	before, err := c.RSS()
+	before, err := settledRSS(ctx, c, sleep.For)
 	if err != nil {
 		return 0, 0, sum, err
 	}
@@ -126,20 +120,25 @@ func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded clus
 	if err != nil {
 		return 0, 0, sum, err
 	}
-	if err := l.Stay(ctx, idleWait); err != nil {
-		return 0, 0, sum, err
+	after, err := settledRSS(ctx, c, l.Stay)
+	if err == nil && after <= before {
+		err = problem.New(problem.Unavailable, "the server used %d MB without sockets and %d MB with them; use more sockets", before>>20, after>>20)
 	}
-	if err := c.Collect(ctx); err != nil {
-		return 0, 0, sum, err
-	}
-	if err := l.Stay(ctx, idleSettle); err != nil {
-		return 0, 0, sum, err
-	}
-	if err := c.Collect(ctx); err != nil { // as for the measurement without sockets
-		return 0, 0, sum, err
-	}
-	after, err := c.RSS()
 	return i.kbPerSocket(after - before), i.kbPerSocket(full - before), l.Counts(), err
+}
+
+// settledRSS lets the server become idle and returns its memory use. Both readings need this,
+// because startup leaves garbage too, which would hide the memory of the sockets.
+func settledRSS(ctx context.Context, c *cluster.Cluster, wait func(context.Context, time.Duration) error) (int64, error) {
+	for _, d := range []time.Duration{idleWait, idleSettle} {
+		if err := wait(ctx, d); err != nil {
+			return 0, err
+		}
+		if err := c.Collect(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return c.RSS()
 }
 
 func (i Idle) measureHub(ctx context.Context, e *Env, dir string) (kb float64, err error) {
