@@ -217,7 +217,7 @@ bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ON
 	$(if $(QUICK),--quick,$(if $(ONLY),,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json --resume --write docs/$(1).md))
 
 .PHONY: bench
-bench: build ## Generate docs/benchmarks.md; 90 minutes or more, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
+bench: build ## Generate docs/benchmarks.md; two to three hours, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
@@ -232,7 +232,7 @@ engine-binaries: build
 	tools/engines/engines install cell-1
 
 .PHONY: bench-engines
-bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; 20 minutes, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
+bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; 35 minutes, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
 	bin/parley-bench bench engines --runs 3 $(call bench_flags,benchmarks-engines)
 
 .PHONY: replay-engines
