@@ -291,18 +291,21 @@ func TestTLS_EndOfTheConnection(t *testing.T) {
 			defer func() { _ = s.wire.SetWriteDeadline(time.Time{}) }() // CloseWrite leaves an expired deadline
 			return s.wire.capture(func() { _ = s.tls.CloseWrite() })
 		}
-		closes := 0
+		// The last message must reach the gateway. A response would not show that reliably, because the
+		// edge discards queued frames when a connection ends without a close frame.
+		const typing = `{"type":"typing_start","channel_id":"C1"}`
+		closes, typed := 0, 0
 		for name, end := range map[string]func(*tlsSocket){
 			"close_notify after a frame": func(s *tlsSocket) {
-				s.transmit(append(s.records(pingMessage("last")), closeNotify(s)...))
-				s.ponged("last")
+				s.transmit(append(s.records(masked(0x81, typing)), closeNotify(s)...))
+				typed++
 			},
 			"close_notify in two segments": func(s *tlsSocket) {
-				b := append(s.records(masked(0x01, `{"type":"ping",`), masked(0x80, `"id":"last"}`)), closeNotify(s)...)
+				b := append(s.records(masked(0x01, typing[:9]), masked(0x80, typing[9:])), closeNotify(s)...)
 				s.transmit(b[:len(b)-3])
 				<-time.After(time.Millisecond) // keep the segments from coalescing
 				s.transmit(b[len(b)-3:])
-				s.ponged("last")
+				typed++
 			},
 			"no close_notify": func(s *tlsSocket) { _ = s.wire.Close() },
 			"within a record": func(s *tlsSocket) {
@@ -335,6 +338,7 @@ func TestTLS_EndOfTheConnection(t *testing.T) {
 				end(s)
 				closes++
 				await[frame.Close](e.g, closes)
+				await[frame.Typing](e.g, typed)
 			})
 		}
 	})
