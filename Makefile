@@ -232,7 +232,7 @@ engine-binaries: build
 	tools/engines/engines install cell-1
 
 .PHONY: bench-engines
-bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; 35 minutes, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
+bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; up to an hour, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
 	bin/parley-bench bench engines --runs 3 $(call bench_flags,benchmarks-engines)
 
 .PHONY: replay-engines
