@@ -16,7 +16,11 @@ const ctxCheckInterval = 4096
 // Find implements search.Index. With Newest, it searches backward year by year until it has enough
 // hits. With Relevant, it searches all years.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
-	if err := d.flush(ctx, q.Place); err != nil && ctx.Err() == nil { // on a full disk, older messages must stay searchable
+	err := d.flush(ctx, q.Place)
+	if ctx.Err() != nil {
+		return nil, searchCanceled(ctx)
+	}
+	if err != nil { // on a full disk, older messages must stay searchable
 		d.cfg.Log.Warn("failed to index a workspace's latest messages; the search omits them", "workspace", q.Place.Workspace, "err", err)
 	}
 	years, err := d.years(q.Place)
@@ -35,13 +39,17 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 			return p.view(func(segs []*segment) error { return w.findIn(ctx, segs) })
 		})
 		if ctx.Err() != nil {
-			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the search timed out or was canceled")
+			return nil, searchCanceled(ctx)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	return w.best, nil
+}
+
+func searchCanceled(ctx context.Context) error {
+	return problem.Wrap(ctx.Err(), problem.Unavailable, "the search timed out or was canceled")
 }
 
 // collector executes a query and collects its top hits.

@@ -306,10 +306,12 @@ func testIsolation(w *fixture) {
 }
 
 func testCanceledContext(w *fixture) {
-	w.put(message(0, "m1", "x"))
 	ctx, cancel := context.WithCancel(w.t.Context())
 	cancel()
 	_, err := w.Index.Find(ctx, queryFor("x"))
+	w.expectUnavailable("Find before the first Put", err)
+	w.put(message(0, "m1", "x"))
+	_, err = w.Index.Find(ctx, queryFor("x"))
 	w.expectUnavailable("Find", err)
 	w.expectUnavailable("Put", w.Index.Put(ctx, []search.Doc{message(1, "m2", "x")}))
 	_, err = w.Index.Sweep(ctx, place("W1"), time.Now(), 10)
