@@ -81,6 +81,8 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 		chat.Envelope
 		Channels []chat.HelloChannel `json:"channels"`
 		Beat     int                 `json:"heartbeat_s"`
+		Kind     string              `json:"kind"`
+		Detail   string              `json:"detail"`
 	}
 	if json.Unmarshal(b, &e) != nil {
 		l.sum.Lost++ // an undecodable event counts as lost
@@ -92,7 +94,7 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 	case e.Type == chat.TypeAck:
 		l.handleAck(e.ID, now)
 	case e.Type == chat.TypeError && e.ID != "":
-		l.handleRejection(e.ID)
+		l.handleRejection(e.ID, e.Kind+": "+e.Detail)
 	case e.Rev > 0:
 		if ch := l.channels[string(e.ChannelID)]; ch != nil {
 			l.advance(c, ch, uint64(e.Rev), b, now)
@@ -250,8 +252,9 @@ func (l *Load) handleAck(id string, now int64) {
 
 // handleRejection discards a post that got an error response. In a closed-loop run it sends a
 // replacement.
-func (l *Load) handleRejection(id string) {
+func (l *Load) handleRejection(id, reason string) {
 	l.sum.Refused++
+	l.sum.Rejection = reason
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
 		delete(l.pending, n)
 	}

@@ -116,7 +116,7 @@ func TestLoad_L2_FindsFaults(t *testing.T) {
 		}, 0, func(c load.Counts) int64 { return c.Disorder }},
 		{"double ack", func(rev uint64, f chat.ClientFrame) []string { return []string{message(rev, f), ack(f), ack(f)} }, 0, func(c load.Counts) int64 { return c.Doubled }},
 		{"refused", func(_ uint64, f chat.ClientFrame) []string {
-			return []string{fmt.Sprintf(`{"type":"error","id":%q,"kind":"unavailable"}`, f.ID)}
+			return []string{fmt.Sprintf(`{"type":"error","id":%q,"kind":"unavailable","detail":"try again"}`, f.ID)}
 		}, ^uint64(0), func(c load.Counts) int64 { return c.Refused }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -132,6 +132,9 @@ func TestLoad_L2_FindsFaults(t *testing.T) {
 			})
 			if c.count(r) != 1 || r.Faults() != 1 {
 				t.Errorf("%+v, want just this fault", r)
+			}
+			if r.Refused > 0 && r.Rejection != "unavailable: try again" {
+				t.Errorf("Rejection = %q, want the server's error", r.Rejection)
 			}
 		})
 	}

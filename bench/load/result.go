@@ -16,12 +16,17 @@ type Counts struct {
 	Doubled   int64 `json:"doubled"`
 	Disorder  int64 `json:"disorder"`
 	Broken    int64 `json:"broken"` // sockets that the server closed
+	// Rejection is the error of one of the posts in Refused.
+	Rejection string `json:"rejection,omitempty"`
 }
 
 func (c Counts) minus(o Counts) Counts {
+	if c.Refused == o.Refused {
+		c.Rejection = ""
+	}
 	return Counts{
 		c.Posts - o.Posts, c.Delivered - o.Delivered, c.Refused - o.Refused, c.Lost - o.Lost,
-		c.Doubled - o.Doubled, c.Disorder - o.Disorder, c.Broken - o.Broken,
+		c.Doubled - o.Doubled, c.Disorder - o.Disorder, c.Broken - o.Broken, c.Rejection,
 	}
 }
 

@@ -46,8 +46,12 @@ func Table(w io.Writer, rows []workload.Row) error {
 func Faults(rows []workload.Row) error {
 	for _, r := range rows {
 		if c := r.Counts; c.Faults() > 0 {
-			return problem.New(problem.Internal, "%s: %d lost, %d duplicated, %d out of order, %d rejected, %d broken sockets; all must be 0",
-				r.Workload, c.Lost, c.Doubled, c.Disorder, c.Refused, c.Broken)
+			rejected := fmt.Sprintf("%d rejected", c.Refused)
+			if c.Rejection != "" {
+				rejected += fmt.Sprintf(" (for example with %q)", c.Rejection)
+			}
+			return problem.New(problem.Internal, "%s: %d lost, %d duplicated, %d out of order, %s, %d broken sockets; all must be 0",
+				r.Workload, c.Lost, c.Doubled, c.Disorder, rejected, c.Broken)
 		}
 	}
 	return nil

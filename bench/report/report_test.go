@@ -85,6 +85,10 @@ func TestFaults_OneIsTooMany(t *testing.T) {
 			t.Errorf("Faults returned no error for %+v", c)
 		}
 	}
+	r.Counts = load.Counts{Refused: 1, Rejection: "unavailable: the disk is full"}
+	if err := report.Faults([]workload.Row{r}); err == nil || !strings.Contains(err.Error(), "the disk is full") {
+		t.Errorf("Faults = %v, want the reason for the rejection", err)
+	}
 }
 
 func TestRun_WritesThePageAndTheBenchmarkLines(t *testing.T) {

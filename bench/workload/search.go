@@ -95,7 +95,7 @@ func (r *searchResult) row(name string, baseline *searchResult) Row {
 	}
 	row.set(r.rates, rates)
 	for _, t := range trials {
-		t.Refused = 0 // an overloaded server may reject posts; that fails the trial, not the benchmark
+		t.Refused, t.Rejection = 0, "" // an overloaded server may reject posts; that fails the trial, not the benchmark
 		row.Counts = addCounts(row.Counts, t.Counts)
 	}
 	return row
