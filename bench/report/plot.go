@@ -6,6 +6,7 @@ import (
 	"html"
 	"io"
 	"math"
+	"strings"
 
 	"parley/bench/workload"
 )
@@ -15,7 +16,6 @@ const (
 	plotWidth, plotHeight = 760, 470
 	plotLeft, plotRight   = 70, 730
 	plotTop, plotBottom   = 40, 370
-	legendSpacing         = 220
 	latencyLimitMs        = 200
 )
 
@@ -70,11 +70,13 @@ func plot(w io.Writer, r workload.Row) {
 	fmt.Fprintf(w, `<text x="%d" y="24" font-size="14" font-weight="bold">%s</text>`+"\n", plotLeft, title)
 	plotAxes(w, x, y)
 	colors := []string{"#0072b2", "#d55e00", "#009e73"} // distinct under color blindness
+	legend := make([]string, len(r.Curves))
 	for i, c := range r.Curves {
 		color := colors[i%len(colors)]
 		plotCurve(w, c, color, x, y)
-		fmt.Fprintf(w, `<text x="%d" y="%d" fill="%s" font-weight="bold">● %s</text>`+"\n", plotLeft+i*legendSpacing, plotHeight-36, color, html.EscapeString(c.Name))
+		legend[i] = fmt.Sprintf(`<tspan fill="%s">● %s</tspan>`, color, html.EscapeString(c.Name))
 	}
+	fmt.Fprintf(w, `<text x="%d" y="%d" font-weight="bold">%s</text>`+"\n", plotLeft, plotHeight-36, strings.Join(legend, "&#8195;"))
 	fmt.Fprintf(w, `<text x="%d" y="%d">Solid: p99. Dashed: p50. Both are from short trials. Vertical: the highest rate that passed a sustained trial.</text>`+"\n</svg>\n", plotLeft, plotHeight-14)
 }
 
