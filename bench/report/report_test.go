@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -130,6 +131,9 @@ func TestRun_NamesWhatFailed(t *testing.T) {
 	err := report.Run(t.Context(), e, report.Config{Only: []string{"fan-out"}}, &out)
 	if err == nil || !strings.Contains(out.String(), "Not measured") {
 		t.Errorf("%v:\n%s", err, out.String())
+	}
+	if !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("Run = %v, want an error that includes the cause", err)
 	}
 }
 

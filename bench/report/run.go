@@ -61,6 +61,7 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		return err
 	}
 	p := page{config: c, sections: sections, results: r}
+	var firstErr error
 	for _, b := range selected {
 		if m, stored := r.Workloads[b.name]; stored && c.Resume && Faults(m.Rows) == nil {
 			continue
@@ -74,8 +75,9 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		}
 		if r.Workloads[b.name] = m; err != nil {
 			delete(r.Workloads, b.name)
+			firstErr = cmp.Or(firstErr, err)
 			p.failed = append(p.failed, fmt.Sprintf("%s: %s", b.name, problem.Show(err)))
-			env.Say(fmt.Sprintf("%s: failed: %s", b.name, problem.Show(err)))
+			env.Say(fmt.Sprintf("%s: failed: %v", b.name, err))
 		}
 		if err := r.save(c.Rows); err != nil {
 			return err
@@ -84,8 +86,8 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	if err := p.publish(out); err != nil {
 		return err
 	}
-	if len(p.failed) > 0 {
-		return problem.New(problem.Internal, "%d workloads could not be measured: %s", len(p.failed), p.failed[0])
+	if firstErr != nil {
+		return problem.Wrap(firstErr, problem.Internal, "%d workloads could not be measured: %s", len(p.failed), p.failed[0])
 	}
 	return Faults(p.rows(sections...))
 }
