@@ -54,16 +54,16 @@ func (a *activity) run(ctx, postCtx context.Context) {
 	}
 }
 
-func (a *activity) act(ctx context.Context) {
+func (a *activity) act(runCtx context.Context) {
 	p := a.user
 	p.s.inFlight.Add(1)
 	defer p.s.inFlight.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
+	ctx, cancel := context.WithTimeout(runCtx, p.s.cfg.OpMax)
 	defer cancel()
 	i := a.rnd.IntN(len(a.own))
 	switch m, n := a.own[i], a.rnd.IntN(6); {
 	case n == 0:
-		a.sendDirect(ctx)
+		a.sendDirect(runCtx)
 	case n <= 2:
 		a.react(ctx, m.channel)
 	case n <= 4 && m.deletable():
@@ -112,7 +112,8 @@ func withFailover[T any](ctx context.Context, edges []*client.Client, send func(
 	}
 }
 
-// sendDirect posts to one neighbor or to the group of both.
+// sendDirect posts to one neighbor or to the group of both. Opening the conversation and posting have
+// separate timeouts, because the first may span a fault while the second is sent after it.
 func (a *activity) sendDirect(ctx context.Context) {
 	p, others := a.user, a.peers
 	if i := a.rnd.IntN(len(others) + 1); i < len(others) {
@@ -120,7 +121,9 @@ func (a *activity) sendDirect(ctx context.Context) {
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(append([]topology.UserID{p.User}, others...))))
 	rec := a.invoke(history.Record{Do: history.DoOpenDM, Members: members})
-	ch, _, err := withFailover(ctx, p.https, func(c *client.Client) (chat.Channel, error) { return c.OpenDM(ctx, others...) })
+	openCtx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
+	defer cancel()
+	ch, _, err := withFailover(openCtx, p.https, func(c *client.Client) (chat.Channel, error) { return c.OpenDM(openCtx, others...) })
 	rec.Channel = ch.ID
 	if a.complete(rec, err); err != nil {
 		return
