@@ -108,10 +108,14 @@ func (w *cluster) defineProcesses() error {
 	return nil
 }
 
+// ownSessions reports whether each process needs a session of its own to get its share of the CPU. Every
+// engine node and every Postgres connection has one.
+func (w *cluster) ownSessions() bool { return w.cfg.Engines != "" }
+
 func (w *cluster) defineProcess(name, role, file, admin string) {
 	w.procConfigs[name] = process.Config{
 		Name: name, Binary: w.cfg.firstBinary(), Args: []string{role, "--config", file}, LogFile: filepath.Join(w.Dir, name+".log"),
-		Ready: process.URL("http://" + admin + "/readyz"), Grace: drainTimeout + 5*time.Second,
+		Ready: process.URL("http://" + admin + "/readyz"), Grace: drainTimeout + 5*time.Second, OwnSession: w.ownSessions(),
 	}
 	w.procs[name] = process.New(w.procConfigs[name])
 }
@@ -129,6 +133,7 @@ func (w *cluster) defineEtcd(r region) error {
 		}
 		w.procs[m.Name] = process.New(process.Config{
 			Name: m.Name, Binary: cmp.Or(w.cfg.Etcd, w.cfg.Binary), LogFile: filepath.Join(w.Dir, m.Name+".log"), Args: args, Ready: process.Port(m.Client),
+			OwnSession: w.ownSessions(),
 		})
 	}
 	return nil

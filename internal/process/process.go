@@ -28,6 +28,9 @@ type Config struct {
 	LogFile string   // stdout and stderr are appended to this file
 	Ready   func(ctx context.Context) error
 	Grace   time.Duration // grace period after SIGTERM; 0 means 15 s
+	// OwnSession starts the process in a new session. With autogroup scheduling, Linux divides the CPU
+	// among sessions first, so all processes in the parent's session together get as much as one daemon.
+	OwnSession bool
 }
 
 // Process is a child process. It can be restarted after it exits.
@@ -117,7 +120,7 @@ func (p *Process) launch() (done chan struct{}, err error) {
 	cmd.Env = append(os.Environ(), p.cfg.Env...)
 	// Kill the child when the parent dies. Pdeathsig is tied to the forking thread, so that thread
 	// must outlive the child.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: p.cfg.OwnSession}
 	started := make(chan error, 1)
 	p.cmd, p.done = cmd, make(chan struct{})
 	ended := p.done

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -98,6 +99,20 @@ func TestProcess_LivesDiesAndLivesAgain(t *testing.T) {
 	}
 	if err := p.Stop(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestProcess_OwnSession(t *testing.T) {
+	for _, own := range []bool{false, true} {
+		script := `read -r pid _ _ _ _ session _ </proc/$$/stat; [ "$pid" = "$session" ] && echo "leader true" || echo "leader false"; exec sleep 60`
+		log, leader := filepath.Join(t.TempDir(), "log"), ""
+		p := process.New(process.Config{Binary: "sh", Args: []string{"-c", script}, LogFile: log, Ready: process.Line(log, "leader ", &leader), OwnSession: own})
+		if err := errors.Join(p.Start(t.Context()), p.Kill()); err != nil {
+			t.Fatal(err)
+		}
+		if leader != strconv.FormatBool(own) {
+			t.Errorf("with OwnSession %t, the process leads its session: %s", own, leader)
+		}
 	}
 }
 
