@@ -138,9 +138,6 @@ type API struct {
 	dnd       dnd.Evaluator
 }
 
-// requestTimeout limits a request within the cell. It matches the edge's 10 s timeout.
-const requestTimeout = 10 * time.Second
-
 // Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
 	configureHuma()

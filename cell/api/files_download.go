@@ -14,7 +14,6 @@ import (
 	"parley/cell/files"
 	"parley/cell/files/media"
 	"parley/internal/topology"
-	"parley/internal/wire/cellapi"
 )
 
 const (
@@ -31,19 +30,6 @@ func (a *API) registerDownloads(root *http.ServeMux) {
 				a.failTransfer(w, r, err)
 			}
 		})))
-	}
-}
-
-// timeoutOf returns the time limit of a request. That of a download is only a backstop, because the
-// edge cancels a download that makes no progress, and resumes one that ends early.
-func timeoutOf(r *http.Request) time.Duration {
-	switch path := r.URL.Path; {
-	case strings.HasPrefix(path, cellapi.PathUploads):
-		return cellapi.ChunkTimeout
-	case strings.HasPrefix(path, "/api/v1/files/") && strings.HasSuffix(path, "/content"):
-		return time.Hour
-	default:
-		return requestTimeout
 	}
 }
 
