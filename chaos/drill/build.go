@@ -108,7 +108,7 @@ func (w *cluster) defineProcesses() error {
 	return nil
 }
 
-// ownSessions reports whether each process needs a session of its own to get its share of the CPU. Every
+// ownSessions reports whether each process needs its own Unix session to get its share of the CPU. Every
 // engine node and every Postgres connection has one.
 func (w *cluster) ownSessions() bool { return w.cfg.Engines != "" }
 

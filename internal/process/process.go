@@ -28,7 +28,7 @@ type Config struct {
 	LogFile string   // stdout and stderr are appended to this file
 	Ready   func(ctx context.Context) error
 	Grace   time.Duration // grace period after SIGTERM; 0 means 15 s
-	// OwnSession starts the process in a new session. With autogroup scheduling, Linux divides the CPU
+	// OwnSession starts the process in a new Unix session. With autogroup scheduling, Linux divides the CPU
 	// among sessions first, so all processes in the parent's session together get as much as one daemon.
 	OwnSession bool
 }
