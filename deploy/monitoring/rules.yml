@@ -167,7 +167,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A move was aborted and the workspace remains in its source cell. Writes may have paused for a few seconds."
-          runbook_url: docs/runbooks/move-stayed.md
+          runbook_url: docs/runbooks/move-aborted.md
 
   - name: parley-protection
     rules:
@@ -264,14 +264,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. New connections will fail after that."
-          runbook_url: docs/runbooks/certificate-ends.md
+          runbook_url: docs/runbooks/certificate-expiring.md
       - alert: ParleyEngineAway
         expr: min by (cell, engine) (parley_engine_up) == 0
         for: 3m
         labels: {severity: ticket}
         annotations:
           summary: "At least one {{ $labels.engine }} server of cell {{ $labels.cell }} is unavailable or misconfigured. Another failure may affect users."
-          runbook_url: docs/runbooks/engine-away.md
+          runbook_url: docs/runbooks/engine-unavailable.md
       - alert: ParleyRegistryFull
         expr: max by (region) (parley_control_etcd_full) == 1
         for: 1m
