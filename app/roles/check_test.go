@@ -13,7 +13,7 @@ import (
 )
 
 // Check reports all problems with the files needed at startup in one run and creates no files.
-func TestCheck_FindsEveryFileThatAStartNeeds(t *testing.T) {
+func TestCheck_ReportsEveryFileNeededAtStartup(t *testing.T) {
 	at := t.TempDir()
 	ca, err := pki.OpenAuthority(filepath.Join(at, "ca"))
 	if err != nil {

@@ -55,7 +55,7 @@ func TestEngines_KeepTheirDefaults(t *testing.T) {
 	}
 }
 
-func TestEngines_FaultsNameTheirSection(t *testing.T) {
+func TestEngines_ErrorsNameTheirSection(t *testing.T) {
 	for name, c := range map[string]struct{ from, to, want string }{
 		"Cassandra without Kafka":    {`  kafka: {brokers: ["127.0.0.1:9092"]}`, "", "stores.kafka"},
 		"a key that is not there":    {"datacenter: dc1", "datacentre: dc1", "datacentre"},
@@ -74,7 +74,7 @@ func TestEngines_FaultsNameTheirSection(t *testing.T) {
 }
 
 // Check reports every unreachable engine with its config section.
-func TestCheck_TellsOfEveryEngine(t *testing.T) {
+func TestCheck_ReportsEveryUnreachableEngine(t *testing.T) {
 	text := onEngines
 	for _, port := range []string{"9042", "9092", "6379", "9200"} {
 		text = strings.ReplaceAll(text, "127.0.0.1:"+port, "127.0.0.1:1")
@@ -117,7 +117,7 @@ func hangUp(t *testing.T) (at string, met *atomic.Int64) {
 
 // The engines have reserved, unroutable addresses (RFC 5737, RFC 2606), so drivers can reach them
 // only through stores.via.
-func TestVia_EveryDriverTakesTheDetour(t *testing.T) {
+func TestVia_EveryDriverUsesTheProxy(t *testing.T) {
 	text := onEngines
 	met := map[string]*atomic.Int64{}
 	via := new(strings.Builder)

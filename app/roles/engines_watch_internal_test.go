@@ -11,7 +11,7 @@ import (
 )
 
 // The gauge reflects each health check, except a check canceled by the cell's shutdown.
-func TestWatchEngine_TellsWhatCheckFinds(t *testing.T) {
+func TestWatchEngine_GaugeReflectsHealthChecks(t *testing.T) {
 	w := &cell{log: slog.New(slog.DiscardHandler)}
 	up := prometheus.NewGauge(prometheus.GaugeOpts{Name: "up", Help: "As parley_engine_up."})
 	ended, end := context.WithCancel(t.Context())

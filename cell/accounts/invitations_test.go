@@ -16,7 +16,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func TestInvitation_EachStateHasItsError(t *testing.T) {
+func TestInvitation_ReturnsAnErrorPerState(t *testing.T) {
 	f := newFixture(t)
 	used, revoked := f.invite(operator, chat.InvitationRequest{}), f.invite(operator, chat.InvitationRequest{Reusable: true})
 	expired := f.invite(operator, chat.InvitationRequest{TTLSeconds: 60})

@@ -32,7 +32,7 @@ func keepers(t *testing.T, s agree.Stores) []agree.Keeper {
 
 // Data that awaits purging is reported with the stores that hold it and is not a difference. Data
 // unknown to the directory is a difference.
-func TestCompare_NamesWhatIsLeftOfDeleted(t *testing.T) {
+func TestCompare_ReportsDataAwaitingPurge(t *testing.T) {
 	ctx := t.Context()
 	for name, remove := range map[string]func(d *directory.Directory) error{
 		"a channel": func(d *directory.Directory) error {

@@ -22,7 +22,7 @@ func (c *cell) delete(ch topology.ChannelID, query string, status int) answered 
 	return a
 }
 
-func TestDeleteChannel_IsThereForNobody(t *testing.T) {
+func TestDeleteChannel_HidesItFromAllUsers(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("lunch", false)
 	first := c.post(ch.ID, "pumpkin soup")
@@ -67,7 +67,7 @@ func TestDeleteChannel_IsThereForNobody(t *testing.T) {
 	c.delete("C0", "", http.StatusNotFound)
 }
 
-func TestDeleteChannel_OnlyAtTheRev(t *testing.T) {
+func TestDeleteChannel_RequiresTheExpectedRev(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("lunch", true)
 	p := c.post(ch.ID, "one")
@@ -78,7 +78,7 @@ func TestDeleteChannel_OnlyAtTheRev(t *testing.T) {
 
 // A conditional deletion loses no acknowledged post: either the deletion is rejected or there was
 // no post after its rev.
-func TestDeleteChannel_WhilePeoplePost(t *testing.T) {
+func TestDeleteChannel_WhileUsersPost(t *testing.T) {
 	c := newCell(t)
 	for round := range 12 {
 		ch := c.channel(fmt.Sprint("busy-", round), false)
@@ -114,7 +114,7 @@ func TestDeleteChannel_WhilePeoplePost(t *testing.T) {
 	}
 }
 
-func TestDeleteChannel_BeingImported(t *testing.T) {
+func TestDeleteChannel_DuringAnImport(t *testing.T) {
 	c := newCell(t)
 	var ch chat.AdminChannel
 	c.as("Uroot", "POST", "/api/v1/admin/channels", chat.AdminChannelRequest{Name: "old", ImportDigest: "d1"}).into(201, &ch)

@@ -9,9 +9,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestPeople_AreFound checks user lookup, which lets a client show a message's author without
+// TestUsers_Search checks user lookup, which lets a client show a message's author without
 // listing all users.
-func TestPeople_AreFound(t *testing.T) {
+func TestUsers_Search(t *testing.T) {
 	c := newCell(t)
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Uzoe", Name: "zoe", DisplayName: "Zoë Annan-Smith"}})
 	c.check(err)
@@ -35,9 +35,9 @@ func TestPeople_AreFound(t *testing.T) {
 	}
 }
 
-// TestChannels_AreFound checks filtering by membership (for the sidebar) and by partial name (for
+// TestChannels_Search checks filtering by membership (for the sidebar) and by partial name (for
 // the channel browser).
-func TestChannels_AreFound(t *testing.T) {
+func TestChannels_Search(t *testing.T) {
 	c := newCell(t)
 	for _, name := range []string{"deploys", "general", "old_deploys"} {
 		c.channel(name, false)
@@ -62,8 +62,8 @@ func TestChannels_AreFound(t *testing.T) {
 	}
 }
 
-// TestHistory_FromATime jumps to a date.
-func TestHistory_FromATime(t *testing.T) {
+// TestHistory_JumpsToADate jumps to a date.
+func TestHistory_JumpsToADate(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)
 	var times []chat.Timestamp

@@ -10,9 +10,9 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// TestWhileItMoves checks that requests block during cutover until the workspace's owner is
+// TestCutover_BlocksRequestsUntilTheOwnerIsDecided checks that requests block during cutover until the workspace's owner is
 // decided. The cell then serves them or redirects the edge.
-func TestWhileItMoves(t *testing.T) {
+func TestCutover_BlocksRequestsUntilTheOwnerIsDecided(t *testing.T) {
 	c := newCell(t)
 	move := func(steps ...directory.Step) {
 		t.Helper()

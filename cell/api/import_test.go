@@ -106,9 +106,9 @@ func (c *cell) seen() (names []string) {
 	return names
 }
 
-// TestImport_ANameTakenMeanwhile creates a channel after the importer has checked which names are
+// TestImport_ChannelNameTakenConcurrently creates a channel after the importer has checked which names are
 // available.
-func TestImport_ANameTakenMeanwhile(t *testing.T) {
+func TestImport_ChannelNameTakenConcurrently(t *testing.T) {
 	c := newCell(t)
 	last := fmt.Sprintf("old-%d", importChannels)
 	tool := c.admin(func(r *http.Request) {
@@ -125,9 +125,9 @@ func TestImport_ANameTakenMeanwhile(t *testing.T) {
 	}
 }
 
-// TestImport_GoesOnWhereItWasCutOff resumes an import that was interrupted with some channels
+// TestImport_ResumesAfterAnInterruption resumes an import that was interrupted with some channels
 // visible and others only filled. Names claimed by the first run do not conflict.
-func TestImport_GoesOnWhereItWasCutOff(t *testing.T) {
+func TestImport_ResumesAfterAnInterruption(t *testing.T) {
 	c := newCell(t)
 	ctx, cut := context.WithCancel(t.Context())
 	defer cut()
@@ -164,9 +164,9 @@ func TestImport_GoesOnWhereItWasCutOff(t *testing.T) {
 	}
 }
 
-// TestImport_GoesOnInAChannelThatPeopleSee checks that a later export can be appended to a visible
+// TestImport_AppendsToAVisibleChannel checks that a later export can be appended to a visible
 // channel until a user posts there.
-func TestImport_GoesOnInAChannelThatPeopleSee(t *testing.T) {
+func TestImport_AppendsToAVisibleChannel(t *testing.T) {
 	c := newCell(t)
 	ts := chat.Timestamp(1_600_000_000_000_000)
 	begin := chat.AdminChannelRequest{Name: "old", ImportDigest: "november", Origin: "slack:T1/C1", CreatedTS: &ts}

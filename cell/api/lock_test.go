@@ -212,7 +212,7 @@ func TestLoss_NewMessagesAreUnread(t *testing.T) {
 	}
 }
 
-func TestTimeline_RefusesWhatPredatesIt(t *testing.T) {
+func TestTimeline_RejectsRequestsFromAnEarlierTimeline(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)
 	base := "/api/v1/channels/" + string(ch.ID)

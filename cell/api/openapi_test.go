@@ -26,9 +26,9 @@ type limited struct {
 	} `json:"components"`
 }
 
-// TestDocument_HasTheLimits checks that the OpenAPI document declares the server's request limits.
+// TestOpenAPI_DeclaresRequestLimits checks that the OpenAPI document declares the server's request limits.
 // Other tests check that the server enforces them.
-func TestDocument_HasTheLimits(t *testing.T) {
+func TestOpenAPI_DeclaresRequestLimits(t *testing.T) {
 	var d limited
 	c := newCell(t)
 	c.check(json.Unmarshal(c.ask(c.edge, "GET", "/api/v1/openapi.json", nil).body, &d)) // other fields are ignored

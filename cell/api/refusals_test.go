@@ -38,7 +38,7 @@ func TestPost_Idempotency(t *testing.T) {
 	}
 }
 
-func TestPost_Refuses(t *testing.T) {
+func TestPost_RejectsBadInput(t *testing.T) {
 	c := newCell(t)
 	messages := "/api/v1/channels/" + string(c.channel("general", false).ID) + "/messages"
 	for name, r := range map[string]struct {
@@ -85,7 +85,7 @@ func TestPost_Refuses(t *testing.T) {
 	}
 }
 
-func TestQueries_Refuse(t *testing.T) {
+func TestQueries_RejectBadInput(t *testing.T) {
 	c := newCell(t)
 	ch, other := c.channel("general", false), c.channel("other", false)
 	m, theirs := c.post(ch.ID, "x"), c.post(other.ID, "x")
@@ -143,9 +143,9 @@ func TestCursors_FromTheFuture(t *testing.T) {
 	}
 }
 
-// TestLimits_FarTooHigh checks that an excessive limit is rejected, not silently clamped or
+// TestLimits_ExcessiveLimitIsRejected checks that an excessive limit is rejected, not silently clamped or
 // honored.
-func TestLimits_FarTooHigh(t *testing.T) {
+func TestLimits_ExcessiveLimitIsRejected(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)
 	m := c.post(ch.ID, "x")
@@ -189,7 +189,7 @@ func TestPaths_UnknownOnesAreProblems(t *testing.T) {
 	}
 }
 
-func TestIdentity_Refuses(t *testing.T) {
+func TestIdentity_RejectsInvalidCallers(t *testing.T) {
 	c := newCell(t)
 	path := "/api/v1/users/me"
 	headers := func(ws, user, role, epoch string) []string {

@@ -126,7 +126,7 @@ func TestSearch_Pages(t *testing.T) {
 	}
 }
 
-func TestSearch_Refused(t *testing.T) {
+func TestSearch_RejectsBadQueries(t *testing.T) {
 	c := newCell(t)
 	secret := c.channel("secret", true)
 	ask := func(q string) answered { return c.as("Ubob", "GET", "/api/v1/search?"+q, nil) }
@@ -209,7 +209,7 @@ func TestSearch_DegradedWithoutItsIndex(t *testing.T) {
 	c.post(own.ID, "needle three")
 	c.finds("Ubob", "needle", []string{"needle three", "needle two", "needle one"})
 	heal := c.index.cut()
-	for range 5 { // enough to open the circuit breaker; TestFind_NothingAnswers checks the latency
+	for range 5 { // enough to open the circuit breaker; TestFind_DegradesWhenAllSourcesAreUnavailable checks the latency
 		if p := c.finds("Ubob", "needle", []string{"needle three", "needle two", "needle one"}); !p.Degraded || p.CoveredFrom != nil {
 			t.Errorf("%+v", p)
 		}
@@ -234,7 +234,7 @@ func TestSearch_DegradedWithoutItsIndex(t *testing.T) {
 	}, "after the index recovers", []string{"needle while it was away"})
 }
 
-func TestSearch_RebuildFindsAllAgain(t *testing.T) {
+func TestSearch_RebuildRestoresAllResults(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", true)
 	var want []string

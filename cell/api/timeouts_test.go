@@ -24,7 +24,7 @@ func (slowSource) Register(mux *http.ServeMux) {
 	})
 }
 
-func TestTimeouts_TheChannelListingOfACopyMayTakeLong(t *testing.T) {
+func TestTimeouts_CopyChannelListingHasALongerTimeout(t *testing.T) {
 	h := api.Handler(api.Deps{Moves: slowSource{}, Source: slowSource{}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 	synctest.Test(t, func(t *testing.T) {
 		for part, want := range map[string]int{cellapi.CopyChanged: http.StatusOK, cellapi.CopySums: http.StatusServiceUnavailable} {

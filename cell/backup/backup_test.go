@@ -132,7 +132,7 @@ func TestBackupReadsEveryPartOfAMove(t *testing.T) {
 	}
 }
 
-func TestPointsHaveEverythingAcknowledgedBeforeThem(t *testing.T) {
+func TestRestorePointsHaveAllAcknowledgedChanges(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	var points []backup.Point
@@ -203,7 +203,7 @@ func TestDeletedAndLostFilesDoNotBreakABackup(t *testing.T) {
 	want(t, "files", slices.Sorted(slices.Values(c.latest().blobs)), []string{"", "kept"})
 }
 
-func TestDamageIsRefusedWithItsCause(t *testing.T) {
+func TestCorruptionIsRejectedWithItsCause(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	for i := range 3 {

@@ -12,7 +12,7 @@ import (
 	"parley/cell/blob/s3"
 )
 
-func TestBucketFaultsAreNamed(t *testing.T) {
+func TestBucketErrorsNameTheCause(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	for cause, handler := range map[string]http.HandlerFunc{

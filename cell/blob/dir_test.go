@@ -41,7 +41,7 @@ func TestDirConformance(t *testing.T) {
 	})
 }
 
-func TestDirKeepsItsReserve(t *testing.T) {
+func TestDirKeepsReservedSpaceFree(t *testing.T) {
 	root := t.TempDir()
 	if err := open(t, root, 0).Put(t.Context(), "old", strings.NewReader("x"), 1); err != nil {
 		t.Fatal(err)

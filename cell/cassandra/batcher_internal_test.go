@@ -11,9 +11,9 @@ import (
 	"parley/internal/problem"
 )
 
-// TestTray_SharesRequests checks that writes that arrive while requests are in flight are batched,
+// TestBatcher_BatchesConcurrentWrites checks that writes that arrive while requests are in flight are batched,
 // and that a bad write fails only for its own caller.
-func TestTray_SharesRequests(t *testing.T) {
+func TestBatcher_BatchesConcurrentWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const orders, bad = 60, "11"
 		var (
@@ -60,10 +60,10 @@ func TestTray_SharesRequests(t *testing.T) {
 	})
 }
 
-// TestTray_RefusedAfterAllIsNotKnown checks that a write rejected on its individual retry has an
+// TestBatcher_RejectedRetryHasUnknownOutcome checks that a write rejected on its individual retry has an
 // unknown outcome if its batch may have been applied. The channel's log must not assume that
 // nothing was written.
-func TestTray_RefusedAfterAllIsNotKnown(t *testing.T) {
+func TestBatcher_RejectedRetryHasUnknownOutcome(t *testing.T) {
 	full := problem.New(problem.Full, "no room")
 	for name, c := range map[string]struct {
 		together error

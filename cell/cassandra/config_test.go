@@ -19,7 +19,7 @@ func good() cassandra.Config {
 	return cfg
 }
 
-func TestConfig_EveryFaultIsNamed(t *testing.T) {
+func TestConfig_ListsEveryError(t *testing.T) {
 	if err := good().Validate(); err != nil {
 		t.Fatalf("a good config: %v", err)
 	}
@@ -93,7 +93,7 @@ func TestErrors_Kinds(t *testing.T) {
 }
 
 // A multi-part call may report a definite failure only if no part was applied.
-func TestTogether_PartsAreUnknown(t *testing.T) {
+func TestMultiPartCall_PartialFailureHasUnknownOutcome(t *testing.T) {
 	gone := problem.New(problem.Unavailable, "gone")
 	full := problem.New(problem.Full, "full")
 	for _, c := range []struct {
@@ -116,7 +116,7 @@ func TestTogether_PartsAreUnknown(t *testing.T) {
 	}
 }
 
-func TestMigrations_AreRepeatable(t *testing.T) {
+func TestMigrations_AreIdempotent(t *testing.T) {
 	names, cql, err := cassandra.Steps()
 	if err != nil || len(names) == 0 {
 		t.Fatalf("%v, %v", names, err)

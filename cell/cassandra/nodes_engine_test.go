@@ -115,10 +115,10 @@ func (o *outages) end() {
 	o.wg.Wait()
 }
 
-// TestCassandra_ThreeNodes_OneDiesUnderTheProtocol runs the conformance suite for the message store
+// TestCassandra_ThreeNodes_ConformanceDuringNodeCrashes runs the conformance suite for the message store
 // and the commit protocol while nodes are killed and restarted one at a time. A quorum is always
 // available, so no call may fail. Buckets are small enough that every scenario spans several.
-func TestCassandra_ThreeNodes_OneDiesUnderTheProtocol(t *testing.T) {
+func TestCassandra_ThreeNodes_ConformanceDuringNodeCrashes(t *testing.T) {
 	cfg, n := threeNodes(t)
 	makeKeyspace(t, cfg)
 	o := &outages{nodes: n, t: t, until: storiesBetween, recovered: true}
@@ -243,7 +243,7 @@ type hangsUp struct{ net.Conn }
 
 func (hangsUp) Read([]byte) (int, error) { return 0, syscall.ECONNRESET }
 
-func TestCassandra_StartsWhileANodeDies(t *testing.T) {
+func TestCassandra_StartsDuringANodeCrash(t *testing.T) {
 	cfg := keyspace(t)
 	way := &dying{}
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", 8, way, nil)

@@ -31,7 +31,7 @@ func openTest(t *testing.T, cfg cassandra.Config) *cassandra.DB {
 
 // When several processes of a new cell start concurrently, all succeed and each migration runs
 // once.
-func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
+func TestCassandra_Open_ConcurrentFirstStarts(t *testing.T) {
 	cfg := config(t)
 	dropAtEnd(t, cfg)
 	notes, err := cassandra.Inspect(t.Context(), cfg)
@@ -75,7 +75,7 @@ func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
 }
 
 // A schema lock whose release was lost does not block other processes once the tables exist.
-func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
+func TestCassandra_Open_IgnoresAStaleSchemaLock(t *testing.T) {
 	cfg := keyspace(t)
 	first := openTest(t, cfg)
 	exec := func(cql string, args ...any) {
@@ -111,7 +111,7 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 }
 
 // For each misconfiguration, Check reports the cause and the remedy, and Open fails.
-func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
+func TestCassandra_Check_ReportsMisconfiguration(t *testing.T) {
 	cfg := keyspace(t)
 	db := openTest(t, cfg)
 	exec := func(cql string) {
@@ -203,7 +203,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 }
 
 // An unreachable node makes Check fail, but not Open.
-func TestCassandra_Open_WithoutOneOfItsHosts(t *testing.T) {
+func TestCassandra_Open_ToleratesAnUnreachableHost(t *testing.T) {
 	cfg := keyspace(t)
 	cfg.Hosts = append([]string{"127.0.0.1:1"}, cfg.Hosts...)
 	if err := cassandra.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "cannot connect to 127.0.0.1:1") {

@@ -55,8 +55,8 @@ func each(ctx context.Context, store any, in *instance, found func(topology.Chan
 	})
 }
 
-// TestForget runs the purge conformance suite with many buckets per channel.
-func TestForget(t *testing.T) {
+// TestPurge runs the purge conformance suite with many buckets per channel.
+func TestPurge(t *testing.T) {
 	cfg := keyspace(t)
 	const rows = 256
 	t.Run("log", func(t *testing.T) {
@@ -103,9 +103,9 @@ func rowsOf(cs []change.Change) []msglog.Row {
 	return rows
 }
 
-// TestForget_LateHistory purges a channel and then has another process apply changes that it read
+// TestPurge_LateHistoryWrite purges a channel and then has another process apply changes that it read
 // from the log earlier: the first replies to a message.
-func TestForget_LateHistory(t *testing.T) {
+func TestPurge_LateHistoryWrite(t *testing.T) {
 	cfg := keyspace(t)
 	one, err := newInstance(cfg, 16)
 	if err != nil {
@@ -142,9 +142,9 @@ func TestForget_LateHistory(t *testing.T) {
 	}
 }
 
-// TestForget_CutOff interrupts a purge at successive points and checks that the next call completes
+// TestPurge_ResumesAfterAnInterruption interrupts a purge at successive points and checks that the next call completes
 // it.
-func TestForget_CutOff(t *testing.T) {
+func TestPurge_ResumesAfterAnInterruption(t *testing.T) {
 	cfg := keyspace(t)
 	in, err := newInstance(cfg, 16)
 	if err != nil {
@@ -184,9 +184,9 @@ func TestForget_CutOff(t *testing.T) {
 	}
 }
 
-// BenchmarkForget measures purging one channel of 100,000 messages, every tenth with a reply, and
+// BenchmarkPurge measures purging one channel of 100,000 messages, every tenth with a reply, and
 // 1,000 channels of 20. Run it with -benchtime 1x.
-func BenchmarkForget(b *testing.B) {
+func BenchmarkPurge(b *testing.B) {
 	for _, c := range []struct{ channels, messages int }{{1, 100_000}, {1000, 20}} {
 		b.Run(fmt.Sprintf("%dx%d", c.channels, c.messages), func(b *testing.B) {
 			_, db := benchDB(b)

@@ -52,7 +52,7 @@ func raise(tb testing.TB, s msglog.Store, from topology.Token) topology.Token {
 }
 
 // One call raises all 128 fences. A call whose claims are all stale raises none.
-func TestCassandra_Raise_AWholeCell(t *testing.T) {
+func TestCassandra_Raise_AllFencesInOneCall(t *testing.T) {
 	db := openTest(t, keyspace(t))
 	claims := make([]msglog.Claim, topology.Shards)
 	for i := range claims {

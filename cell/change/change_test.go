@@ -74,7 +74,7 @@ func TestCodec_RoundTrip(t *testing.T) {
 }
 
 // Decode must not share memory with its input: drivers reuse their buffers.
-func TestCodec_SharesNothing(t *testing.T) {
+func TestCodec_DoesNotAliasItsInput(t *testing.T) {
 	b := sample().Append(nil)
 	got, err := change.Decode(b)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestCodec_SharesNothing(t *testing.T) {
 	}
 }
 
-func TestCodec_DamageIsRefused(t *testing.T) {
+func TestCodec_RejectsCorruptInput(t *testing.T) {
 	whole := sample().Append(nil)
 	for n := range whole {
 		if _, err := change.Decode(whole[:n]); err == nil {
@@ -148,7 +148,7 @@ func TestCodec_Bounds(t *testing.T) {
 }
 
 // A corrupt count must not make Decode allocate more entries than the input can hold.
-func TestCodec_AllocatesNoMoreThanIsThere(t *testing.T) {
+func TestCodec_AllocationIsBoundedByInputSize(t *testing.T) {
 	b := []byte{1, 1, 1, 1, 2, 0, 0, 0, 0, 0, 0xff, 0xff, 0x03} // claims 65,535 mentions but has no data
 	if n := testing.AllocsPerRun(10, func() { _, _ = change.Decode(b) }); n > 12 {
 		t.Fatalf("%v allocations to reject %d bytes", n, len(b))
@@ -220,7 +220,7 @@ func TestID_KnownText(t *testing.T) {
 	}
 }
 
-func TestID_StrangersAreRefused(t *testing.T) {
+func TestID_RejectsInvalidInput(t *testing.T) {
 	for _, id := range []topology.MessageID{
 		"", "0", "01HF7YAT00000000010000000", "01HF7YAT00000000010000000AA", "01hf7yat00000000010000000a",
 		"80000000000000000000000001", "01HF7YAT0000000001000000IA", "01HF7YAT0000000001000000LA", "01HF7YAT0000000001000000OA",

@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestConfig_FaultsAreListedTogether(t *testing.T) {
+func TestConfig_ListsEveryError(t *testing.T) {
 	cfg := channel.Default()
 	cfg.QueueMax, cfg.BatchMax = 1, 0
 	err := cfg.Validate()
@@ -58,7 +58,7 @@ func TestMetrics_LiveAsLongAsTheServer(t *testing.T) {
 
 // If a live owner does not notice that it should hand over shards, the new owner takes them after
 // the grace period.
-func TestOwners_AStuckHolderHasItsGrace(t *testing.T) {
+func TestOwners_StuckOwnerLosesShardsAfterTheGracePeriod(t *testing.T) {
 	c := newCell(t)
 	const grace = 300 * time.Millisecond
 	seeing := func(ids ...topology.ServerID) func(*channel.Config, *channel.Deps) {

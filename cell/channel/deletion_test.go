@@ -11,7 +11,7 @@ import (
 
 // If the log already ends in a deletion but the directory still has the channel, another deletion
 // succeeds, regardless of its key, its rev and the server that handles it.
-func TestMember_ADeletionOfWhatIsDeletedIsDone(t *testing.T) {
+func TestMember_DeletionIsIdempotent(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
 	ref := c.channel(1, "U1")

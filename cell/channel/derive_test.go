@@ -47,7 +47,7 @@ func wantRevs(t *testing.T, got []topology.Rev, n int) {
 	}
 }
 
-func TestDerive_AnOutageDelaysAndLosesNothing(t *testing.T) {
+func TestDerive_CatchesUpAfterAnOutage(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.LagMax = 1024 })
 	ref := c.channel(1, "U1")
@@ -72,7 +72,7 @@ func TestDerive_AnOutageDelaysAndLosesNothing(t *testing.T) {
 	wantRevs(t, c.emitted(ref), 21)
 }
 
-func TestDerive_TooFarBehindPostsAreRefused(t *testing.T) {
+func TestDerive_RejectsPostsAtTheLagLimit(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.LagMax = 1024 })
 	ref, im := c.channel(1, "U1"), c.importing(2)
@@ -96,7 +96,7 @@ func TestDerive_TooFarBehindPostsAreRefused(t *testing.T) {
 	c.post(ref, "U1", "x", "")
 }
 
-func TestDerive_TooMuchInMemoryPostsAreRefused(t *testing.T) {
+func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.CacheBytes = 1 << 20 })
 	ref := c.channel(1, "U1")
@@ -144,10 +144,10 @@ func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 	})
 }
 
-// TestDerive_WithoutTheEventLogPostsGoOn checks that an event log outage of any length neither
+// TestDerive_EventLogOutageDoesNotBlockPosts checks that an event log outage of any length neither
 // blocks posts nor grows memory. Missing events are backfilled from the message log, even after a
 // failover.
-func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
+func TestDerive_EventLogOutageDoesNotBlockPosts(t *testing.T) {
 	c := newCell(t)
 	small := func(cfg *channel.Config, _ *channel.Deps) {
 		cfg.LagMax, cfg.CacheBytes, cfg.ChannelsMax = 1024, 1<<20, 64
@@ -228,7 +228,7 @@ func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
 	}
 }
 
-func TestBeacons_TellWhatLiveEventsMayHaveLost(t *testing.T) {
+func TestBeacons_RevealMissedLiveEvents(t *testing.T) {
 	c := newCell(t)
 	l := c.follow()
 	a := c.start("cs-1")

@@ -20,7 +20,7 @@ func changesOf(from, to topology.Rev) (cs []change.Change) {
 }
 
 // Cached event summaries are contiguous. Changes after a gap are read from the log later.
-func TestEmission_RemembersWhatFollows(t *testing.T) {
+func TestEventSummaries_AreContiguous(t *testing.T) {
 	e := &eventBacklog{done: 10, upTo: 10}
 	e.addSummaries(changesOf(9, 12)) // the first two are emitted already
 	e.addSummaries(changesOf(14, 16))
@@ -31,7 +31,7 @@ func TestEmission_RemembersWhatFollows(t *testing.T) {
 	}
 }
 
-func TestEmission_RemembersNoMoreThanItsBound(t *testing.T) {
+func TestEventSummaries_AreBounded(t *testing.T) {
 	e := &eventBacklog{}
 	e.addSummaries(changesOf(1, maxSummaries+100))
 	e.addSummaries(changesOf(maxSummaries+101, maxSummaries+200))

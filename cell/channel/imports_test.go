@@ -36,7 +36,7 @@ func old(c *cell, n, count int) []channel.Imported {
 	return ms
 }
 
-func TestImport_KeepsTimesAndLandsOnce(t *testing.T) {
+func TestImport_KeepsTimestampsAndIsIdempotent(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.importing(1)
@@ -85,7 +85,7 @@ func TestImport_KeepsTimesAndLandsOnce(t *testing.T) {
 	}
 }
 
-func TestImport_WhatIsRefused(t *testing.T) {
+func TestImport_RejectsBadInput(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.importing(1)

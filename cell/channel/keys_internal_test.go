@@ -9,9 +9,9 @@ import (
 	"parley/cell/history"
 )
 
-// TestPastKeys_ForgetNoneThatCounts adds one key per minute for a week and checks after each that
+// TestPastKeys_RetainTheLastDay adds one key per minute for a week and checks after each that
 // the last day's keys are retained.
-func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
+func TestPastKeys_RetainTheLastDay(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(i int) time.Time { return start.Add(time.Duration(i) * time.Minute) }
 	key := func(i int) keyID { return keyID{"U1", strconv.Itoa(i)} }
@@ -42,9 +42,9 @@ func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 	}
 }
 
-// TestPastKeys_LearnOnlyWhatIsWhole checks that no key is reported as new after loading a truncated
+// TestPastKeys_DoNotTrustAnIncompletePage checks that no key is reported as new after loading a truncated
 // page or a page during which keys were evicted.
-func TestPastKeys_LearnOnlyWhatIsWhole(t *testing.T) {
+func TestPastKeys_DoNotTrustAnIncompletePage(t *testing.T) {
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	page := make([]change.Change, 9)
 	for i := range page {

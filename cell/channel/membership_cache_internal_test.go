@@ -23,7 +23,7 @@ type moveOf struct {
 // Directory changes reach the log later and in order, and the member list can be loaded at any
 // time. Every cached user must be a member according to the log or have a pending directory change.
 // Users whom the log has removed must not be cached, and users who are members in both must be.
-func TestRolls_FollowTheLog(t *testing.T) {
+func TestMembershipCache_FollowsTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
 			rs      membershipCache
@@ -127,7 +127,7 @@ func users(n int) []topology.UserID {
 	return us
 }
 
-func TestRolls_AreBounded(t *testing.T) {
+func TestMembershipCache_IsBounded(t *testing.T) {
 	var rs membershipCache
 	now := time.Unix(1e9, 0)
 	load := func(ch topology.ChannelID, n int, later bool) bool {
@@ -158,7 +158,7 @@ func TestRolls_AreBounded(t *testing.T) {
 }
 
 // The cache does not thrash when three channels are active and only two fit.
-func TestRolls_ThoseInUseStay(t *testing.T) {
+func TestMembershipCache_DoesNotThrash(t *testing.T) {
 	var rs membershipCache
 	now := time.Unix(1e9, 0)
 	loads := 0
@@ -182,7 +182,7 @@ func TestRolls_ThoseInUseStay(t *testing.T) {
 }
 
 // The cache detects that a queued post's author was removed, even in a bulk removal.
-func TestRolls_LeftSince(t *testing.T) {
+func TestMembershipCache_DetectsRemovalOfAQueuedAuthor(t *testing.T) {
 	var rs membershipCache
 	before := rs.removals.Load()
 	rs.recordChange(rollRef, change.Left, []topology.UserID{"U1"})

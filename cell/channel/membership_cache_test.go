@@ -104,7 +104,7 @@ func (c *cell) move(ref topology.ChannelRef, kind change.Kind, u topology.UserID
 	return m
 }
 
-func TestRoll_WhoNeverPostedPostsWhileTheDirectoryIsAway(t *testing.T) {
+func TestMembershipCache_AllowsAFirstPostDuringADirectoryOutage(t *testing.T) {
 	for name, begin := range map[string]func(*cell, topology.ChannelRef){
 		"another has posted": func(c *cell, ref topology.ChannelRef) { c.post(ref, "U1", "hello", "") },
 		"a socket follows, no more": func(c *cell, ref topology.ChannelRef) {
@@ -142,7 +142,7 @@ func shortly(t *testing.T) context.Context {
 
 // The directory cache may still list a user who was removed just before an outage. The log takes
 // precedence.
-func TestRoll_TheLogCountsMoreThanAnOldAnswer(t *testing.T) {
+func TestMembershipCache_LogOverridesAStaleDirectory(t *testing.T) {
 	c, d, refs := leavableCell(t)
 	c.post(refs[0], "U1", "hello", "")
 	d.loaded(c, refs)
@@ -152,7 +152,7 @@ func TestRoll_TheLogCountsMoreThanAnOldAnswer(t *testing.T) {
 }
 
 // When posts race with a removal, none of the user's posts follows the removal in the log.
-func TestRoll_NobodyPostsAboveTheirRemoval(t *testing.T) {
+func TestMembershipCache_NoPostFollowsItsAuthorsRemoval(t *testing.T) {
 	c, d, refs := leavableCell(t)
 	c.post(refs[0], "U1", "hello", "")
 	d.loaded(c, refs)

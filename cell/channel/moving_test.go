@@ -72,9 +72,9 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestShut closes a workspace while users are posting and a server crashes. The final heads must
+// TestShut_FinalHeadsIncludeEveryAcknowledgedPost closes a workspace while users are posting and a server crashes. The final heads must
 // include every acked post.
-func TestShut(t *testing.T) {
+func TestShut_FinalHeadsIncludeEveryAcknowledgedPost(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	c.start("eu-1-cs-1")

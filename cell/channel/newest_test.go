@@ -41,7 +41,7 @@ func (c *cell) join(ref topology.ChannelRef, key string, us ...topology.UserID) 
 	return in
 }
 
-func TestImport_GoesOnWhereNobodyHasPosted(t *testing.T) {
+func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.shown(1, "U1", "U2")
@@ -182,9 +182,9 @@ func (r *trimmed) Thread(_ context.Context, _ topology.ChannelRef, root topology
 	return out, nil
 }
 
-// TestNewest_WhateverIsKept generates channels with imports, membership changes and posts, and
+// TestNewest_WithARandomlyTrimmedLog generates channels with imports, membership changes and posts, and
 // trims the log at a random rev.
-func TestNewest_WhateverIsKept(t *testing.T) {
+func TestNewest_WithARandomlyTrimmedLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &trimmed{most: rapid.IntRange(1, 50).Draw(t, "most")}
 		var seq topology.Seq
@@ -224,9 +224,9 @@ func TestNewest_WhateverIsKept(t *testing.T) {
 	})
 }
 
-// TestNewest_BehindManyMembers finds a message that is followed by more membership changes than the
+// TestNewest_BehindManyMembershipChanges finds a message that is followed by more membership changes than the
 // cache holds.
-func TestNewest_BehindManyMembers(t *testing.T) {
+func TestNewest_BehindManyMembershipChanges(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.shown(1, "U1")

@@ -182,7 +182,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 
 // Two servers each consider themselves the only live one and repeatedly take over each other's
 // shards on a flaky store. This affects latency but not correctness.
-func TestOwners_FiveHintsAreOnlyHints(t *testing.T) {
+func TestOwners_Clause5_ConflictingOwnersAreSafe(t *testing.T) {
 	c := newCell(t)
 	flaky := &flakyLog{Store: c.log}
 	alone := func(id topology.ServerID) *running {
@@ -239,7 +239,7 @@ func (d mindful) Open(ctx context.Context, p topology.Place, fresh bool) (bool, 
 }
 
 // A server that acquires a shard after a workspace was closed must see it as closed.
-func TestOwners_ATakerAsksAfreshWhetherAWorkspaceIsOpen(t *testing.T) {
+func TestOwners_NewOwnerRereadsTheWorkspaceState(t *testing.T) {
 	c := newCell(t)
 	remembers := func(_ *channel.Config, deps *channel.Deps) { deps.Directory = mindful{c.dir} }
 	a := c.start("cs-1", remembers)
@@ -266,7 +266,7 @@ func TestOwners_ATakerAsksAfreshWhetherAWorkspaceIsOpen(t *testing.T) {
 	wantKind(t, err, problem.Moved)
 }
 
-func TestOwners_DrainOfTheLastEnds(t *testing.T) {
+func TestOwners_DrainOfTheLastServerReturns(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -279,7 +279,7 @@ func TestOwners_DrainOfTheLastEnds(t *testing.T) {
 	wantKind(t, err, problem.Unavailable)
 }
 
-func TestOwners_RestartKeepsAll(t *testing.T) {
+func TestOwners_RestartLosesNothing(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -304,7 +304,7 @@ func TestOwners_RestartKeepsAll(t *testing.T) {
 
 // The old owner hangs in a write while another server takes over its shards. The write counts only
 // if the new owner recovered it, and the old owner publishes nothing.
-func TestOwners_FivePausedOwnerIsFenced(t *testing.T) {
+func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
 	c := newCell(t)
 	slow := &slowLog{Store: c.log}
 	live := atomic.Pointer[[]topology.ServerID]{}
@@ -353,7 +353,7 @@ func TestOwners_FivePausedOwnerIsFenced(t *testing.T) {
 
 // The old owner's write is applied, but the response is lost. The new owner recovers the post and
 // returns it on retry.
-func TestOwners_SixRetryAcrossOwnersGivesTheSame(t *testing.T) {
+func TestOwners_Clause6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -405,7 +405,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 
 // A write is applied, but its responses are lost until the commit times out. The server steps down,
 // and the retry finds the post.
-func TestOwners_SixLostAnswerIsFoundAgain(t *testing.T) {
+func TestOwners_Clause6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
 	c := newCell(t)
 	lossy := &lossyLog{Store: c.log}
 	a := c.start("cs-1", func(cfg *channel.Config, d *channel.Deps) { cfg.CommitMax, d.Log = time.Second, lossy })

@@ -48,7 +48,7 @@ func asked(t *testing.T, c *channel.Cluster, ref topology.ChannelRef) topology.U
 	return m.Author
 }
 
-func TestCluster_FollowsWhatPeersHold(t *testing.T) {
+func TestCluster_RoutesToTheShardsThatPeersReport(t *testing.T) {
 	c := channel.NewCluster(channel.ClusterConfig{Cell: "eu-1"})
 	ref := topology.ChannelRef{Place: place, Channel: "C1"}
 	s := ref.Shard()
@@ -82,7 +82,7 @@ func TestCluster_FollowsWhatPeersHold(t *testing.T) {
 }
 
 // An in-flight call to a hung process fails over to the shard's new owner.
-func TestCluster_PassesOverAPeerThatHangs(t *testing.T) {
+func TestCluster_FailsOverFromAHungPeer(t *testing.T) {
 	c := newCell(t)
 	ref := topology.ChannelRef{Place: place, Channel: "C1"}
 	a, b := &elsewhere{id: "a", hangs: true}, &elsewhere{id: "b"}
@@ -104,7 +104,7 @@ func TestCluster_PassesOverAPeerThatHangs(t *testing.T) {
 	}
 }
 
-func TestCluster_HoldingsAreThisProcesss(t *testing.T) {
+func TestCluster_SeparatesLocalAndRemoteServers(t *testing.T) {
 	c := newCell(t)
 	a := &elsewhere{id: "a"}
 	c.cluster.Join(a)

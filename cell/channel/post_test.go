@@ -18,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestPost_IsNumberedShownAndDerived(t *testing.T) {
+func TestPost_IsSequencedPublishedAndDerived(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1", "U2")
@@ -49,7 +49,7 @@ func TestPost_IsNumberedShownAndDerived(t *testing.T) {
 	}
 }
 
-func TestPost_WhatIsRefused(t *testing.T) {
+func TestPost_RejectsBadInput(t *testing.T) {
 	c := newCell(t)
 	s := c.start("cs-1")
 	ref, other := c.channel(1, "U1"), c.channel(2, "U1")
@@ -99,7 +99,7 @@ func TestPost_WhatIsRefused(t *testing.T) {
 	}
 }
 
-func TestPost_SixRepeatedIsDoneOnce(t *testing.T) {
+func TestPost_Clause6_RetryIsDeduplicated(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.ChannelsMax, cfg.CacheBytes = 64, 1<<20 })
 	ref := c.channel(1, "U1", "U2")
@@ -134,7 +134,7 @@ func TestPost_SixRepeatedIsDoneOnce(t *testing.T) {
 
 // One attempt looks up its key before another attempt commits it, and is sequenced only after that
 // post has been evicted from the cache.
-func TestPost_SixALateTryLooksAgain(t *testing.T) {
+func TestPost_Clause6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -175,7 +175,7 @@ func TestPost_SixALateTryLooksAgain(t *testing.T) {
 
 // A post with a new key needs no store lookup, regardless of the channel's size and previous
 // owners. A duplicate is still detected.
-func TestPost_ANewKeyIsNotLookedFor(t *testing.T) {
+func TestPost_NewKeyNeedsNoStoreLookup(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -210,7 +210,7 @@ func TestPost_ANewKeyIsNotLookedFor(t *testing.T) {
 	}
 }
 
-func TestPost_RepeatsAtOnceAreOne(t *testing.T) {
+func TestPost_ConcurrentRetriesAreDeduplicated(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1")

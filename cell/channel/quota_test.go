@@ -9,7 +9,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestQuotas_EachWorkspaceHasItsOwn(t *testing.T) {
+func TestQuotas_ArePerWorkspace(t *testing.T) {
 	now := time.Unix(1, 0)
 	q := newQuotas(10, 20)
 	loud := func() (passed int, last error) {
@@ -62,7 +62,7 @@ func TestQuotas_AreBounded(t *testing.T) {
 	}
 }
 
-func TestQuotas_NoneIsNoLimit(t *testing.T) {
+func TestQuotas_ZeroMeansUnlimited(t *testing.T) {
 	q := newQuotas(0, 0)
 	for range 1000 {
 		if err := q.consume("W", time.Now()); err != nil {

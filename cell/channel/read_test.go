@@ -57,7 +57,7 @@ func (m model) page(q history.PageQuery) []history.Message {
 
 // Reads return every confirmed change as it is in the log, regardless of derivation progress and
 // ownership.
-func TestRead_TwoPagesThreadsAndLogAgree(t *testing.T) {
+func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
 	c := newCell(t)
 	server := c.start("cs-0")
 	runs := 0
@@ -128,7 +128,7 @@ func TestRead_TwoPagesThreadsAndLogAgree(t *testing.T) {
 }
 
 // The history store advances while a page is being read.
-func TestRead_TwoAPageDuringDerivationHasEachOnce(t *testing.T) {
+func TestRead_Clause2_PageDuringDerivationHasNoGapsOrDuplicates(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -162,7 +162,7 @@ func TestRead_TwoAPageDuringDerivationHasEachOnce(t *testing.T) {
 	c.history.down.Store(false)
 }
 
-func TestChanges_WhereTheyEnd(t *testing.T) {
+func TestChanges_PageBoundaries(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1")

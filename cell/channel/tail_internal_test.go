@@ -10,9 +10,9 @@ import (
 	"parley/internal/topology"
 )
 
-// TestTail_ShrinkLetsGo checks that shrink releases evicted entries, still recognizes their keys,
+// TestTail_ShrinkReleasesEvictedEntries checks that shrink releases evicted entries, still recognizes their keys,
 // and retains entries that are not derived yet.
-func TestTail_ShrinkLetsGo(t *testing.T) {
+func TestTail_ShrinkReleasesEvictedEntries(t *testing.T) {
 	t.Parallel()
 	const all = 100
 	now := time.Now()

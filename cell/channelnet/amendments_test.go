@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestAmendments_CrossProcessesWhole(t *testing.T) {
+func TestAmendments_CrossProcessesIntact(t *testing.T) {
 	t.Parallel()
 	c, ctx := newCell(t), t.Context()
 	owner, gateway := c.start("owner", "cs-1"), c.start("gateway")

@@ -19,7 +19,7 @@ import (
 
 var refOfTest = topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 3}, Channel: "C1"}
 
-func TestCodec_RequestsComeBack(t *testing.T) {
+func TestCodec_RequestsRoundTrip(t *testing.T) {
 	post := channel.Post{Channel: refOfTest, Author: "U1", Root: "R", Text: "t\xff", Key: "k"}
 	if got, err := decodePost(postRequest(post).GetPost()); err != nil || cmp.Diff(post, got) != "" {
 		t.Errorf("%v, %v", got, err)
@@ -42,7 +42,7 @@ func TestCodec_RequestsComeBack(t *testing.T) {
 	}
 }
 
-func TestCodec_ErrorsCrossWhole(t *testing.T) {
+func TestCodec_ErrorsRoundTrip(t *testing.T) {
 	for _, err := range []error{
 		&problem.Error{Kind: problem.Exhausted, Msg: "slower", Field: "f", RetryAfter: 1500 * time.Millisecond, Cause: errors.New("why")},
 		problem.New(problem.NotOwner, "not mine"), problem.Field("text", "is empty"),
@@ -61,7 +61,7 @@ func TestCodec_ErrorsCrossWhole(t *testing.T) {
 	}
 }
 
-func TestCodec_WhatCannotBeIsRefused(t *testing.T) {
+func TestCodec_RejectsInvalidInput(t *testing.T) {
 	for name, err := range map[string]error{
 		"no channel":      second(decodeRef(nil)),
 		"long workspace":  second(decodeRef(&cellv1.Channel{Workspace: make([]byte, 256), Channel: []byte("C")})),

@@ -31,7 +31,7 @@ func want(t *testing.T, what string, err error, k problem.Kind) {
 	}
 }
 
-func TestLane_OneWhatACutMeans(t *testing.T) {
+func TestLane_Clause1_OutcomeAfterADisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane()
 		read, change := l.asking(t.Context(), false), l.asking(t.Context(), true)
@@ -47,7 +47,7 @@ func TestLane_OneWhatACutMeans(t *testing.T) {
 	})
 }
 
-func TestLane_OneWhatGivingUpMeans(t *testing.T) {
+func TestLane_Clause1_OutcomeAfterACancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -68,7 +68,7 @@ func TestLane_OneWhatGivingUpMeans(t *testing.T) {
 	})
 }
 
-func TestLane_ManyRemindersAreOne(t *testing.T) {
+func TestLane_CoalescesWakeCalls(t *testing.T) {
 	l := newLane()
 	for range 1000 {
 		l.queueWake("cs-1")

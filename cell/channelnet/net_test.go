@@ -27,7 +27,7 @@ func (c *cell) ctx() context.Context {
 }
 
 // Every remote call returns the same result or error as a local call on the owner.
-func TestNet_OneAnswersAreTheOwners(t *testing.T) {
+func TestNet_Clause1_RemoteResultsMatchLocalOnes(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -97,7 +97,7 @@ func TestNet_OneAnswersAreTheOwners(t *testing.T) {
 
 // A post that is in flight when its owner crashes is deduplicated by its key. Without a key, its
 // outcome is unknown. Reads fail over to the next owner.
-func TestNet_OneACutLeavesTheOutcomeOpen(t *testing.T) {
+func TestNet_Clause1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -136,7 +136,7 @@ func TestNet_OneACutLeavesTheOutcomeOpen(t *testing.T) {
 
 // A caller that times out gets the known outcome: the request was not applied if the owner had not
 // started it. The owner then drops the request.
-func TestNet_OneDeadlinesCross(t *testing.T) {
+func TestNet_Clause1_DeadlinesPropagate(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -157,7 +157,7 @@ func TestNet_OneDeadlinesCross(t *testing.T) {
 }
 
 // Large page responses do not block posts.
-func TestNet_LargeAnswersHoldUpNoPost(t *testing.T) {
+func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	from := c.start("c")
@@ -208,7 +208,7 @@ func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter 
 	return cluster
 }
 
-func TestNet_FourOnlyTheCellsOwnProcesses(t *testing.T) {
+func TestNet_Clause4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	from := c.start("c")
@@ -225,7 +225,7 @@ func TestNet_FourOnlyTheCellsOwnProcesses(t *testing.T) {
 	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
 }
 
-func TestNet_FourOnlyTheCellsWorkspaces(t *testing.T) {
+func TestNet_Clause4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	from := c.start("c")
@@ -245,7 +245,7 @@ func TestNet_FourOnlyTheCellsWorkspaces(t *testing.T) {
 	}
 }
 
-func TestNet_FiveAnotherVersionIsRefusedInWords(t *testing.T) {
+func TestNet_Clause5_VersionMismatchIsExplained(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	var told lockedBuffer
@@ -258,7 +258,7 @@ func TestNet_FiveAnotherVersionIsRefusedInWords(t *testing.T) {
 }
 
 // Calls to a peer that accepts connections but never responds fail promptly.
-func TestNet_ThreeASilentProcessIsOutOfReach(t *testing.T) {
+func TestNet_Clause3_UnresponsivePeerFailsPromptly(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
 	from := c.start("c")
@@ -279,7 +279,7 @@ func TestNet_ThreeASilentProcessIsOutOfReach(t *testing.T) {
 }
 
 // The server rejects clients without a certificate.
-func TestServer_StrangersGetNoWord(t *testing.T) {
+func TestServer_RejectsClientsWithoutACertificate(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
 	conn, err := net.Dial("tcp", a.relay.addr)

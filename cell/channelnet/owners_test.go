@@ -85,7 +85,7 @@ func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 
 // A process is paused, loses its shards to another and resumes. The store fences it, and callers
 // learn of the takeover from the new owner.
-func TestOwners_PausedProcessIsPassedOver(t *testing.T) {
+func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	l.more(200)
@@ -104,7 +104,7 @@ func TestOwners_PausedProcessIsPassedOver(t *testing.T) {
 // Repeated connection resets cause no failover, because a process that responds to the next attempt
 // counts as alive. The test waits for all processes to reconnect after each reset, because a second
 // reset would make that attempt fail.
-func TestOwners_CutConnectionsCostNoShard(t *testing.T) {
+func TestOwners_ConnectionResetsCauseNoFailover(t *testing.T) {
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	x, y := a.owned(refs), b.owned(refs)
@@ -125,7 +125,7 @@ func TestOwners_CutConnectionsCostNoShard(t *testing.T) {
 }
 
 // A responsive process still receives requests after it drops out of the registry.
-func TestPeers_SilenceInTheRegistryIsNotDeath(t *testing.T) {
+func TestPeers_ResponsivePeerIsUsedAfterLeavingTheRegistry(t *testing.T) {
 	c, _, _, from, refs := three(t)
 	l := from.load(refs, 4)
 	l.more(50)

@@ -73,7 +73,7 @@ func benchmarkPeople(b *testing.B, d *directory.Directory) {
 	}
 }
 
-func BenchmarkSQLite_People(b *testing.B) {
+func BenchmarkSQLite_Users(b *testing.B) {
 	d, err := directory.Open(b.Context(), filepath.Join(b.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {
 		b.Fatal(err)

@@ -33,7 +33,7 @@ func (c *counted) Members(ctx context.Context, ref topology.ChannelRef, most int
 
 // During a Postgres outage, a process that runs only channel servers accepts posts from members it
 // has not seen before and rejects a user who was just removed.
-func TestPostgres_ChannelServerGoesOnWithoutIt(t *testing.T) {
+func TestPostgres_ChannelServerSurvivesAnOutage(t *testing.T) {
 	s, elsewhere := peopled(t)
 	d := s.open(t)
 	dir := &counted{Directory: directory.ForChannels(directory.NewCache(d, directory.CacheConfig{}).Fresh())}
@@ -117,7 +117,7 @@ func serving(t *testing.T, dir channel.Directory, bus router.Bus) *channel.Clust
 
 // Posts in active channels do not query Postgres, so its latency does not delay them at any
 // concurrency.
-func TestPostgres_SlowAnswersHoldUpNoPost(t *testing.T) {
+func TestPostgres_LatencyDoesNotDelayPosts(t *testing.T) {
 	s, elsewhere := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 2*time.Second, 3*time.Second
 	cache := directory.NewCache(s.open(t), directory.CacheConfig{})

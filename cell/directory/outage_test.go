@@ -89,7 +89,7 @@ func (o *outage) wantAway(name string, err error) {
 	}
 }
 
-func TestCache_S2_KnownIsServedForStaleMax(t *testing.T) {
+func TestCache_S2_ServesStaleEntriesUpToStaleMax(t *testing.T) {
 	o := newOutage(t)
 	before := o.askAll()
 	o.clock.add(time.Hour) // entry age is irrelevant, because polling tracks changes
@@ -130,7 +130,7 @@ func TestCache_S2_KnownIsServedForStaleMax(t *testing.T) {
 
 // When a process that runs only channel servers checks one of a user's memberships, it must also
 // cache the others in case of an outage.
-func TestForChannels_KnowAllChannelsOfWhoWasAskedFor(t *testing.T) {
+func TestForChannels_CachesAllMembershipsOfAUser(t *testing.T) {
 	o := newOutage(t)
 	for _, ch := range []topology.ChannelID{"C2", "C3"} {
 		members := map[topology.ChannelID][]topology.UserID{"C2": {"U1"}}[ch]
@@ -156,7 +156,7 @@ func TestForChannels_KnowAllChannelsOfWhoWasAskedFor(t *testing.T) {
 	o.wantAway("U2", err)
 }
 
-func TestCache_S1_OldAnswersAreNotGivenWhenTheEngineAnswers(t *testing.T) {
+func TestCache_S1_ServesNoStaleEntriesWhileTheDatabaseIsUp(t *testing.T) {
 	o := newOutage(t)
 	o.askAll()
 	if err := o.other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 2, Generation: 2, State: directory.StateOpen}); err != nil {
@@ -175,7 +175,7 @@ func TestCache_S1_OldAnswersAreNotGivenWhenTheEngineAnswers(t *testing.T) {
 
 // Memberships, workspaces and users are served from the cache while polling tracks their changes.
 // Names are queried only once.
-func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
+func TestCache_S1_PolledEntriesNeedNoQuery(t *testing.T) {
 	o := newOutage(t)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // makes database queries fail
@@ -242,7 +242,7 @@ func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
 
 // A post does not wait for the database to reconfirm that its workspace is open. A closed workspace
 // is detected within the cache TTL.
-func TestForChannels_AnOpenWorkspaceIsFollowed(t *testing.T) {
+func TestForChannels_WorkspaceStateIsPolled(t *testing.T) {
 	o := newOutage(t)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // makes database queries fail
@@ -287,7 +287,7 @@ func TestForChannels_AnOpenWorkspaceIsFollowed(t *testing.T) {
 	}
 }
 
-func TestCache_S3_RefusalsAreNotServed(t *testing.T) {
+func TestCache_S3_NegativeEntriesAreNotServedStale(t *testing.T) {
 	o := newOutage(t)
 	ctx := t.Context()
 	if _, _, err := o.other.CreateChannel(ctx, place, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U1", Importing: true}, nil); err != nil {
@@ -337,7 +337,7 @@ func TestCache_S3_RefusalsAreNotServed(t *testing.T) {
 	o.wantAway("membership missing from the newer list", err)
 }
 
-func TestCache_S4_ChangesOfOthersAreFollowed(t *testing.T) {
+func TestCache_S4_PollsChangesOfOtherProcesses(t *testing.T) {
 	o := newOutage(t)
 	ctx := t.Context()
 	o.askAll()
@@ -418,7 +418,7 @@ func TestCache_RefusedWritesChangeNothing(t *testing.T) {
 }
 
 // An outage cancels in-flight calls, so that callers do not wait for a timeout.
-func TestWatch_AnOutageEndsCalls(t *testing.T) {
+func TestWatch_OutageCancelsCalls(t *testing.T) {
 	o := newOutage(t)
 	ctx, done, err := o.Enter(t.Context())
 	if err != nil {
@@ -442,7 +442,7 @@ func TestWatch_AnOutageEndsCalls(t *testing.T) {
 }
 
 // After a user joins a channel, the cache prefetches the membership and the channel.
-func TestCache_S4_WhatChangedIsAskedAhead(t *testing.T) {
+func TestCache_S4_PrefetchesChangedEntries(t *testing.T) {
 	for name, ahead := range map[string]bool{"in time": true, "not yet": false} {
 		t.Run(name, func(t *testing.T) {
 			o := newOutage(t)

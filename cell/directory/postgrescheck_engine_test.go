@@ -19,7 +19,7 @@ var portOne = regexp.MustCompile(`127\.0\.0\.1:\d+/`)
 
 // Check and Open both report each misconfiguration with its remedy, and neither modifies the
 // database.
-func TestPostgres_CheckRefuses(t *testing.T) {
+func TestPostgres_CheckReportsMisconfiguration(t *testing.T) {
 	role := "parley_test_role"
 	u := server(t)
 	if err := run(u, "DROP ROLE IF EXISTS "+role, "CREATE ROLE "+role+" LOGIN PASSWORD 'x'"); err != nil {
@@ -128,7 +128,7 @@ func (s scratch) tables(t *testing.T) (n int) {
 
 // Check accepts an empty database and an up-to-date one. Several processes may initialize it
 // concurrently.
-func TestPostgres_CheckFindsNothing(t *testing.T) {
+func TestPostgres_CheckAcceptsAValidDatabase(t *testing.T) {
 	s := database(t)
 	if err := directory.Check(t.Context(), s.cfg); err != nil {
 		t.Errorf("empty: %v", err)
@@ -175,7 +175,7 @@ func TestPostgres_CheckFindsNothing(t *testing.T) {
 
 // A process that starts during another's migration may see none, some or all of the tables, but
 // always with the matching schema version.
-func TestPostgres_CheckWhileTablesAreMade(t *testing.T) {
+func TestPostgres_CheckDuringAMigration(t *testing.T) {
 	for range 10 {
 		s := database(t)
 		made := make(chan error, 1)

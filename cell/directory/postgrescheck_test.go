@@ -66,7 +66,7 @@ func refusing(code, message string) func(net.Conn) {
 	}
 }
 
-func TestCheck_SaysWhyThereIsNoConnection(t *testing.T) {
+func TestCheck_ReportsConnectionErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		server func(net.Conn)
 		say    string

@@ -145,7 +145,7 @@ func (s scratch) toxic(t *testing.T, json string) {
 }
 
 // High latency does not count as an outage.
-func TestPostgres_SlowAnswers(t *testing.T) {
+func TestPostgres_HighLatencyIsNotAnOutage(t *testing.T) {
 	s, _ := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 5*time.Second, 5*time.Second // a new connection takes four round trips
 	s.cfg.CallMax = patience                                             // a first change prepares its statements, which takes over twenty
@@ -166,7 +166,7 @@ func TestPostgres_SlowAnswers(t *testing.T) {
 
 // A poll fetches changes in one round trip, so caches stay valid under high latency and cached
 // reads do not wait for the server.
-func TestPostgres_SlowAnswersAreFollowed(t *testing.T) {
+func TestPostgres_CachesStayValidUnderHighLatency(t *testing.T) {
 	s, elsewhere := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 2*time.Second, 5*time.Second
 	d := s.open(t)
@@ -259,14 +259,14 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 	return errors.Join(err, failed), made
 }
 
-func TestPostgres_CutBeforeTheCommitIsNotDone(t *testing.T) {
+func TestPostgres_DisconnectBeforeCommitIsNotApplied(t *testing.T) {
 	err, made := cutDuring(t, "")
 	if !isAway(err) || made {
 		t.Errorf("%v; applied: %v", err, made)
 	}
 }
 
-func TestPostgres_CutDuringTheCommitIsUnknown(t *testing.T) {
+func TestPostgres_DisconnectDuringCommitHasUnknownOutcome(t *testing.T) {
 	err, made := cutDuring(t, "CONSTRAINT")
 	if !problem.Is(err, problem.Unknown) {
 		t.Errorf("%v; applied: %v", err, made)
@@ -277,7 +277,7 @@ func TestPostgres_CutDuringTheCommitIsUnknown(t *testing.T) {
 }
 
 // Transaction conflicts are retried a limited number of times.
-func TestPostgres_TriesAgain(t *testing.T) {
+func TestPostgres_RetriesTransactionConflicts(t *testing.T) {
 	for _, state := range []string{"40001", "40P01"} {
 		for _, constraint := range []string{"", "CONSTRAINT"} {
 			t.Run(state+" "+constraint, func(t *testing.T) {
@@ -368,7 +368,7 @@ func timeouts(t *testing.T, open func(scratch, testing.TB) *directory.Directory)
 }
 
 // Callers see no error when an administrator terminates a connection.
-func TestPostgres_EndedConnections(t *testing.T) {
+func TestPostgres_SurvivesTerminatedConnections(t *testing.T) {
 	s, elsewhere := peopled(t)
 	d := s.open(t)
 	cache := directory.NewCache(d, directory.CacheConfig{})
@@ -385,7 +385,7 @@ func TestPostgres_EndedConnections(t *testing.T) {
 	followed(t, d, cache, elsewhere)
 }
 
-func TestPostgres_RostersAtOnce(t *testing.T) {
+func TestPostgres_ConcurrentMembershipChanges(t *testing.T) {
 	s := database(t)
 	rostersAtOnce(t, []*directory.Directory{s.open(t), s.open(t), s.open(t)})
 }

@@ -38,7 +38,7 @@ func TestOpen_CommitsAreSynced(t *testing.T) {
 }
 
 // A full disk is reported as kind full, so that clients do not retry immediately.
-func TestOpen_AFullDiskIsFull(t *testing.T) {
+func TestOpen_ReportsAFullDisk(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestOpen_AFullDiskIsFull(t *testing.T) {
 }
 
 // Adding members to a channel must not scan all users in the workspace.
-func TestOpen_ManyUsersAreLookedUp(t *testing.T) {
+func TestOpen_AddingMembersDoesNotScanUsers(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 	"parley/internal/topology"
 )
 
-// TestPostgres_ForeseenUntilItChanges checks that data prefetched for an incoming workspace's users
+// TestPostgres_PrefetchedDataIsInvalidatedByAChange checks that data prefetched for an incoming workspace's users
 // is served only until another process makes a change.
-func TestPostgres_ForeseenUntilItChanges(t *testing.T) {
+func TestPostgres_PrefetchedDataIsInvalidatedByAChange(t *testing.T) {
 	s, elsewhere := peopled(t)
 	must := func(err error) {
 		t.Helper()

@@ -9,7 +9,7 @@ import (
 )
 
 // A table that holds a workspace's rows must be emptied when the workspace is deleted.
-func TestPlaceTables_AreAll(t *testing.T) {
+func TestWorkspaceTables_AreComplete(t *testing.T) {
 	known := []string{"purges"} // an entry is deleted when its purge completes
 	for _, p := range workspaceTables() {
 		known = append(known, p.name)

@@ -9,7 +9,7 @@ import (
 
 // The next poll evicts a channel that another process deleted, although channel rows are otherwise
 // cached indefinitely.
-func TestCache_S4_ADeletionByOthersIsFollowed(t *testing.T) {
+func TestCache_S4_PollEvictsADeletedChannel(t *testing.T) {
 	o := newOutage(t)
 	ctx := t.Context()
 	o.askAll()
@@ -33,7 +33,7 @@ func TestCache_S4_ADeletionByOthersIsFollowed(t *testing.T) {
 }
 
 // A pending or rejected deletion does not invalidate the whole cache in other processes.
-func TestCache_S4_ADeletionThatBeginsForgetsLittle(t *testing.T) {
+func TestCache_S4_PendingDeletionKeepsOtherEntries(t *testing.T) {
 	for name, refused := range map[string]bool{"under way": false, "refused": true} {
 		t.Run(name, func(t *testing.T) {
 			o := newOutage(t)

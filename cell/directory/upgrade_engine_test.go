@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestPostgres_OpensWhatVersion2Made(t *testing.T) {
+func TestPostgres_MigratesVersion2(t *testing.T) {
 	s := database(t)
 	db, err := admin(s.admin)
 	if err != nil {
@@ -59,9 +59,9 @@ func sixteen(t *testing.T, do func(n int) error) (first, last time.Duration) {
 	return first, last
 }
 
-// TestPostgres_ManyPeopleAtOnce checks that adding users in batches of 1,000 does not slow down
+// TestPostgres_BulkUserInsertDoesNotSlowDown checks that adding users in batches of 1,000 does not slow down
 // without planner statistics, and that adding them to a channel is about as fast.
-func TestPostgres_ManyPeopleAtOnce(t *testing.T) {
+func TestPostgres_BulkUserInsertDoesNotSlowDown(t *testing.T) {
 	d := uncounted(t)
 	id := func(n, i int) string { return strconv.Itoa(1000*n + i) }
 	first, last := sixteen(t, func(n int) error {
@@ -96,7 +96,7 @@ func TestPostgres_ManyPeopleAtOnce(t *testing.T) {
 	}
 }
 
-func BenchmarkPostgres_People(b *testing.B) {
+func BenchmarkPostgres_Users(b *testing.B) {
 	s := database(b)
 	s.cfg.URL = s.admin.String() // without the proxy
 	benchmarkPeople(b, s.open(b))

@@ -130,7 +130,7 @@ func manyOld() string {
 	return `INSERT INTO users (workspace, generation, id, name, display_name, admin) VALUES ` + strings.Join(rows, ", ")
 }
 
-func TestSQLite_OpensWhatVersion2Made(t *testing.T) {
+func TestSQLite_MigratesVersion2(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
 	if err != nil {
@@ -145,9 +145,9 @@ func TestSQLite_OpensWhatVersion2Made(t *testing.T) {
 	})
 }
 
-// TestSQLite_OpensWhatVersion6Made checks that users who predate sign-in links can use one, and
+// TestSQLite_MigratesVersion6 checks that users who predate sign-in links can use one, and
 // that sign-outs and deactivations survive the upgrade.
-func TestSQLite_OpensWhatVersion6Made(t *testing.T) {
+func TestSQLite_MigratesVersion6(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
 	if err != nil {
@@ -184,9 +184,9 @@ func TestSQLite_OpensWhatVersion6Made(t *testing.T) {
 	}
 }
 
-// TestCache_SpellingsFollow checks that an alternative spelling of a name resolves to the user that
+// TestCache_AlternativeSpellingResolvesToTheCurrentUser checks that an alternative spelling of a name resolves to the user that
 // it currently matches.
-func TestCache_SpellingsFollow(t *testing.T) {
+func TestCache_AlternativeSpellingResolvesToTheCurrentUser(t *testing.T) {
 	open, clock := processes(t)
 	d, other := open(), open()
 	if _, err := d.Watch(t.Context(), time.Hour); err != nil {

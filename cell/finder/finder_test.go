@@ -145,7 +145,7 @@ func walk(t *testing.T, c *cell, p *proposing, r finder.Request) (ids []topology
 
 // Messages that were edited, deleted or made unreadable after indexing are omitted, and pagination
 // continues past any number of them.
-func TestFind_WhatIsStaleIsLeftOut(t *testing.T) {
+func TestFind_OmitsStaleHits(t *testing.T) {
 	const n = 300
 	for name, matches := range map[string]func(i int) bool{
 		"all": func(int) bool { return true }, "none": func(int) bool { return false }, "every third": func(i int) bool { return i%3 == 0 },
@@ -177,7 +177,7 @@ func TestFind_WhatIsStaleIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestFind_OneAnswerAsksABoundedNumberOfTimes(t *testing.T) {
+func TestFind_BoundsIndexQueriesPerRequest(t *testing.T) {
 	c, p := propose(1000, func(int) string { return "edited" })
 	page := ask(t, c, p, finder.Request{Text: "needle", Limit: 10})
 	if p.asked > 5 || page.Next == "" || len(page.Found) != 0 {
@@ -186,7 +186,7 @@ func TestFind_OneAnswerAsksABoundedNumberOfTimes(t *testing.T) {
 }
 
 // Index hits that the caller may not read are filtered out.
-func TestFind_TheIndexIsNotTrusted(t *testing.T) {
+func TestFind_FiltersUnauthorizedHits(t *testing.T) {
 	c, p := propose(4, func(int) string { return "needle" })
 	p.hits[0].Channel, p.hits[1].Channel, p.hits[2].Channel = "P", "I", "gone"
 	if got := walk(t, c, p, finder.Request{Text: "needle", Limit: 10}); !slices.Equal(got, []topology.MessageID{"m0000"}) {
@@ -202,7 +202,7 @@ func TestFind_TheIndexIsNotTrusted(t *testing.T) {
 
 // If the index and the channel servers are unavailable, Find promptly returns an empty page marked
 // as degraded.
-func TestFind_NothingAnswers(t *testing.T) {
+func TestFind_DegradesWhenAllSourcesAreUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := propose(1, func(int) string { return "needle" })
 		f := finder.New(finder.Deps{Index: hanging{}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})

@@ -7,7 +7,7 @@ import (
 	"parley/cell/gateway"
 )
 
-func TestNew_ListsEveryFault(t *testing.T) {
+func TestNew_ListsEveryConfigError(t *testing.T) {
 	_, err := gateway.New(gateway.Config{}, gateway.Deps{})
 	if err == nil {
 		t.Fatal("New accepted an empty config")

@@ -13,7 +13,7 @@ import (
 
 // A deleted channel ends at its last rev and every member receives a "lost" event, even if the
 // session resumes from a cursor or the router drops the deletion event.
-func TestGateway_G2_ADeletedChannelEndsForAll(t *testing.T) {
+func TestGateway_G2_ChannelDeletionReachesAllMembers(t *testing.T) {
 	for name, lossy := range map[string]bool{"live": false, "repaired": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newCell(t)
@@ -43,7 +43,7 @@ func TestGateway_G2_ADeletedChannelEndsForAll(t *testing.T) {
 
 // A session that resumes while members are being removed from a deleted channel keeps its other
 // channels.
-func TestGateway_ADeletedChannelEndsNoSession(t *testing.T) {
+func TestGateway_ChannelDeletionKeepsSessionsOpen(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us[0])
@@ -59,7 +59,7 @@ func TestGateway_ADeletedChannelEndsNoSession(t *testing.T) {
 }
 
 // The gateway closes the sessions of a deleted workspace even if they are idle.
-func TestGateway_ADeletedWorkspaceEndsItsSessions(t *testing.T) {
+func TestGateway_WorkspaceDeletionClosesItsSessions(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	g := c.gateway("gw")

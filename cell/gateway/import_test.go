@@ -10,7 +10,7 @@ import (
 
 // An import into a channel with subscribers publishes nothing. Sessions receive its changes from
 // the log, exactly once and in order, followed by any new posts.
-func TestGateway_G3_WhatIsImportedComesFromTheLog(t *testing.T) {
+func TestGateway_G3_ImportedChangesComeFromTheLog(t *testing.T) {
 	c := newCell(t)
 	us := c.people(5)
 	ref := c.channel("C1", false, us[:2]...)

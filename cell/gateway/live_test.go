@@ -217,7 +217,7 @@ func lostC1(ev event) bool {
 
 // The urev check unsubscribes a user whose membership came from a stale directory response, or
 // whose leave event was processed before the session subscribed.
-func TestGateway_G2_LeavingInTheDirectoryAloneIsEnough(t *testing.T) {
+func TestGateway_G2_URevCheckUnsubscribesAFormerMember(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", true, us...)
@@ -232,7 +232,7 @@ func TestGateway_G2_LeavingInTheDirectoryAloneIsEnough(t *testing.T) {
 	s.exactly("C1", 1, 0)
 }
 
-func TestGateway_G3_GainedChannelIsFollowedFromTheJoining(t *testing.T) {
+func TestGateway_G3_NewChannelIsDeliveredFromTheJoin(t *testing.T) {
 	for name, lossy := range map[string]bool{"noticed": false, "notice lost": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newCell(t)
@@ -364,7 +364,7 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 }
 
 // The gateway announces a move's target cell so that edges can open links to it in advance.
-func TestGateway_TellsWhereAWorkspaceIsAboutToGo(t *testing.T) {
+func TestGateway_AnnouncesTheTargetOfAMove(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)
 	c.channel("C1", false, us...)
@@ -404,7 +404,7 @@ func (d leavingDirectory) ListOf(ctx context.Context, p topology.Place, u topolo
 	return urev, ms, err
 }
 
-func TestGateway_OpensNoSessionOfAWorkspaceThatHasJustLeft(t *testing.T) {
+func TestGateway_RejectsSessionsOfAMovedWorkspace(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)
 	c.channel("C1", false, us...)
@@ -459,7 +459,7 @@ func TestGateway_DrainWaitsForTheSessions(t *testing.T) {
 	other.see("the link is closed", func() bool { return second.closed })
 }
 
-func TestGateway_LaterRunOfAnEdgeEndsTheFormer(t *testing.T) {
+func TestGateway_RestartedEdgeReplacesItsOldLinks(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)
 	c.channel("C1", false, us...)
@@ -473,7 +473,7 @@ func TestGateway_LaterRunOfAnEdgeEndsTheFormer(t *testing.T) {
 }
 
 // An edge's identity must match its certificate. Otherwise one edge could close another's links.
-func TestGateway_AnEdgeIsWhoItsCertificateSays(t *testing.T) {
+func TestGateway_EdgeIdentityMustMatchItsCertificate(t *testing.T) {
 	c := newCell(t)
 	g := c.gateway("gw")
 	b, err := c.ca.Issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "eu-edge-2"}, []string{"127.0.0.1"})

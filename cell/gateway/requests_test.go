@@ -236,7 +236,7 @@ func TestGateway_TypingReachesMembersOnly(t *testing.T) {
 
 func isTyping(ev event) bool { return ev.Type == chat.TypeTyping }
 
-func TestGateway_PresenceIsToldToWhoSharesAChannel(t *testing.T) {
+func TestGateway_PresenceReachesUsersWhoShareAChannel(t *testing.T) {
 	c := newCell(t)
 	us := c.people(3)
 	c.channel("C1", false, us[0], us[1])
@@ -273,7 +273,7 @@ func TestGateway_PresenceIsToldToWhoSharesAChannel(t *testing.T) {
 
 // Users who connect at the same time receive each other's presence once, when their sessions open.
 // The later broadcast goes only to sessions that were already open.
-func TestGateway_PresenceIsToldOnceToWhoComes(t *testing.T) {
+func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
 	c := newCell(t)
 	us := c.people(4)
 	c.channel("C1", false, us...)

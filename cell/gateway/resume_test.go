@@ -67,7 +67,7 @@ func TestGateway_G1_ChannelWithoutCursorStartsAtTheHello(t *testing.T) {
 	s.exactly("C2", 1, c.head(joined))
 }
 
-func TestGateway_RehomedIsSilent(t *testing.T) {
+func TestGateway_RehomedSessionReceivesNoResumedFrame(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -83,7 +83,7 @@ func TestGateway_RehomedIsSilent(t *testing.T) {
 	}
 }
 
-func TestGateway_CursorThatCantBeServedIsReset(t *testing.T) {
+func TestGateway_UnservableCursorIsReset(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -130,7 +130,7 @@ func TestGateway_CursorThatCantBeServedIsReset(t *testing.T) {
 
 // Each cursor for a channel that the user is not in gets the same error, whether or not the channel
 // exists. The other cursors resume normally.
-func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
+func TestGateway_C8_CursorOfANonMemberIsRejected(t *testing.T) {
 	c := newCell(t)
 	us := c.people(3)
 	ref := c.channel("C1", false, us...)

@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestBeacons_G3_SilenceIsPolled steps through a router outage and its recovery.
-func TestBeacons_G3_SilenceIsPolled(t *testing.T) {
+// TestBeacons_G3_PollsDuringARouterOutage steps through a router outage and its recovery.
+func TestBeacons_G3_PollsDuringARouterOutage(t *testing.T) {
 	cfg := Config{}.withDefaults()
 	start := time.Unix(1_700_000_000, 0)
 	at := func(s float64) time.Time { return start.Add(time.Duration(s * float64(time.Second))) }

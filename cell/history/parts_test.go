@@ -91,7 +91,7 @@ func (r rows) messages(t *rapid.T) map[place]history.Message {
 
 // Repeated, overlapping and late batches produce the same messages as applying each change once, in
 // order.
-func TestReading_AnyCutsGiveTheSame(t *testing.T) {
+func TestReading_ResultIsIndependentOfBatching(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cs := drawLog(t)
 		want := map[place]history.Message{}
@@ -123,7 +123,7 @@ func TestReading_AnyCutsGiveTheSame(t *testing.T) {
 	})
 }
 
-func TestMark_Next(t *testing.T) {
+func TestCheckpoint_Next(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cs := drawLog(t)
 		_, want, err := history.Checkpoint{Emitted: 1}.Next(cs)
@@ -149,7 +149,7 @@ func TestMark_Next(t *testing.T) {
 	})
 }
 
-func TestReader_RefusesAReplyToNothing(t *testing.T) {
+func TestReader_RejectsAReplyWithoutAParent(t *testing.T) {
 	for _, root := range []topology.MessageID{"", "x", change.NewID(1, 1, 0, 5)} {
 		var r history.Reader
 		if _, err := r.Read(&change.Change{Rev: 2, Kind: change.Reply, Root: root}); !problem.Is(err, problem.Internal) {

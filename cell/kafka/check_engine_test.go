@@ -61,7 +61,7 @@ func listen(t *testing.T, answer string) string {
 	return l.Addr().String()
 }
 
-func TestKafka_CheckTakesWhatIsRight(t *testing.T) {
+func TestKafka_CheckAcceptsAValidCluster(t *testing.T) {
 	cfg := newPrefix(t)
 	if err := kafka.Check(t.Context(), cfg); err != nil {
 		t.Errorf("before the topics exist: %v", err)

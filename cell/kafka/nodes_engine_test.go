@@ -163,12 +163,12 @@ func wantOnce(t *testing.T, l eventlog.Log, f *feeder) {
 // When one broker crashes, no append fails, no event is lost or duplicated, and no append takes
 // much longer than leader failover. Failover takes one broker session timeout, or two plus an
 // election if the broker was the active controller.
-func TestKafka_ThreeNodes_OneDies(t *testing.T) {
+func TestKafka_ThreeNodes_OneCrashes(t *testing.T) {
 	withoutOne(t, func() { engines(t, "kill", "kafka-2") }, func() { engines(t, "start", "kafka-2") })
 }
 
 // The same guarantees apply when a broker accepts requests but never responds.
-func TestKafka_ThreeNodes_OneStandsStill(t *testing.T) {
+func TestKafka_ThreeNodes_OneHangs(t *testing.T) {
 	withoutOne(t, func() { engines(t, "stop", "kafka-3") }, func() { engines(t, "cont", "kafka-3") })
 }
 

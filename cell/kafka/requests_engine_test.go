@@ -20,7 +20,7 @@ import (
 )
 
 // Concurrent appends or commits on all partitions are coalesced into a few requests.
-func TestKafka_PartitionsShareRequests(t *testing.T) {
+func TestKafka_CoalescesRequestsAcrossPartitions(t *testing.T) {
 	cfg := newPrefix(t)
 	seen := countRequests(t, &cfg)
 	l := open(t, cfg).Events()

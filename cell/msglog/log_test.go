@@ -187,7 +187,7 @@ func wantLives(t *testing.T, h *msglog.Hold) {
 
 var errBlip = problem.New(problem.Unknown, "no answer")
 
-func TestTake_OnlyWhatWasWon(t *testing.T) {
+func TestTake_ReturnsOnlyAcquiredShards(t *testing.T) {
 	d := newDouble()
 	l := msglog.NewLog(d, "me")
 	d.onFences = func(context.Context, int) error { // another server claims the shard between our read and our claim
@@ -201,7 +201,7 @@ func TestTake_OnlyWhatWasWon(t *testing.T) {
 	}
 }
 
-func TestTake_RepeatsALostAnswer(t *testing.T) {
+func TestTake_RetriesAfterALostResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
 		d.onRaise = func(n int) error {
@@ -219,7 +219,7 @@ func TestTake_RepeatsALostAnswer(t *testing.T) {
 
 // Invariant 5: acquiring a shard again invalidates the previous Hold and yields a new fencing
 // token.
-func TestTake_I5_EndsTheOldHold(t *testing.T) {
+func TestTake_I5_InvalidatesTheOldHold(t *testing.T) {
 	l := msglog.NewLog(newDouble(), "me")
 	var wg sync.WaitGroup
 	holds := make([]*msglog.Hold, 8)
@@ -248,7 +248,7 @@ func TestTake_I5_EndsTheOldHold(t *testing.T) {
 }
 
 // Invariant 4: a write with an unknown outcome is retried with the same bytes.
-func TestCommit_I4_RepeatsTheSameBytes(t *testing.T) {
+func TestCommit_I4_RetriesWithTheSameBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
 		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
@@ -408,7 +408,7 @@ func TestCommit_FencedByTheStore(t *testing.T) {
 }
 
 // Invariant 3: a fence read confirms exactly those writes that finished before it started.
-func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
+func TestConfirm_I3_FenceReadConfirmsOnlyEarlierWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
 		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
@@ -454,7 +454,7 @@ func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 	})
 }
 
-func TestConfirm_ALeadersEndIsItsOwn(t *testing.T) {
+func TestConfirm_CancellationDoesNotAffectOtherCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
 		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
@@ -540,7 +540,7 @@ func TestRecover_FencedBeforeItServes(t *testing.T) {
 	wantLost(t, h, problem.Fenced)
 }
 
-func TestRecover_DamageIsNotRewritten(t *testing.T) {
+func TestRecover_DoesNotRewriteACorruptLog(t *testing.T) {
 	d := newDouble()
 	d.fill(chA, 1, 2)
 	d.rows[chA][1].Blob = post(9, "of another rev").Append(nil)
@@ -565,7 +565,7 @@ func TestTail_ToTheFirstGap(t *testing.T) {
 	}
 }
 
-func TestDrop_EndsTheHold(t *testing.T) {
+func TestDrop_InvalidatesTheHold(t *testing.T) {
 	h := acquireShard(t, msglog.NewLog(newDouble(), "me"), shardA)
 	h.Drop()
 	h.Drop()

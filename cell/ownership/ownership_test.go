@@ -16,7 +16,7 @@ func servers(t *rapid.T) []topology.ServerID {
 	}), 1, 12, rapid.ID).Draw(t, "servers")
 }
 
-func TestOwner_OnlyTheGonesShardsMove(t *testing.T) {
+func TestOwner_OnlyTheRemovedServersShardsMove(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := servers(t)
 		gone := rapid.SampledFrom(all).Draw(t, "gone")

@@ -12,7 +12,7 @@ import (
 
 // Small tasks that wait concurrently share one time slice and the delay after it, up to the size
 // limit. A canceled waiter does not affect the others.
-func TestTogether_SmallPiecesShareATurn(t *testing.T) {
+func TestBatch_SmallTasksShareATimeSlice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		p.End(p.Begin()) // simulate user traffic

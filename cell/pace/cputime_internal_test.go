@@ -8,7 +8,7 @@ import (
 
 // The delay depends on CPU time: a task that mostly waits for a remote index takes no CPU from user
 // requests.
-func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
+func TestTurn_DelayDependsOnCPUTime(t *testing.T) {
 	for name, c := range map[string]struct{ busy, rest time.Duration }{
 		"it waited":           {0, 100 * time.Millisecond},
 		"it worked, a little": {20 * time.Millisecond, 180 * time.Millisecond},
@@ -43,7 +43,7 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 }
 
 // After a long idle period, the first tasks run without delay.
-func TestTurn_SmallWorkIsOverAtOnce(t *testing.T) {
+func TestTurn_FirstTasksAfterIdleRunWithoutDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(nil)
 		piece := func() {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T) {
+func TestForProcess_RaisesGOMAXPROCSDuringUserTraffic(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	t.Cleanup(runtime.SetDefaultGOMAXPROCS)
 	p := ForProcess()

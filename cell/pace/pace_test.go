@@ -63,7 +63,7 @@ func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
 	return float64(worked) / float64(during)
 }
 
-func TestTurn_YieldsToPeopleButNeverStarves(t *testing.T) {
+func TestTurn_YieldsToUsersButNeverStarves(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind        pace.Kind
 		people      bool
@@ -84,7 +84,7 @@ func TestTurn_YieldsToPeopleButNeverStarves(t *testing.T) {
 	}
 }
 
-func TestTurn_EndsWithItsContext(t *testing.T) {
+func TestTurn_ReturnsOnCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		for { // use up all slots
@@ -98,7 +98,7 @@ func TestTurn_EndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestAlone(t *testing.T) {
+func TestIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		if !p.Idle() {
@@ -115,7 +115,7 @@ func TestAlone(t *testing.T) {
 	})
 }
 
-func TestNilPacesNothing(t *testing.T) {
+func TestNilPacerAddsNoDelay(t *testing.T) {
 	var p *pace.Pacer
 	p.End(p.Begin())
 	done, err := p.Acquire(t.Context(), pace.Old)
@@ -125,7 +125,7 @@ func TestNilPacesNothing(t *testing.T) {
 	done()
 }
 
-func TestTurn_TheIndexYieldsToWhatIsInNoLogYet(t *testing.T) {
+func TestTurn_IndexingYieldsToImports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -48,7 +48,7 @@ func found(t *testing.T, db *pebbledb.DB, ch topology.ChannelRef, key int, now t
 }
 
 // Applying new dedupe keys deletes expired ones, without a call to Sweep.
-func TestHistory_ForgetsKeysAsNewOnesCome(t *testing.T) {
+func TestHistory_ApplyDeletesExpiredKeys(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	d, err := newDerived(func() time.Time { return begin })
 	if err != nil {
@@ -84,7 +84,7 @@ func TestHistory_ForgetsKeysAsNewOnesCome(t *testing.T) {
 }
 
 // A dedupe key survives if it is reused while a sweep deletes its expired entry.
-func TestHistory_SweepBesideReuse(t *testing.T) {
+func TestHistory_KeyReusedDuringASweepSurvives(t *testing.T) {
 	const channels, keys = 4, 300
 	first := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	again := first.Add(2 * history.Window)
@@ -127,7 +127,7 @@ func TestHistory_SweepBesideReuse(t *testing.T) {
 }
 
 // The emitted checkpoint never survives a crash that loses the events it covers.
-func TestDerived_CrashKeepsTheFeedersOrder(t *testing.T) {
+func TestDerived_CheckpointNeverOutlivesItsEvents(t *testing.T) {
 	d, err := newDerived(time.Now)
 	if err != nil {
 		t.Fatal(err)
@@ -234,7 +234,7 @@ func BenchmarkHistory_Import(b *testing.B) {
 
 // Emitted checkpoints are written with the next batch, or by Close if there is none. A batch that
 // was already applied does not write them.
-func TestDerived_EmittedMarksOutliveAClose(t *testing.T) {
+func TestDerived_CloseWritesEmittedCheckpoints(t *testing.T) {
 	d, err := newDerived(time.Now)
 	if err != nil {
 		t.Fatal(err)

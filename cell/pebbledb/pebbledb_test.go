@@ -48,7 +48,7 @@ func appendRow(t *testing.T, s msglog.Store, tok topology.Token, rev topology.Re
 }
 
 // Data written to a real disk is still there after a reopen.
-func TestOpen_FindsWhatWasLeft(t *testing.T) {
+func TestOpen_DataSurvivesAReopen(t *testing.T) {
 	dir := t.TempDir()
 	for turn := range topology.Rev(3) {
 		db := open(t, dir)
@@ -66,7 +66,7 @@ func TestOpen_FindsWhatWasLeft(t *testing.T) {
 	}
 }
 
-func TestOpen_Refusals(t *testing.T) {
+func TestOpen_RejectsBadDirectories(t *testing.T) {
 	if _, err := pebbledb.Open(pebbledb.Config{}); !problem.Is(err, problem.Invalid) {
 		t.Errorf("without a directory: %v", err)
 	}
@@ -185,7 +185,7 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 // Invariant 3 of DB: on a full disk, writes in flight block whatever Pebble was doing, new posts
 // are rejected immediately, and reads still work. Writes resume when space is freed, and a crash
 // before then loses no acknowledged write.
-func TestDB_I3_FullDiskIsOutlasted(t *testing.T) {
+func TestDB_I3_RecoversFromAFullDisk(t *testing.T) {
 	const writers, value, revs = 8, 50_000, 150 // about four memtables in total
 	for _, crash := range []bool{false, true} {
 		in, err := newInstance()
@@ -378,9 +378,9 @@ func TestLog_ManyChannels(t *testing.T) {
 // Invariant 2 of DB: a failed write returns the error itself, even if it is unsynced and Pebble
 // detects the failure late and panics. The database cannot be closed after that, so the test runs
 // in a subprocess.
-func TestDB_I2_TheFailedWriteSaysSo(t *testing.T) {
+func TestDB_I2_FailedWriteReturnsItsError(t *testing.T) {
 	if os.Getenv("PARLEY_TEST_CHILD") == "" {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestDB_I2_TheFailedWriteSaysSo$")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestDB_I2_FailedWriteReturnsItsError$")
 		cmd.Env = append(os.Environ(), "PARLEY_TEST_CHILD=1")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "as it should") {
 			t.Fatalf("%v\n%s", err, out)

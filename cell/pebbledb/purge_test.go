@@ -10,7 +10,7 @@ import (
 	"parley/cell/readstate/readstatetest"
 )
 
-func TestForget(t *testing.T) {
+func TestPurge(t *testing.T) {
 	t.Run("log", func(t *testing.T) {
 		purgetest.Log(t, func() (msglogtest.Instance, error) { return newInstance() })
 	})

@@ -14,7 +14,7 @@ import (
 // Under any failures and retries, the journal's last read position for each key is the highest
 // acknowledged one, every call completes once, and positions acknowledged without a journal write
 // stay queued.
-func TestBacklog_R3_TheHighestIsLast(t *testing.T) {
+func TestBacklog_R3_JournalEndsWithTheHighestPosition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newBacklogMachine(t)
 		t.Repeat(rapid.StateMachineActions(m))

@@ -49,7 +49,7 @@ func fake(t *testing.T, answer string) string {
 func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
 
 // Errors from Check name the engine, the address, the problem and the fix.
-func TestCheck_SaysWhatIsWrong(t *testing.T) {
+func TestCheck_ReportsMisconfiguration(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(secret, []byte("open sesame\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -71,7 +71,7 @@ func mark(p topology.Place, u topology.UserID, ch topology.ChannelID, process st
 	return readstate.Entry{Key: key, Value: []byte(encodeMark(readstate.Position{Seq: 1, Message: "m"}))}
 }
 
-func TestHarvest(t *testing.T) {
+func TestKeyCache(t *testing.T) {
 	p, other := topology.Place{Workspace: "W", Generation: 1}, topology.Place{Workspace: "W1", Generation: 1}
 	j := &keysOnly{}
 	for _, at := range []topology.Place{p, other} {
@@ -113,7 +113,7 @@ func TestHarvest(t *testing.T) {
 }
 
 // If the journal has more keys than the cache can hold, each call replays it.
-func TestHarvest_TooMuch(t *testing.T) {
+func TestKeyCache_OverflowReplaysTheJournal(t *testing.T) {
 	p, j := topology.Place{Workspace: "W", Generation: 1}, &keysOnly{}
 	us := []topology.UserID{"ann", "bob"}
 	for i := range keyCacheSize {
@@ -142,7 +142,7 @@ func (l *longJournal) Replay(ctx context.Context, fn func([]readstate.Entry) err
 	return l.keysOnly.Replay(ctx, fn)
 }
 
-func TestHarvest_OfALongJournalIsKept(t *testing.T) {
+func TestKeyCache_IsKeptForALongJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, j := topology.Place{Workspace: "W", Generation: 1}, &longJournal{}
 		j.entries = []readstate.Entry{mark(p, "ann", "C1", "s1"), mark(p, "bob", "C1", "s1")}

@@ -138,7 +138,7 @@ func (e *ear) last() string {
 
 // The bus calls Lost when the connection drops, and again before it delivers messages after
 // reconnecting. Follow and Publish never hang.
-func TestBus_OutagesAreToldAndHeal(t *testing.T) {
+func TestBus_ReportsOutagesAndReconnects(t *testing.T) {
 	for name, outage := range map[string]struct{ begin, end func(p *process) }{
 		"kill": {(*process).kill, (*process).start},
 		"stop": {func(p *process) { p.signal(syscall.SIGSTOP) }, func(p *process) { p.signal(syscall.SIGCONT) }},
@@ -190,7 +190,7 @@ func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 
 // After each kind of data loss in Redis, exactly one of two processes restores read state from the
 // journal. No request is served from incomplete data.
-func TestReadState_IsFilledAgain(t *testing.T) {
+func TestReadState_IsRestoredAfterDataLoss(t *testing.T) {
 	for name, lose := range map[string]func(p *process){
 		"restarted empty": func(p *process) { p.kill(); p.start() },
 		"flushed": func(p *process) {
@@ -254,7 +254,7 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 
 // While the journal is unavailable, read positions are accepted and queued. They become durable
 // when it recovers.
-func TestReadState_JournalAway(t *testing.T) {
+func TestReadState_QueuesDuringAJournalOutage(t *testing.T) {
 	p := newProcess(t)
 	j := &journal{}
 	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "away", PendingMax: minBacklogSize}, Deps{Name: "s1", Journal: j})
@@ -309,7 +309,7 @@ func TestReadState_JournalAway(t *testing.T) {
 
 // Redis is repeatedly killed or flushed while users update read positions. Every acknowledged write
 // must survive.
-func TestReadState_MarksUnderFire(t *testing.T) {
+func TestReadState_WritesSurviveCrashesAndFlushes(t *testing.T) {
 	p := newProcess(t)
 	j := &journal{}
 	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "fire"}, Deps{Name: "s1", Journal: j})
@@ -362,7 +362,7 @@ func TestReadState_MarksUnderFire(t *testing.T) {
 }
 
 // After Redis loses its data, Set reports that the gateway's lease was lost.
-func TestPresence_EmptiedStore(t *testing.T) {
+func TestPresence_ReportsALostLeaseAfterDataLoss(t *testing.T) {
 	p := newProcess(t)
 	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "empty"}, Deps{})
 	set := func() (kept bool) {

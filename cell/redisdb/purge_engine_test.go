@@ -23,9 +23,9 @@ func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 
 func (nowhere) Forget(context.Context, [][]byte) error { return nil }
 
-// TestForget runs the purge conformance suite. Every fourth crash, starting with the first, wipes
+// TestPurge runs the purge conformance suite. Every fourth crash, starting with the first, wipes
 // Redis.
-func TestForget(t *testing.T) {
+func TestPurge(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
 		purgetest.Reading(t, func() (readstatetest.Instance, error) {
@@ -39,7 +39,7 @@ func TestForget(t *testing.T) {
 
 // If Redis restarts from a snapshot taken before a deletion, the journal replay deletes the data
 // again.
-func TestForget_OldSnapshot(t *testing.T) {
+func TestPurge_SurvivesARestartFromAnOldSnapshot(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
 		j := &journal{}
@@ -71,9 +71,9 @@ func TestForget_OldSnapshot(t *testing.T) {
 	})
 }
 
-// TestForget_ManyCalls purges users in pages, as a workspace purge does. The journal is read once
+// TestPurge_ReadsTheJournalOnceForAllPages purges users in pages, as a workspace purge does. The journal is read once
 // for all pages, and again when a user is purged a second time.
-func TestForget_ManyCalls(t *testing.T) {
+func TestPurge_ReadsTheJournalOnceForAllPages(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
 		j := &journal{}

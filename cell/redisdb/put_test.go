@@ -15,7 +15,7 @@ const (
 
 // The encoding stays compatible with earlier versions, which compare the leading digits and treat
 // the remainder as the message ID.
-func TestMarks_BothVersionsReadThem(t *testing.T) {
+func TestReadPositions_EncodingIsBackwardCompatible(t *testing.T) {
 	if got, err := decodeMark(tenBefore); err != nil || got != (readstate.Position{Seq: 10, Message: messageTen}) {
 		t.Errorf("%+v, %v", got, err)
 	}

@@ -16,7 +16,7 @@ import (
 
 // A bucket switches write queues when it moves to another server, with writes in flight. The
 // journal must still end with the highest acknowledged read position.
-func TestLanes_R3_LayoutChanges(t *testing.T) {
+func TestWriteQueues_R3_BucketMovesWithWritesInFlight(t *testing.T) {
 	cfg := Config{Addrs: testAddrs(t, "PARLEY_TEST_REDIS"), Mode: modeSingle, KeyPrefix: testPrefix()}
 	t.Cleanup(func() { wipe(t, cfg) })
 	j := &journal{}

@@ -9,7 +9,7 @@ import (
 
 // A pass with a large backlog yields to user traffic, including after an operator's pause. The
 // final pass does not, because users are waiting for it.
-func TestCopier_YieldsWhenMuchIsMissing(t *testing.T) {
+func TestCopier_LargeBacklogYieldsToUsers(t *testing.T) {
 	for name, c := range map[string]struct {
 		missing      topology.Rev
 		last, urgent bool

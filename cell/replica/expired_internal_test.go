@@ -9,7 +9,7 @@ import (
 )
 
 // A cached reader is reused until its TTL expires.
-func TestShelf(t *testing.T) {
+func TestReaderCache_ReusesUntilTheTTL(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s readerCache

@@ -9,7 +9,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-func TestBound(t *testing.T) {
+func TestRateLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var b rateLimiter

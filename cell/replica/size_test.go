@@ -9,7 +9,7 @@ import (
 )
 
 // A cell's size estimate for a workspace is close to the amount that is copied.
-func TestSize(t *testing.T) {
+func TestSizeEstimate(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
 	for i := range 400 {

@@ -72,7 +72,7 @@ func decodesArrivals(b []byte) error {
 	return err
 }
 
-func TestCodec_RoundTripAndDamage(t *testing.T) {
+func TestCodec_RoundTripAndCorruption(t *testing.T) {
 	for _, e := range events() {
 		got, err := router.DecodeEvent(e.Encode())
 		if d := cmp.Diff(e, got, cmpopts.EquateEmpty()); err != nil || d != "" {
@@ -104,7 +104,7 @@ func TestCodec_RoundTripAndDamage(t *testing.T) {
 }
 
 // A corrupt count must not make the decoder allocate more than the payload can contain.
-func TestCodec_AllocatesNoMoreThanIsThere(t *testing.T) {
+func TestCodec_AllocationIsBoundedByInputSize(t *testing.T) {
 	users := append([]byte{1, 0, 0, 0, 0, 0, 0}, 0xa0, 0x8d, 0x06)                                  // a count of 100,000 users, with no data
 	heads := append([]byte{1, 1, 0, 0, 0, 0}, 0x80, 0x80, 0x40)                                     // a count of 2^20 heads, with no data
 	many := append([]byte{1, 0x80, 0x01}, bytes.Repeat([]byte{0, 0, 0, 0, 0x80, 0x80, 0x40}, 9)...) // in every beacon

@@ -281,7 +281,7 @@ func mention(t tb, s readstate.Store, p topology.Place, ch topology.ChannelID, c
 }
 
 // A join that is not yet in the log has a JoinedSeq above every seq.
-func TestCounter_NothingCountsBeforeTheJoiningIsInTheLog(t *testing.T) {
+func TestCounter_IsZeroUntilTheJoinIsLogged(t *testing.T) {
 	r, marks := newChannels(), openMarks(t)
 	r.join("C1", "bob")
 	r.members["C1"]["bob"] = directory.Membership{Channel: "C1", JoinedSeq: math.MaxInt64}
@@ -295,7 +295,7 @@ func TestCounter_NothingCountsBeforeTheJoiningIsInTheLog(t *testing.T) {
 
 // U3: the counter excludes the user's own messages only up to the largest count that a badge
 // displays.
-func TestCounter_OwnAmongMany(t *testing.T) {
+func TestCounter_ExcludesOwnMessagesUpToTheBadgeLimit(t *testing.T) {
 	r := newChannels()
 	r.join("C1", "bob")
 	counter := unread.New(r, r, openMarks(t), router.NewLocal(router.LocalConfig{}))
@@ -332,7 +332,7 @@ func TestCounter_OwnAmongMany(t *testing.T) {
 	want(599, 3499)
 }
 
-func TestCounter_MarkReadRefuses(t *testing.T) {
+func TestCounter_MarkReadRejectsBadInput(t *testing.T) {
 	r := newChannels()
 	r.join("C1", "U1")
 	r.join("C2", "U2")

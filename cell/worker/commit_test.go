@@ -77,7 +77,7 @@ func (m *memory) End(_ context.Context, p topology.Shard) (eventlog.Position, er
 
 // Partitions commit their offsets at the same time, regardless of when their events arrive, so that
 // the event log can coalesce the commits into one request.
-func TestRun_CommitsTogether(t *testing.T) {
+func TestRun_AlignsOffsetCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newMemory()
 		var r record

@@ -33,7 +33,7 @@ func wantCommitted(t *testing.T, l eventlog.Log, p topology.Shard, want eventlog
 
 // A released partition is committed before Release returns, and a lost one is not. A reassigned
 // partition resumes at its committed offset.
-func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
+func TestGroup_ConsumesAssignedPartitions(t *testing.T) {
 	l := shared{openEvents(t), make(chan eventlog.Member)}
 	var r record
 	w := newWorker(t, worker.Config{Group: "g", CommitEvery: 1 << 40}, worker.Deps{Events: l, Handle: r.handle})
@@ -67,7 +67,7 @@ func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
 }
 
 // A worker configured with fixed partitions consumes those without joining the group.
-func TestShare_FixedPartitionsAreNotShared(t *testing.T) {
+func TestGroup_IsNotJoinedWithFixedPartitions(t *testing.T) {
 	l := shared{openEvents(t), make(chan eventlog.Member)}
 	var r record
 	add(t, l, 5, revs(1, 3))
@@ -92,7 +92,7 @@ func (r shut) Assign(ctx context.Context, group string, m eventlog.Member) error
 }
 
 // A member rejoins after it is removed from the group.
-func TestShare_JoinsAgain(t *testing.T) {
+func TestGroup_RejoinsAfterRemoval(t *testing.T) {
 	l := shut{shared{openEvents(t), make(chan eventlog.Member)}, make(chan error, 2)}
 	l.refusals <- context.DeadlineExceeded
 	l.refusals <- nil

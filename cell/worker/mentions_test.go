@@ -263,9 +263,9 @@ func (w *world) run(f *fuse) (blown bool) {
 	return f.dead
 }
 
-// TestMentions_KilledAnywhere crashes the worker and the database at each store call, and checks
+// TestMentions_RecoversFromACrashAtEveryCall crashes the worker and the database at each store call, and checks
 // that a new worker finishes the work.
-func TestMentions_KilledAnywhere(t *testing.T) {
+func TestMentions_RecoversFromACrashAtEveryCall(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		points := 0
 		for blown := true; blown; points++ {
@@ -282,8 +282,8 @@ func TestMentions_KilledAnywhere(t *testing.T) {
 	}
 }
 
-// TestMentions_KilledManyTimes crashes the same stores repeatedly at different points.
-func TestMentions_KilledManyTimes(t *testing.T) {
+// TestMentions_RecoversFromRepeatedCrashes crashes the same stores repeatedly at different points.
+func TestMentions_RecoversFromRepeatedCrashes(t *testing.T) {
 	w := newWorld(t, 3, 700)
 	for i := range 12 {
 		w.run(&fuse{calls: i%5 + 1, after: i%2 == 0, blown: make(chan struct{})})
@@ -301,7 +301,7 @@ func (gone) Changes(context.Context, topology.ChannelRef, topology.Rev, int) ([]
 	return nil, problem.New(problem.Conflict, "not kept")
 }
 
-func TestMentions_WhatIsGoneIsLeftOut(t *testing.T) {
+func TestMentions_SkipsDeletedData(t *testing.T) {
 	w := newWorld(t, 1, 20)
 	mentions, err := worker.NewMentions(w.db.Events(), gone{}, w.db.ReadState(), nil)
 	if err != nil {

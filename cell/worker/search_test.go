@@ -96,9 +96,9 @@ func (w *world) has(ix search.Index, but ...topology.Rev) {
 	}
 }
 
-// TestSearch_KilledAnywhere crashes the indexer at each store call, and checks that a new indexer
+// TestSearch_RecoversFromACrashAtEveryCall crashes the indexer at each store call, and checks that a new indexer
 // finishes the work.
-func TestSearch_KilledAnywhere(t *testing.T) {
+func TestSearch_RecoversFromACrashAtEveryCall(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		points := 0
 		for blown := true; blown; points++ {
@@ -136,7 +136,7 @@ func (p *poisoned) Changes(ctx context.Context, ch topology.ChannelRef, after to
 	return es, err
 }
 
-func TestSearch_PoisonIsLeftOut(t *testing.T) {
+func TestSearch_SkipsAPoisonDocument(t *testing.T) {
 	w, ix := newWorld(t, 1, 100), indexed(t)
 	p := &poisoned{from: worker.FromLog(w.db.Log()), revs: []topology.Rev{1, 100}}
 	w.runSearch(&fuse{blown: make(chan struct{})}, p, ix)
@@ -169,7 +169,7 @@ func (r *refusing) Put(ctx context.Context, docs []search.Doc) error {
 	return &search.Refused{IDs: []topology.MessageID{r.id}, Why: "never"}
 }
 
-func TestSearch_RefusedIsLeftOutAndAnOutageIsNot(t *testing.T) {
+func TestSearch_SkipsRejectedDocumentsButRetriesOutages(t *testing.T) {
 	w, ix := newWorld(t, 1, 100), indexed(t)
 	var id topology.MessageID
 	for _, log := range w.logs {
@@ -179,7 +179,7 @@ func TestSearch_RefusedIsLeftOutAndAnOutageIsNot(t *testing.T) {
 	w.has(ix, 50)
 }
 
-func TestSearch_WhatIsGoneIsLeftOut(t *testing.T) {
+func TestSearch_SkipsDeletedData(t *testing.T) {
 	w, ix := newWorld(t, 1, 20), indexed(t)
 	w.runSearch(&fuse{blown: make(chan struct{})}, gone{}, ix)
 	hits, err := ix.Find(t.Context(), search.Query{Place: topology.Place{Workspace: "W1", Generation: 1}, Limit: 10})
@@ -189,7 +189,7 @@ func TestSearch_WhatIsGoneIsLeftOut(t *testing.T) {
 }
 
 // The indexer skips changes that are not messages.
-func TestSearch_OtherKindsPassBy(t *testing.T) {
+func TestSearch_SkipsOtherKindsOfChange(t *testing.T) {
 	w, ix := newWorld(t, 1, 10), indexed(t)
 	ch := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C0"}
 	if err := w.db.Events().Append(t.Context(), ch.Shard(), []eventlog.Event{{Channel: ch, Rev: 11, Kind: change.Joined, Plain: true}}); err != nil {

@@ -115,7 +115,7 @@ func newWorker(t *testing.T, cfg worker.Config, deps worker.Deps) *worker.Worker
 	return w
 }
 
-func TestNew_RefusesFaults(t *testing.T) {
+func TestNew_RejectsBadConfig(t *testing.T) {
 	ok := worker.Deps{Events: openEvents(t), Handle: (&record{}).handle}
 	for name, c := range map[string]struct {
 		cfg  worker.Config
@@ -139,7 +139,7 @@ func TestNew_RefusesFaults(t *testing.T) {
 }
 
 // Events are handled once and in order across batches, producer duplicates and a restart.
-func TestRun_OnceInOrder(t *testing.T) {
+func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	l := openEvents(t)
 	var r record
 	add(t, l, 3, revs(1, 10))
@@ -198,7 +198,7 @@ func TestRun_CommitsWhileIdle(t *testing.T) {
 }
 
 // A failed batch is retried in full while other partitions continue.
-func TestRun_TriesAgain(t *testing.T) {
+func TestRun_RetriesAFailedBatch(t *testing.T) {
 	l := openEvents(t)
 	var r, other record
 	var fails atomic.Int32
@@ -228,7 +228,7 @@ func TestRun_TriesAgain(t *testing.T) {
 }
 
 // The number of concurrent batches reaches Active but never exceeds it.
-func TestRun_ActiveBoundsTheWork(t *testing.T) {
+func TestRun_ActiveLimitsConcurrency(t *testing.T) {
 	const active = 3
 	l := openEvents(t)
 	for p := range topology.Shard(20) {
@@ -312,7 +312,7 @@ func TestCollect(t *testing.T) {
 
 // If retention has deleted all events of a partition, the worker commits the end offset and waits
 // for new events.
-func TestRun_PassesWhatIsGone(t *testing.T) {
+func TestRun_SkipsTrimmedEvents(t *testing.T) {
 	l := &emptied{Log: openEvents(t), gone: 5}
 	add(t, l, 3, revs(1, 5))
 	var r record

@@ -342,9 +342,9 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 	return wrong
 }
 
-// TestControl_IsOneForHours checks that the control plane stays linearizable through simulated
+// TestControl_StaysLinearizableUnderFaults checks that the control plane stays linearizable through simulated
 // hours of leader changes, partitions, crashes and disk stalls.
-func TestControl_IsOneForHours(t *testing.T) {
+func TestControl_StaysLinearizableUnderFaults(t *testing.T) {
 	for seed := range uint64(seeds(t, 1)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			if err := govern(t, seed, hour(t), false); err != nil {
@@ -354,9 +354,9 @@ func TestControl_IsOneForHours(t *testing.T) {
 	}
 }
 
-// TestControl_StaleReadsAreNoticed checks that the same workload detects stale data when reads skip
+// TestControl_StaleReadsAreDetected checks that the same workload detects stale data when reads skip
 // the leadership check.
-func TestControl_StaleReadsAreNoticed(t *testing.T) {
+func TestControl_StaleReadsAreDetected(t *testing.T) {
 	const tries = 5
 	for seed := range uint64(tries) {
 		if err := govern(t, seed, 10*time.Minute, true); err != nil {

@@ -182,9 +182,9 @@ func verdict(r check.Report) string {
 	return strings.Join(out, "\n")
 }
 
-// TestCell_KeepsItsPromisesForHours checks the invariants through simulated hours of every kind of
+// TestCell_InvariantsHoldUnderFaults checks the invariants through simulated hours of every kind of
 // fault.
-func TestCell_KeepsItsPromisesForHours(t *testing.T) {
+func TestCell_InvariantsHoldUnderFaults(t *testing.T) {
 	for seed := range uint64(seeds(t, 2)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			r := scenario{seed: seed, lasts: hour(t), faults: allFaults(), gap: 20 * time.Second, speed: 1, rooms: 4}.run(t)
@@ -195,8 +195,8 @@ func TestCell_KeepsItsPromisesForHours(t *testing.T) {
 	}
 }
 
-// TestCell_LateWritesAreDead changes a busy channel's owner twice while a write is delayed.
-func TestCell_LateWritesAreDead(t *testing.T) {
+// TestCell_DelayedWritesAreFenced changes a busy channel's owner twice while a write is delayed.
+func TestCell_DelayedWritesAreFenced(t *testing.T) {
 	for seed := range uint64(seeds(t, 1)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			r := scenario{seed: seed, lasts: hour(t) / 4, faults: ghosts(), gap: 5 * time.Second, speed: 5, rooms: 1}.run(t)

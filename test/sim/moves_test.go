@@ -144,9 +144,9 @@ func (c *controller) served() error {
 	return nil
 }
 
-// TestMoves_KeepTheirPromises checks the invariants while a workspace moves back and forth under
+// TestMoves_InvariantsHoldUnderFaults checks the invariants while a workspace moves back and forth under
 // load, with a fault in each move.
-func TestMoves_KeepTheirPromises(t *testing.T) {
+func TestMoves_InvariantsHoldUnderFaults(t *testing.T) {
 	for seed := range uint64(seeds(t, 4)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			r := scenario{seed: seed, speed: 5, rooms: 4}.travel(t, 12, allMishaps())

@@ -74,7 +74,7 @@ func TestS3PrefixesAreSeparate(t *testing.T) {
 	}
 }
 
-func TestS3NamesWhatIsMisconfigured(t *testing.T) {
+func TestS3ReportsMisconfiguration(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*s3.Config){
 		"check access_key":      func(c *s3.Config) { c.AccessKey = "unknown" },

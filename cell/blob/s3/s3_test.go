@@ -216,7 +216,7 @@ func TestKeyFilesRegionAndPrefix(t *testing.T) {
 	}
 }
 
-func TestValidateListsEveryFault(t *testing.T) {
+func TestValidateListsEveryError(t *testing.T) {
 	t.Parallel()
 	err := s3.Config{Endpoint: "https://key:hunter2@s3.test", Bucket: "s3://bucket", Prefix: "../x", Timeout: time.Hour}.Validate()
 	for _, field := range []string{"endpoint:", "bucket:", "prefix:", "access_key:", "secret_key_file:", "timeout:"} {

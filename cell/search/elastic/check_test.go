@@ -30,7 +30,7 @@ func answering(t *testing.T, status int, product, body string) string {
 	return srv.URL
 }
 
-func TestCheck_SaysWhatIsWrong(t *testing.T) {
+func TestCheck_ReportsMisconfiguration(t *testing.T) {
 	const es = "Elasticsearch"
 	nodes := func(version string) string { return `{"nodes":{"a":{"name":"es-1","version":"` + version + `"}}}` }
 	secret := filepath.Join(t.TempDir(), "password")
@@ -63,7 +63,7 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestCheck_SaysAllOfIt(t *testing.T) {
+func TestCheck_ReportsAllErrorsTogether(t *testing.T) {
 	err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{"http://127.0.0.1:1", answering(t, 200, "", "{}")}})
 	if err == nil || !strings.Contains(err.Error(), "can't be reached") || !strings.Contains(err.Error(), "not Elasticsearch") {
 		t.Errorf("Check = %v", err)

@@ -136,7 +136,7 @@ func TestIndex(t *testing.T) {
 }
 
 // Open must fail, without changing anything, if it finds indexes or templates that it does not own.
-func TestOpen_Foreign(t *testing.T) {
+func TestOpen_RejectsForeignIndexes(t *testing.T) {
 	for name, c := range map[string]struct{ method, path, body, says string }{
 		"an index in the alias":    {"PUT", "/%s-x", `{"aliases":{"%s":{}}}`, "was not created by Parley"},
 		"a schema of the future":   {"PUT", "/%s-x", `{"aliases":{"%s":{}},"mappings":{"_meta":{"parley_search_schema":2}}}`, "run a newer release"},
@@ -161,7 +161,7 @@ func TestOpen_Foreign(t *testing.T) {
 }
 
 // Put recovers after an index is deleted externally.
-func TestPut_IndexTakenAway(t *testing.T) {
+func TestPut_RecoversFromADeletedIndex(t *testing.T) {
 	cfg := config(t)
 	db := open(t, cfg)
 	docs := []search.Doc{doc(1)}
@@ -184,8 +184,8 @@ func TestPut_IndexTakenAway(t *testing.T) {
 	}
 }
 
-// TestPut_Refused checks clause 2: a poison document does not block other documents.
-func TestPut_Refused(t *testing.T) {
+// TestPut_PoisonDocumentDoesNotBlockOthers checks clause 2: a poison document does not block other documents.
+func TestPut_PoisonDocumentDoesNotBlockOthers(t *testing.T) {
 	db := open(t, config(t))
 	poison := doc(2)
 	poison.ID = topology.MessageID(strings.Repeat("x", 600)) // _id is limited to 512 bytes
@@ -244,7 +244,7 @@ func TestPut_ImportedYears(t *testing.T) {
 }
 
 // With two node addresses, a search that the caller cancels must not mark either node as down.
-func TestFind_GivenUp(t *testing.T) {
+func TestFind_CancellationDoesNotMarkANodeDown(t *testing.T) {
 	to, err := url.Parse(engine(t))
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestForget runs the purge conformance suite.
-func TestForget(t *testing.T) {
+// TestPurge runs the purge conformance suite.
+func TestPurge(t *testing.T) {
 	purgetest.Index(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
 		return searchtest.Harness{Index: open(t, config(t))}
@@ -22,7 +22,7 @@ func TestForget(t *testing.T) {
 }
 
 // Documents stay deleted if a worker indexes them again right after a purge.
-func TestForget_LatePut(t *testing.T) {
+func TestPurge_LatePutStaysDeleted(t *testing.T) {
 	db := open(t, config(t))
 	docs := make([]search.Doc, 2500) // more than a page
 	for i := range docs {

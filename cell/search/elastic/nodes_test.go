@@ -52,7 +52,7 @@ func (c *client) ask(ctx context.Context, within time.Duration) error {
 }
 
 // A request that the caller cancels must not mark a node as down.
-func TestClient_GivenUp(t *testing.T) {
+func TestClient_CancellationDoesNotMarkANodeDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		web := &cluster{hangs: map[string]bool{"a": true, "b": true, "c": true}}
 		c := clientOf(t, web)
@@ -75,8 +75,8 @@ func TestClient_GivenUp(t *testing.T) {
 	})
 }
 
-// TestClient_NodeAway tests failover from a hanging node and then from an unreachable one.
-func TestClient_NodeAway(t *testing.T) {
+// TestClient_FailsOverFromAnUnavailableNode tests failover from a hanging node and then from an unreachable one.
+func TestClient_FailsOverFromAnUnavailableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		web := &cluster{hangs: map[string]bool{"b": true}}
 		c := clientOf(t, web)

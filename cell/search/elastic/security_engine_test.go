@@ -69,7 +69,7 @@ func TestSecureEngines_DocumentedRoleSuffices(t *testing.T) {
 		t.Error(err)
 	}
 	t.Run("index", TestIndex)
-	t.Run("deletion", TestForget)
+	t.Run("deletion", TestPurge)
 }
 
 func TestSecureEngines_ErrorsNameTheCause(t *testing.T) {

@@ -41,7 +41,7 @@ func TestTLS(t *testing.T) {
 }
 
 // Open succeeds if one of several nodes is unavailable.
-func TestOpen_OneAddressAway(t *testing.T) {
+func TestOpen_ToleratesAnUnavailableNode(t *testing.T) {
 	cfg := config(t)
 	cfg.Addresses = append(cfg.Addresses, "http://127.0.0.1:1")
 	if err := elastic.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1: the server can't be reached") {

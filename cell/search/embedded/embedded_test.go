@@ -31,7 +31,7 @@ func TestIndex(t *testing.T) {
 	}
 }
 
-func TestForget(t *testing.T) {
+func TestPurge(t *testing.T) {
 	t.Run("segments", func(t *testing.T) { purgetest.Index(t, harness(embedded.Open)) })
 	t.Run("journal", func(t *testing.T) { purgetest.Index(t, harness(journaled(1<<20))) })
 }
@@ -127,7 +127,7 @@ func TestOpen_AfterACrash(t *testing.T) {
 }
 
 // Merges neither lose nor resurrect documents during concurrent writes.
-func TestMerge_WhileItIsWritten(t *testing.T) {
+func TestMerge_DuringWrites(t *testing.T) {
 	dir := t.TempDir()
 	db := open(t, embedded.Config{Dir: dir})
 	version := topology.Rev(1)

@@ -53,7 +53,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParse_Refused(t *testing.T) {
+func TestParse_RejectsBadQueries(t *testing.T) {
 	for in, says := range map[string]string{
 		"":                                    "a search term",
 		"  -  ()":                             "a search term",
