@@ -36,9 +36,9 @@ func newClient(t *testing.T, h http.Handler) *client.Client {
 	return c
 }
 
-// TestDial_BesideHTTP2 checks that WebSockets, which cannot use HTTP/2, still connect when the
+// TestDial_WorksWhenRequestsUseHTTP2 checks that WebSockets, which cannot use HTTP/2, still connect when the
 // client's other TLS requests use it.
-func TestDial_BesideHTTP2(t *testing.T) {
+func TestDial_WorksWhenRequestsUseHTTP2(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/connect" {
 			_ = json.NewEncoder(w).Encode(chat.User{Name: r.Proto})
@@ -82,9 +82,9 @@ func abort(w http.ResponseWriter) {
 	}
 }
 
-// TestPost_IsRepeatedUnderOneKey checks that the client retries a post with the same idempotency
+// TestPost_RetriesWithTheSameKey checks that the client retries a post with the same idempotency
 // key until the outcome is known.
-func TestPost_IsRepeatedUnderOneKey(t *testing.T) {
+func TestPost_RetriesWithTheSameKey(t *testing.T) {
 	var mu sync.Mutex
 	keys := map[string]int{}
 	tries := 0
@@ -139,7 +139,7 @@ func TestPost_KeepsAnUnknownOutcomeAfterRejectedRetries(t *testing.T) {
 	}
 }
 
-func TestCalls_AreNotRepeatedInVain(t *testing.T) {
+func TestCalls_RetryOnlyWhenSafeAndUseful(t *testing.T) {
 	var tries atomic.Int64
 	c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		tries.Add(1)

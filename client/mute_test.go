@@ -107,9 +107,9 @@ func hangs() map[string]func(net.Conn) {
 	return map[string]func(net.Conn){"no connection": nil, "no answer": swallow, "no hello": upgraded(mute)}
 }
 
-// TestStream_LeavesAnEdgeThatHangs checks that the stream fails over to the next edge within
+// TestStream_FailsOverFromAHungEdge checks that the stream fails over to the next edge within
 // seconds, at whichever stage the first one hangs.
-func TestStream_LeavesAnEdgeThatHangs(t *testing.T) {
+func TestStream_FailsOverFromAHungEdge(t *testing.T) {
 	for name, hangs := range hangs() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -151,9 +151,9 @@ func busy(lives time.Duration) func(*websocket.Conn) {
 	}
 }
 
-// TestStream_MakesBeforeItBreaks checks that after a goaway the stream reads from the old edge
+// TestStream_ReadsFromTheOldEdgeUntilTheNewOneIsReady checks that after a goaway the stream reads from the old edge
 // until another sends hello. If the next edge hangs, the stream tries the one after it.
-func TestStream_MakesBeforeItBreaks(t *testing.T) {
+func TestStream_ReadsFromTheOldEdgeUntilTheNewOneIsReady(t *testing.T) {
 	for name, hangs := range hangs() {
 		for lives, quietMax := range map[time.Duration]time.Duration{time.Minute: 200 * time.Millisecond, 0: 1200 * time.Millisecond} {
 			t.Run(name+", left after "+lives.String(), func(t *testing.T) {
@@ -189,9 +189,9 @@ func TestStream_WaitsLongerForSlowEdges(t *testing.T) {
 	})
 }
 
-// TestStream_LeavesASocketThatFellSilent checks that the stream reconnects when an edge does not
+// TestStream_ReconnectsAfterAPingTimeout checks that the stream reconnects when an edge does not
 // respond to pings.
-func TestStream_LeavesASocketThatFellSilent(t *testing.T) {
+func TestStream_ReconnectsAfterAPingTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := edges{"a": upgraded(well(time.Millisecond)), "b": upgraded(well(time.Millisecond))}
 		s := run(t, nil, net.client(t, "a"), net.client(t, "b"))

@@ -9,7 +9,7 @@ import (
 )
 
 // A proxy that forwards a request may read its body after the handler has returned.
-func TestUnhurried_ABodyMayBeReadAfterItsCall(t *testing.T) {
+func TestDeadlines_BodyIsReadableAfterTheHandlerReturns(t *testing.T) {
 	bodies := make(chan io.Reader, 1)
 	s := httptest.NewUnstartedServer(withDeadlines(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { bodies <- r.Body })))
 	s.EnableHTTP2 = true

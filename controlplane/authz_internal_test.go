@@ -6,8 +6,8 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// TestRights_OfEachCall checks that every RPC declares its required scope.
-func TestRights_OfEachCall(t *testing.T) {
+// TestPermissions_OfEveryRPC checks that every RPC declares its required scope.
+func TestPermissions_OfEveryRPC(t *testing.T) {
 	needs := requiredScopes()
 	calls := controlv1.File_parley_control_v1_control_proto.Services().ByName("ControlService").Methods()
 	for i := range calls.Len() {

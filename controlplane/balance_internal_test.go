@@ -10,7 +10,7 @@ import (
 )
 
 // The outcomes of earlier automatic moves determine whether the placement policy may start another.
-func TestMovedLately(t *testing.T) {
+func TestRecentMovesLimitAutomaticMoves(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
 	us := func(d time.Duration) int64 { return now.Add(d).UnixMicro() }

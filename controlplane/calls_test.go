@@ -13,9 +13,9 @@ import (
 	"parley/internal/problem"
 )
 
-// TestPeers_TellWhoIsAway checks that ListPeers reports each node's health and applied index,
+// TestListPeers_ReportsUnreachableNodes checks that ListPeers reports each node's health and applied index,
 // including unreachable nodes.
-func TestPeers_TellWhoIsAway(t *testing.T) {
+func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
 	c := controltest.Start(t)
 	at(c.Leader(), t).region("eu")
 	list := func() map[string]*controlv1.Peer {
@@ -121,9 +121,9 @@ func TestAudit_Filters(t *testing.T) {
 	}
 }
 
-// TestSnapshot_ComparedChangesNothing checks that CompareSnapshot reports what a restore would
+// TestCompareSnapshot_ChangesNothing checks that CompareSnapshot reports what a restore would
 // change without changing the state.
-func TestSnapshot_ComparedChangesNothing(t *testing.T) {
+func TestCompareSnapshot_ChangesNothing(t *testing.T) {
 	c := controltest.Start(t)
 	do := at(c.Leader(), t)
 	do.region("eu")

@@ -210,7 +210,7 @@ func TestConsole_NoLeader(t *testing.T) {
 }
 
 // CORS allows the origins of control nodes and no others.
-func TestConsole_OtherNodesPages(t *testing.T) {
+func TestConsole_CORSAllowsOnlyControlNodes(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	for _, n := range c.Nodes {
@@ -239,7 +239,7 @@ func TestConsole_OtherNodesPages(t *testing.T) {
 }
 
 // A drain continues after the request that started it. Operators can monitor, stop and undo it.
-func TestConvoys(t *testing.T) {
+func TestMigrationBatches(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	etcd := c.Etcd("eu")
@@ -331,7 +331,7 @@ func TestConvoys(t *testing.T) {
 }
 
 // List RPCs return only the rows that match the request's filters.
-func TestListWorkspaces_Wanted(t *testing.T) {
+func TestListWorkspaces_Filters(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	do := at(c.Leader(), t)

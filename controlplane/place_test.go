@@ -20,7 +20,7 @@ import (
 
 // A workspace is requested through a follower, placed by the leader, opened by its cell and
 // published to the region. The leader publishes it again after etcd loses its data.
-func TestWorkspaceFromCallToRoute(t *testing.T) {
+func TestWorkspaceIsPlacedOpenedAndPublished(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	etcd := c.Etcd("eu")
@@ -75,7 +75,7 @@ func TestWorkspaceFromCallToRoute(t *testing.T) {
 
 // An etcd outage in one region and a failing cell do not affect the others. Pending work completes
 // after they recover.
-func TestFaultsStayWhereTheyAre(t *testing.T) {
+func TestFaultsAreIsolated(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")
@@ -133,7 +133,7 @@ func TestFaultsStayWhereTheyAre(t *testing.T) {
 
 // A region can be deleted once it is empty. A new leader does not restore it from data that an
 // earlier leader published.
-func TestDeletedPlacesAreForgotten(t *testing.T) {
+func TestDeletedRegionStaysDeleted(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")

@@ -16,7 +16,7 @@ import (
 )
 
 // Acknowledged writes survive leader changes and restarts.
-func TestNothingIsLost(t *testing.T) {
+func TestAcknowledgedWritesSurviveFailover(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	ids := numbered(8)
@@ -98,7 +98,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 }
 
 // P3: an unknown log entry stops every node before it is applied, and again after a restart.
-func TestControlPlane_P3_UnknownEntriesStopIt(t *testing.T) {
+func TestControlPlane_P3_UnknownEntryStopsEveryNode(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	leader := c.Leader()

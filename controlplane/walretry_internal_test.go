@@ -42,7 +42,7 @@ func (d *fullDisk) SetStable(key, value []byte) error {
 }
 
 // Raft writes block while the disk is full and complete once space is freed.
-func TestLog_OutlastsAFullDisk(t *testing.T) {
+func TestLog_RecoversFromAFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, d := t.TempDir(), &fullDisk{VFS: fs.New(), MetaStore: &metadb.BoltMetaDB{}}
 	full := disk.NewRetrier(slog.New(slog.DiscardHandler))

@@ -54,7 +54,7 @@ func (s *seen) list() []*http.Request {
 }
 
 // E4: only the edge sets the headers that identify the caller to the cell.
-func TestProxy_E4_HeadersAreTheEdges(t *testing.T) {
+func TestProxy_E4_OnlyTheEdgeSetsIdentityHeaders(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	var s seen
@@ -187,7 +187,7 @@ func TestProxy_DeadGateway(t *testing.T) {
 
 // If a gateway crashes after receiving a request, the edge retries with the same idempotency key.
 // Without a key, it reports an unknown outcome.
-func TestProxy_GatewayDiesHalfway(t *testing.T) {
+func TestProxy_GatewayCrashesMidRequest(t *testing.T) {
 	w := newWorld(t)
 	g1, g2 := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-1")
 	var first atomic.Bool
@@ -245,7 +245,7 @@ func TestProxy_BadRequests(t *testing.T) {
 }
 
 // The edge rejects oversized and compressed bodies without reading them in full.
-func TestProxy_BodiesThatAreNotRead(t *testing.T) {
+func TestProxy_RejectsOversizedAndCompressedBodies(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	var s seen

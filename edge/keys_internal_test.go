@@ -11,7 +11,7 @@ import (
 
 // Write access to a region's etcd, with any role's certificate, must not be enough to add a token
 // signing key.
-func TestTrustedKeys_NobodyElseNamesKeys(t *testing.T) {
+func TestTrustedKeys_EtcdWriteAccessCannotAddAKey(t *testing.T) {
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

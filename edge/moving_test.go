@@ -11,7 +11,7 @@ import (
 
 // Recently active sessions fail over first, because hundreds of sessions reach the new gateway
 // together and most of them are idle.
-func TestRehome_TalkersComeFirst(t *testing.T) {
+func TestRehome_ActiveSessionsFailOverFirst(t *testing.T) {
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -44,7 +44,7 @@ func TestRehome_TalkersComeFirst(t *testing.T) {
 }
 
 // A gateway with a stolen certificate must not be able to redirect other cells' users.
-func TestMoved_OnlyItsCellSays(t *testing.T) {
+func TestMoved_IsAcceptedOnlyFromTheWorkspacesCell(t *testing.T) {
 	w := newWorld(t)
 	w.table.Prefer(topology.Route{Workspace: "W1", Cell: "eu-9", Epoch: 2})
 	other := w.gateway(t, "gw-9", "eu-9")
@@ -75,7 +75,7 @@ func TestMoved_OnlyItsCellSays(t *testing.T) {
 
 // The edge connects to the target cell before cutover, and sessions stay on the source cell until
 // then.
-func TestMoving_LinksAreMadeBefore(t *testing.T) {
+func TestMoving_ConnectsToTheTargetBeforeCutover(t *testing.T) {
 	w := newWorld(t)
 	w.calm = true
 	w.table.Prefer(topology.Route{Workspace: "W2", Cell: "eu-3", Epoch: 1})

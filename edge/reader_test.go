@@ -52,7 +52,7 @@ func (s *socket) ponged(id string) {
 }
 
 // The edge responds to all frames in order, regardless of how the byte stream is split.
-func TestReader_FramesInAnyPortions(t *testing.T) {
+func TestReader_FramesSplitAtAnyByte(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -87,7 +87,7 @@ func TestReader_FramesInAnyPortions(t *testing.T) {
 }
 
 // E2: a client that sends a frame slowly does not block other clients.
-func TestReader_E2_AHalfSentFrameDelaysNobody(t *testing.T) {
+func TestReader_E2_PartialFrameDoesNotBlockOtherClients(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -109,7 +109,7 @@ func TestReader_E2_AHalfSentFrameDelaysNobody(t *testing.T) {
 	}
 }
 
-func TestReader_BrokenFramesEndTheSocket(t *testing.T) {
+func TestReader_MalformedFramesCloseTheSocket(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -137,7 +137,7 @@ func TestReader_BrokenFramesEndTheSocket(t *testing.T) {
 }
 
 // The edge detects each kind of TCP disconnect without a WebSocket close frame.
-func TestReader_EndOfTheConnection(t *testing.T) {
+func TestReader_DetectsDisconnects(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -169,7 +169,7 @@ func TestReader_EndOfTheConnection(t *testing.T) {
 }
 
 // An idle socket uses no goroutine, either before or after it sends a frame.
-func TestReader_SilentSocketsOwnNoGoroutine(t *testing.T) {
+func TestReader_IdleSocketsOwnNoGoroutine(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)

@@ -69,7 +69,7 @@ func TestSession_E1_NothingBeforeHello(t *testing.T) {
 
 // E1: the edge drops duplicate frames. After a gap, it resumes from the last rev delivered to the
 // client and ignores frames for the old session.
-func TestSession_E1_DoublesAndJumps(t *testing.T) {
+func TestSession_E1_DuplicatesAndGaps(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -217,7 +217,7 @@ func TestRehome_GatewayRestartsAtTheSameAddress(t *testing.T) {
 }
 
 // The edge logs a warning for a failed link, but not for a graceful close.
-func TestLink_AnEndOnPurposeIsNoWarning(t *testing.T) {
+func TestLink_GracefulCloseLogsNoWarning(t *testing.T) {
 	var warnings bytes.Buffer
 	w := newWorld(t)
 	w.log = slog.New(slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -322,7 +322,7 @@ func TestResume_ByTheClient(t *testing.T) {
 
 // A client sends its cursors as soon as it connects, possibly before the gateway knows the session.
 // The edge must still send Open before Resume.
-func TestResume_FollowsTheOpening(t *testing.T) {
+func TestResume_IsSentAfterOpen(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -369,7 +369,7 @@ func TestResume_MustBeFirst(t *testing.T) {
 
 // C8: a cursor for a channel that the user is not a member of gets an error and does not keep the
 // resume pending. A later link failure does not restart the client's resume.
-func TestResume_C8_ChannelThatTheClientIsNotIn(t *testing.T) {
+func TestResume_C8_CursorOfANonMemberIsRejected(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -396,7 +396,7 @@ func TestResume_C8_ChannelThatTheClientIsNotIn(t *testing.T) {
 
 // The edge distinguishes a malformed resume frame from a missing one, and the error describes the
 // problem.
-func TestResume_BrokenOnesAreNamed(t *testing.T) {
+func TestResume_MalformedFramesAreExplained(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -435,7 +435,7 @@ func manyCursors(n int) string {
 	return "{" + b.String()[1:] + "}"
 }
 
-func TestResume_MustComeInTime(t *testing.T) {
+func TestResume_TimesOut(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -453,7 +453,7 @@ func TestResume_MustComeInTime(t *testing.T) {
 	}
 }
 
-func TestClientFrames_BadOnesAreNamed(t *testing.T) {
+func TestClientFrames_InvalidFramesAreExplained(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -533,7 +533,7 @@ func TestClientFrames_ReachTheGateway(t *testing.T) {
 }
 
 // E3: if the gateway never responds to a post, the edge reports an unknown outcome.
-func TestPost_E3_UnansweredIsUnknown(t *testing.T) {
+func TestPost_E3_NoResponseMeansUnknownOutcome(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.HoldMax = 300 * time.Millisecond })
@@ -579,7 +579,7 @@ func TestFlood_IsBounded(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestSession_RejectedByTheGateway(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.hello = func(frame.Open) []byte { return nil }
@@ -631,7 +631,7 @@ func TestSession_E1_JoinAtAnotherRev(t *testing.T) {
 }
 
 // Pending requests are limited by count and by total size.
-func TestPost_HeldOnesAreBounded(t *testing.T) {
+func TestPost_PendingRequestsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.HoldPostsMax = 40 })

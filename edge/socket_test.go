@@ -24,7 +24,7 @@ import (
 
 // E2: the edge disconnects a client that stops reading, with a close code that tells it to resume.
 // Other clients keep receiving all events.
-func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
+func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.QueueBytesMax = 256 << 10 })
@@ -69,7 +69,7 @@ func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
 }
 
 // A client that is only slightly behind still receives the close frame.
-func TestSlowSocket_ReadsWhyItWasCut(t *testing.T) {
+func TestSlowSocket_ReceivesTheCloseFrame(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.QueueBytesMax = 64 << 10 })
@@ -97,7 +97,7 @@ func TestSocket_FrameTooBig(t *testing.T) {
 
 // The edge rejects an oversized frame from its header alone, without allocating or waiting for the
 // payload.
-func TestSocket_FrameThatClaimsTooMuch(t *testing.T) {
+func TestSocket_OversizedFrameIsRejectedFromItsHeader(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	public := w.issue(t, pki.RoleEdge, "public")
@@ -172,7 +172,7 @@ func TestSocket_CloseIsAnswered(t *testing.T) {
 }
 
 // The edge closes a half-open socket whose client has stopped responding.
-func TestSocket_SilenceEndsIt(t *testing.T) {
+func TestSocket_ClosesAfterAPingTimeout(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.Heartbeat = 300 * time.Millisecond })
@@ -188,7 +188,7 @@ func TestSocket_SilenceEndsIt(t *testing.T) {
 	await[frame.Close](g, 1)
 }
 
-func TestSocket_AnsweringPingsKeepsIt(t *testing.T) {
+func TestSocket_PongsKeepItOpen(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.Heartbeat = 200 * time.Millisecond })
@@ -237,7 +237,7 @@ func TestConnect_Refusals(t *testing.T) {
 	}
 }
 
-func TestTicket_CountsOnce(t *testing.T) {
+func TestTicket_IsSingleUse(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -269,7 +269,7 @@ func TestTicket_CountsOnce(t *testing.T) {
 	}
 }
 
-func TestHomeless_IsKeptThenTold(t *testing.T) {
+func TestSession_WithoutAGatewayTimesOut(t *testing.T) {
 	w := newWorld(t)
 	e := w.edge(t, func(c *edge.Config) { c.HomelessMax = 400 * time.Millisecond })
 	s := w.connect(t, e, "U1", "")
@@ -285,7 +285,7 @@ func TestHomeless_IsKeptThenTold(t *testing.T) {
 	other.next(chat.TypeHello, nil)
 }
 
-func TestDrain_AsksToLeaveThenCloses(t *testing.T) {
+func TestDrain_SendsGoawayThenCloses(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.DrainSpread = 300 * time.Millisecond })
@@ -370,7 +370,7 @@ func TestExpiredToken_EndsTheSocket(t *testing.T) {
 	await[frame.Close](g, 1)
 }
 
-func TestNew_ListsAllFaults(t *testing.T) {
+func TestNew_ListsEveryConfigError(t *testing.T) {
 	_, err := edge.New(edge.Config{}, edge.Deps{})
 	if err == nil {
 		t.Fatal("no error")

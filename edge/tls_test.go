@@ -283,7 +283,7 @@ func TestTLS_E2_SlowReader(t *testing.T) {
 	})
 }
 
-func TestTLS_EndOfTheConnection(t *testing.T) {
+func TestTLS_DetectsDisconnects(t *testing.T) {
 	eachTLSVersion(t, func(t *testing.T, version uint16) {
 		t.Helper()
 		e := newTLSEdge(t, version)

@@ -13,7 +13,7 @@ import (
 
 // The edge sends no trace context to an older gateway, which would fail to decode the frame and
 // close the link.
-func TestPendingRequest_TellsNoOldGatewayOfTraces(t *testing.T) {
+func TestPendingRequest_SendsNoTraceContextToAnOldGateway(t *testing.T) {
 	tracer, err := tracing.New(tracing.Config{Endpoint: tracingtest.Start(t).URL, OneIn: 1, Env: func(string) string { return "" }, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"parley/placement"
 )
 
-func TestRegionKeepsWorkspaceAtHome(t *testing.T) {
+func TestRegionRestrictsPlacement(t *testing.T) {
 	wantReasons(t, only(t, cell("eu-1"), placement.Request{}))
 	wantReasons(t, only(t, cell("eu-1"), placement.Request{HomeRegion: "eu"}))
 	wantReasons(t, only(t, cell("eu-1"), placement.Request{HomeRegion: "us"}),

@@ -74,7 +74,7 @@ func TestLeastLoadedCellIsChosen(t *testing.T) {
 	}
 }
 
-func TestSilentCellIsTheLastChoiceButAChoice(t *testing.T) {
+func TestCellWithoutLoadReportsIsTheLastChoice(t *testing.T) {
 	silent := cell("eu-1", func(c *placement.Cell) { c.Silent = true })
 	full := cell("eu-2", func(c *placement.Cell) { c.Load.Connections, c.Load.PostsPerS, c.Workspaces = 799, 79, 79 })
 	if d := placement.Decide(placement.State{Cells: []placement.Cell{silent, full}}, placement.Request{}); d.Cell != "eu-2" {

@@ -15,9 +15,9 @@ import (
 	"parley/regions"
 )
 
-// TestGuard_EachWritesItsOwn checks that Guard limits each role to writing its own etcd keys.
+// TestGuard_RolesWriteOnlyTheirOwnKeys checks that Guard limits each role to writing its own etcd keys.
 // Without it, any role's certificate can write every key.
-func TestGuard_EachWritesItsOwn(t *testing.T) {
+func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

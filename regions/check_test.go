@@ -11,9 +11,9 @@ import (
 	"parley/regions"
 )
 
-// TestCheck_SaysWhatAnswers checks that Check distinguishes an unavailable endpoint from one that
+// TestCheck_ClassifiesEndpoints checks that Check distinguishes an unavailable endpoint from one that
 // is not etcd or belongs to another cluster.
-func TestCheck_SaysWhatAnswers(t *testing.T) {
+func TestCheck_ClassifiesEndpoints(t *testing.T) {
 	t.Parallel()
 	ca, other := authority(t), authority(t)
 	dir := t.TempDir()

@@ -18,7 +18,7 @@ import (
 
 // While its disk is nearly full, an embedded etcd rejects writes and serves reads. It accepts
 // writes again without a restart when space is freed, and logs each transition once.
-func TestEtcd_OutlastsAFullDisk(t *testing.T) {
+func TestEtcd_RecoversFromAFullDisk(t *testing.T) {
 	t.Parallel()
 	var free atomic.Uint64
 	free.Store(minFreeBytes)

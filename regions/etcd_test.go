@@ -14,7 +14,7 @@ import (
 	"parley/regions"
 )
 
-func TestEtcdTakesOnlyClientsOfItsAuthority(t *testing.T) {
+func TestEtcdAcceptsOnlyClientsOfItsCA(t *testing.T) {
 	t.Parallel()
 	ca, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
@@ -75,9 +75,9 @@ func TestEtcdConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestEtcdStopsWhileItIsAskedHowItIs checks that status requests during shutdown do not make etcd
+// TestEtcdStopsDuringStatusRequests checks that status requests during shutdown do not make etcd
 // terminate the process. A single-process cluster polls the status continuously.
-func TestEtcdStopsWhileItIsAskedHowItIs(t *testing.T) {
+func TestEtcdStopsDuringStatusRequests(t *testing.T) {
 	t.Parallel()
 	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), Log: testLog(t)})
 	if err != nil {

@@ -31,7 +31,7 @@ func waitKey(t *testing.T, c *clientv3.Client, key string, there bool) {
 	}
 }
 
-func TestVanishedHolderExpires(t *testing.T) {
+func TestLeaseOfACrashedProcessExpires(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	r := run(t, etcd.config(""))
@@ -55,7 +55,7 @@ func TestVanishedHolderExpires(t *testing.T) {
 	}
 }
 
-func TestRegistrationIsRevokedAtTheEnd(t *testing.T) {
+func TestRegistrationIsRevokedOnShutdown(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	holder, watcher := run(t, etcd.config("")), run(t, etcd.config(""))
@@ -91,7 +91,7 @@ func TestRegistrationIsRevokedAtTheEnd(t *testing.T) {
 	await(t, watcher.Table, "the stopped registry's edge is deregistered", func() bool { return len(watcher.LiveEdges()) == 0 })
 }
 
-func TestSilentCellKeepsItsGateways(t *testing.T) {
+func TestCellWithExpiredLeasesKeepsItsGateways(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	r := run(t, etcd.config(""))
@@ -131,7 +131,7 @@ func TestSilentCellKeepsItsGateways(t *testing.T) {
 	})
 }
 
-func TestLostLeaseIsTakenAgain(t *testing.T) {
+func TestLostLeaseIsReacquired(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	r := run(t, etcd.config(""))
@@ -156,7 +156,7 @@ func TestLostLeaseIsTakenAgain(t *testing.T) {
 	}
 }
 
-func TestOlderRunDoesNotPushOutALaterOne(t *testing.T) {
+func TestOlderIncarnationDoesNotReplaceANewerOne(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	later, older := run(t, etcd.config("")), run(t, etcd.config(""))

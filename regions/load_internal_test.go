@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestSumLoads_ACellIsItsProcesses(t *testing.T) {
+func TestSumLoads_SumsACellsProcesses(t *testing.T) {
 	early, late := time.Unix(1_700_000_000, 0), time.Unix(1_700_000_002, 0)
 	table := NewTable("eu")
 	parts := []Load{
@@ -45,9 +45,9 @@ func TestSumLoads_ACellIsItsProcesses(t *testing.T) {
 	}
 }
 
-// TestSumLoads_WhatIsStoredIsCountedOnce checks that stored bytes are not summed, because every
+// TestSumLoads_CountsStoredBytesOnce checks that stored bytes are not summed, because every
 // process with gateways reports the cell's total.
-func TestSumLoads_WhatIsStoredIsCountedOnce(t *testing.T) {
+func TestSumLoads_CountsStoredBytesOnce(t *testing.T) {
 	part := func(process string, whole bool, told float64) Load {
 		return Load{Cell: "eu-1", Process: process, DeliveriesPerS: told, BytesStored: 70, Whole: whole, Top: []TopWorkspace{{Workspace: "W1", DeliveriesPerS: told, BytesStored: 40}}}
 	}
@@ -60,9 +60,9 @@ func TestSumLoads_WhatIsStoredIsCountedOnce(t *testing.T) {
 	}
 }
 
-// TestBusiest_NamesWhatIsHeavyInAnyWay checks that an idle workspace with a lot of stored data is
+// TestBusiest_IncludesIdleWorkspacesWithMuchData checks that an idle workspace with a lot of stored data is
 // listed among a thousand active ones.
-func TestBusiest_NamesWhatIsHeavyInAnyWay(t *testing.T) {
+func TestBusiest_IncludesIdleWorkspacesWithMuchData(t *testing.T) {
 	var all []TopWorkspace
 	for i := range 1000 {
 		all = append(all, TopWorkspace{Workspace: topology.WorkspaceID(fmt.Sprintf("W%03d", i)), Connections: i, PostsPerS: float64(1000 - i)})

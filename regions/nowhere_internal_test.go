@@ -8,7 +8,7 @@ import (
 
 // A deleted workspace's tombstone overrides a route learned from its cell at the same epoch, even
 // if the route arrives later.
-func TestNowhere(t *testing.T) {
+func TestTombstoneOverridesALearnedRoute(t *testing.T) {
 	t.Parallel()
 	table := NewTable("eu")
 	const ws = "W01ARZ3NDEKTSV4RRFFQ69G5FAV"

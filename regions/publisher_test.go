@@ -81,7 +81,7 @@ func TestApplyWritesOneEntry(t *testing.T) {
 	}
 }
 
-func TestDeposedLeaderCannotGoBack(t *testing.T) {
+func TestDeposedLeaderCannotWrite(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	old, leader := etcd.publisher(), etcd.publisher()
@@ -109,7 +109,7 @@ func TestDeposedLeaderCannotGoBack(t *testing.T) {
 	}
 }
 
-func TestWipedEtcdPutsThePublisherInDoubt(t *testing.T) {
+func TestWipedEtcdForcesAFullSync(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	p := etcd.publisher()

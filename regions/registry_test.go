@@ -175,7 +175,7 @@ func TestWipedEtcdDoesNotWipeTheTable(t *testing.T) {
 	waitKey(t, again, "/parley/v1/live/servers/eu-0/cs-1", true)
 }
 
-func TestCompactionMeansToLoadAgain(t *testing.T) {
+func TestCompactionForcesAReload(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	p := etcd.publisher()
@@ -241,7 +241,7 @@ func TestPreferredRouteWinsUntilEtcdCatchesUp(t *testing.T) {
 	}
 }
 
-func TestUnreadableEntryKeepsWhatWasKnown(t *testing.T) {
+func TestUnreadableEntryKeepsThePreviousValue(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	mustSync(t, etcd.publisher(), snapshot(10, routes(10)))

@@ -30,7 +30,7 @@ func pick(t interface{ Fatalf(string, ...any) }, r *regions.Ring, user int, gs [
 
 const users = 200
 
-func TestRingMovesNoMoreThanItMust(t *testing.T) {
+func TestRingMovesOnlyUsersOfARemovedGateway(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1000, 0)
 		r := regions.NewRing(func() time.Time { return now })
@@ -73,7 +73,7 @@ func TestRingSpreadsUsers(t *testing.T) {
 	}
 }
 
-func TestSuspicionEnds(t *testing.T) {
+func TestSuspicionExpires(t *testing.T) {
 	now := time.Unix(1000, 0)
 	r, gs := regions.NewRing(func() time.Time { return now }), gateways(3)
 	home := pick(t, r, 1, gs)

@@ -114,7 +114,7 @@ func TestRoutesAgainstModel(t *testing.T) {
 	})
 }
 
-func TestDamagedCopyIsNotTaken(t *testing.T) {
+func TestCorruptCacheFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), cacheName)
 	from := NewTable("eu")
 	for _, r := range []topology.Route{{Workspace: "Wodd", Cell: "a", Epoch: 1}, {Workspace: "W01ARZ3NDEKTSV4RRFFQ69G5FAV", Cell: "b", Epoch: 2}} {
@@ -214,7 +214,7 @@ func BenchmarkRoute1M(b *testing.B) {
 	b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/benchRoutes, "bytes/route")
 }
 
-func TestRouteMakesNoGarbage(t *testing.T) {
+func TestRouteDoesNotAllocate(t *testing.T) {
 	table := NewTable("eu")
 	ws := benchID(1)
 	table.Merge([]topology.Route{{Workspace: ws, Cell: "a", Epoch: 1}})

@@ -10,7 +10,7 @@ import (
 )
 
 // A fatal log entry must stop only the goroutine, not the process, and be reported to the callback.
-func TestZap_FatalIsTold(t *testing.T) {
+func TestZap_FatalIsReportedToTheCallback(t *testing.T) {
 	heard := make(chan error, 1)
 	log := newZap(slog.New(slog.DiscardHandler), func(err error) { heard <- err })
 	cause := errors.New("no space left on device")

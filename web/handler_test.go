@@ -67,7 +67,7 @@ func TestHandler_Paths(t *testing.T) {
 	}
 }
 
-func TestHandler_LetsAPageDoWhatItNeedsAndNoMore(t *testing.T) {
+func TestHandler_SetsAStrictContentSecurityPolicy(t *testing.T) {
 	h := web.Handler(built(), web.Reaching(func() []string { return []string{"https://us.example", "wss://us.example"} }))
 	p := get(t, h, "/").Header.Get("Content-Security-Policy")
 	for _, want := range []string{"default-src 'none'", "script-src 'self';", "style-src 'self';", "connect-src 'self' https://us.example wss://us.example;", "frame-ancestors 'none'"} {
@@ -80,7 +80,7 @@ func TestHandler_LetsAPageDoWhatItNeedsAndNoMore(t *testing.T) {
 	}
 }
 
-func TestHandler_SendsLess(t *testing.T) {
+func TestHandler_CompressesAndRevalidates(t *testing.T) {
 	h := web.Handler(built())
 	res := get(t, h, "/assets/app-1a2b.js", "Accept-Encoding", "br;q=1, gzip;q=0.8")
 	z, err := gzip.NewReader(res.Body)
@@ -99,7 +99,7 @@ func TestHandler_SendsLess(t *testing.T) {
 	}
 }
 
-func TestHandler_SaysThatNothingWasBuilt(t *testing.T) {
+func TestHandler_ServesAPlaceholderWithoutABuild(t *testing.T) {
 	if page := read(t, get(t, web.Handler(fstest.MapFS{}), "/").Body); !strings.Contains(page, "The web client was not built") {
 		t.Errorf("unexpected placeholder page %q", page)
 	}

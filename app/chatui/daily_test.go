@@ -78,8 +78,8 @@ func TestScreen_TooLong(t *testing.T) {
 	s.misses("xxx")
 }
 
-// TestScreen_NoCommand checks that an invalid command stays in the input field and is not posted.
-func TestScreen_NoCommand(t *testing.T) {
+// TestScreen_InvalidCommandIsNotPosted checks that an invalid command stays in the input field and is not posted.
+func TestScreen_InvalidCommandIsNotPosted(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
 	for typed, why := range map[string]string{
@@ -141,9 +141,9 @@ func TestScreen_OpensAtUnread(t *testing.T) {
 	}
 }
 
-// TestScreen_OpensFound checks that a search result opens with its surrounding messages, in a
+// TestScreen_OpensASearchResult checks that a search result opens with its surrounding messages, in a
 // channel or a thread.
-func TestScreen_OpensFound(t *testing.T) {
+func TestScreen_OpensASearchResult(t *testing.T) {
 	e := newEdge(t)
 	first := e.say("C1", "you came to the first")
 	for n := range 300 {
@@ -169,9 +169,9 @@ func TestScreen_OpensFound(t *testing.T) {
 	s.sees("thread by bob: you came to the first", "▌00:00 bob reply 5.", "reply 1.")
 }
 
-// TestScreen_OfflineShowsWhatItHad checks that previously opened channels and threads stay readable
+// TestScreen_ShowsCachedMessagesOffline checks that previously opened channels and threads stay readable
 // offline and catch up after a reconnect.
-func TestScreen_OfflineShowsWhatItHad(t *testing.T) {
+func TestScreen_ShowsCachedMessagesOffline(t *testing.T) {
 	e := newEdge(t)
 	root := e.say("C1", "in general")
 	e.reply("C1", root, "in its thread")

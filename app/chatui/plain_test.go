@@ -70,7 +70,7 @@ func TestPlain_InNoChannel(t *testing.T) {
 	}
 }
 
-func TestPlain_AsksTheNextEdge(t *testing.T) {
+func TestPlain_FailsOverToTheNextEdge(t *testing.T) {
 	gone, there := newEdge(t), newEdge(t)
 	gone.fall()
 	var out bytes.Buffer

@@ -249,9 +249,9 @@ func TestScreen_JoinsAndLeaves(t *testing.T) {
 	}
 }
 
-// TestScreen_LateAnswer checks that a late join response does not switch channels once the user has
+// TestScreen_LateJoinResponseDoesNotSwitchChannels checks that a late join response does not switch channels once the user has
 // typed or navigated. Otherwise the text would be posted to the wrong channel.
-func TestScreen_LateAnswer(t *testing.T) {
+func TestScreen_LateJoinResponseDoesNotSwitchChannels(t *testing.T) {
 	for name, goesOn := range map[string]func(s *terminal){
 		"types":          func(s *terminal) { s.types("for gen") },
 		"posts":          func(s *terminal) { s.enters("for general, too") },
@@ -419,7 +419,7 @@ func TestScreen_ScrollsBack(t *testing.T) {
 	}
 }
 
-func TestScreen_HoldsSoManyMessages(t *testing.T) {
+func TestScreen_BoundsMessagesPerPane(t *testing.T) {
 	e := newEdge(t)
 	for n := range 2200 {
 		e.say("C1", fmt.Sprintf("number %d.", n+1))
@@ -505,9 +505,9 @@ func TestScreen_NextEdge(t *testing.T) {
 	s.sees("ann still here")
 }
 
-// TestScreen_FoundInHistory checks that an unacknowledged post counts as sent once it appears in
+// TestScreen_UnacknowledgedPostIsFoundInHistory checks that an unacknowledged post counts as sent once it appears in
 // the channel's history.
-func TestScreen_FoundInHistory(t *testing.T) {
+func TestScreen_UnacknowledgedPostIsFoundInHistory(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 100, 24, e)
 	s.misses("loading")
@@ -526,7 +526,7 @@ func TestScreen_FoundInHistory(t *testing.T) {
 	s.until("program exit", func(string) bool { return s.left })
 }
 
-func TestScreen_RefusedTextComesBack(t *testing.T) {
+func TestScreen_RestoresTheTextOfARejectedPost(t *testing.T) {
 	e := newEdge(t)
 	e.with(func() { e.refuse = "not today" })
 	s := sit(t, 100, 24, e)

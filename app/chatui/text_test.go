@@ -60,9 +60,9 @@ func TestScreen_Links(t *testing.T) {
 	}
 }
 
-// TestScreen_People checks that users are shown by display name, including users added after
+// TestScreen_DisplayNames checks that users are shown by display name, including users added after
 // startup.
-func TestScreen_People(t *testing.T) {
+func TestScreen_DisplayNames(t *testing.T) {
 	e := newEdge(t)
 	e.users = []chat.User{{ID: "U1", Name: "ann", DisplayName: "Ann Lee"}, {ID: "U2", Name: "bob", DisplayName: "Kit"}, {ID: "U3", Name: "kit-2", DisplayName: "Kit"}}
 	e.say("C1", "hi <@U1>")

@@ -44,7 +44,7 @@ func (e *elections) plan(context.Context) (*convoy.Plan, error) {
 	return p, nil
 }
 
-func TestUnderLeaders(t *testing.T) {
+func TestBatch_SurvivesLeaderFailover(t *testing.T) {
 	for name, c := range map[string]struct {
 		away  func(call int) bool
 		moved int

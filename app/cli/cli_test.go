@@ -128,9 +128,9 @@ func TestEdge_FromTheEnvironmentAlone(t *testing.T) {
 	step{"edge", 2, `^$`, `region: is required`}.run(t)
 }
 
-// TestArguments_OfOthersCommands checks that commands that use cobra's argument validation return
+// TestArguments_CobraValidationReturnsTheUsageExitCode checks that commands that use cobra's argument validation return
 // Parley's usage exit code.
-func TestArguments_OfOthersCommands(t *testing.T) {
+func TestArguments_CobraValidationReturnsTheUsageExitCode(t *testing.T) {
 	check := &cobra.Command{Use: "check FILE…", Args: cobra.MinimumNArgs(1), RunE: func(*cobra.Command, []string) error { return nil }}
 	stores := &cobra.Command{Use: "stores", Args: cobra.NoArgs, RunE: func(*cobra.Command, []string) error { return nil }}
 	stores.Flags().String("config", "", "")
@@ -170,7 +170,7 @@ func connectTo(t *testing.T, c *controltest.Cluster) {
 	t.Setenv("PARLEY_CA", filepath.Join(c.CADir, "ca.pem"))
 }
 
-func TestOperatorsCommands(t *testing.T) {
+func TestOperatorCommands(t *testing.T) {
 	c := begin(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")

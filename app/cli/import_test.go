@@ -27,9 +27,9 @@ func TestImportUsage(t *testing.T) {
 	}
 }
 
-// TestImportDryRunAlone checks that a dry run validates the export even if no workspace is
+// TestImportDryRunWithoutAWorkspace checks that a dry run validates the export even if no workspace is
 // reachable.
-func TestImportDryRunAlone(t *testing.T) {
+func TestImportDryRunWithoutAWorkspace(t *testing.T) {
 	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV"} {
 		t.Setenv(name, "")
 	}

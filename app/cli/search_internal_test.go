@@ -8,8 +8,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestMarked checks that search matches are bracketed in the rendered text.
-func TestMarked(t *testing.T) {
+// TestSearchMatchesAreBracketed checks that search matches are bracketed in the rendered text.
+func TestSearchMatchesAreBracketed(t *testing.T) {
 	names := typeset.NewNames("")
 	names.AddPeople(chat.User{ID: "U1", Name: "ole", DisplayName: "Ole Dahl"})
 	for name, c := range map[string]struct{ text, word, want string }{

@@ -17,7 +17,7 @@ func TestBytesPerS(t *testing.T) {
 	}
 }
 
-func TestMoment(t *testing.T) {
+func TestTimeFlag(t *testing.T) {
 	zone := time.FixedZone("", 3600)
 	now := time.Date(2026, 12, 31, 14, 30, 0, 0, zone)
 	for s, want := range map[string]time.Time{

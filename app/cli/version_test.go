@@ -33,8 +33,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestCalled checks that suggested commands use the path by which the user invoked the program.
-func TestCalled(t *testing.T) {
+// TestSuggestedCommandsUseTheInvokedPath checks that suggested commands use the path by which the user invoked the program.
+func TestSuggestedCommandsUseTheInvokedPath(t *testing.T) {
 	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_DEV"} {
 		t.Setenv(name, "")
 	}

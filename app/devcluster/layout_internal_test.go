@@ -14,10 +14,10 @@ import (
 	"parley/internal/topology"
 )
 
-// TestLayout_CellsAreNotLeftOut checks that a data directory with more cells than configured is
+// TestLayout_RejectsFewerCellsThanStored checks that a data directory with more cells than configured is
 // rejected with an error that names the flag to change. A larger cluster or fewer edges are
 // accepted.
-func TestLayout_CellsAreNotLeftOut(t *testing.T) {
+func TestLayout_RejectsFewerCellsThanStored(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	conf := Default()
 	conf.Data, conf.PortBase, conf.Edges = t.TempDir(), 0, 2

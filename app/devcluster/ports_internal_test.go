@@ -44,9 +44,9 @@ func freeBase(t *testing.T, n int) int {
 	return 0
 }
 
-// TestPorts_AnotherBaseHelps checks that changing --port-base, as the error suggests, resolves a
+// TestPorts_AnotherBaseResolvesAConflict checks that changing --port-base, as the error suggests, resolves a
 // conflict on any port.
-func TestPorts_AnotherBaseHelps(t *testing.T) {
+func TestPorts_AnotherBaseResolvesAConflict(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	for name, c := range map[string]struct {
 		network string
@@ -88,9 +88,9 @@ func occupy(t *testing.T, network, addr string) (end func()) {
 	return func() { _ = l.Close() }
 }
 
-// TestPorts_MoveWhenAsked checks that a restart reuses its ports unless the user passes a different
+// TestPorts_ChangeOnlyWithAnotherBase checks that a restart reuses its ports unless the user passes a different
 // base. Ports stored by the control plane never change, so a conflict on one is an error.
-func TestPorts_MoveWhenAsked(t *testing.T) {
+func TestPorts_ChangeOnlyWithAnotherBase(t *testing.T) {
 	base := freeBase(t, 2*smallPorts)
 	conf := small(t, base, false)
 	var notes bytes.Buffer

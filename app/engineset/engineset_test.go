@@ -19,7 +19,7 @@ func script(t *testing.T, body string) string {
 	return file
 }
 
-func TestSet_StoresAreWhatTheScriptSays(t *testing.T) {
+func TestSet_StoresComeFromTheScriptsOutput(t *testing.T) {
 	dir := t.TempDir()
 	s := engineset.Set{Name: "cell-1", Script: script(t, `[ "$1 $2" = "env cell-1" ] || exit 2
 echo export PARLEY_TEST_CASSANDRA=127.0.0.11:9042,127.0.1.11:9042,127.0.2.11:9042
@@ -58,14 +58,14 @@ echo export PARLEY_TEST_S3_SECRET_KEY=secret
 	}
 }
 
-func TestSet_SaysWhatTheScriptComplainsOf(t *testing.T) {
+func TestSet_ReportsScriptErrors(t *testing.T) {
 	s := engineset.Set{Name: "cell-1", Script: script(t, "echo engines: port 9042 is busy >&2; exit 1")}
 	if err := s.Up(t.Context()); err == nil || !strings.Contains(err.Error(), "9042 is busy") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestSet_NodesAreWhatStatusTells(t *testing.T) {
+func TestSet_NodesComeFromTheStatusOutput(t *testing.T) {
 	s := engineset.Set{Name: "cell-1", Script: script(t, `echo '[{"set":"cell-1","name":"redis-1","state":"up","pid":7,"rss_kib":11000}]'`)}
 	ns, err := s.Nodes(t.Context())
 	if err != nil || len(ns) != 1 || ns[0] != (engineset.Node{Name: "redis-1", PID: 7, KiB: 11000}) {

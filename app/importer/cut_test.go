@@ -54,9 +54,9 @@ func within(t *testing.T, said map[string][]object, from, to int) *slack.Export 
 	return e.open(t)
 }
 
-// TestRun_InPartsGivesTheWhole splits an export at random times and imports the parts in order,
+// TestRun_PartialExportsEqualAFullImport splits an export at random times and imports the parts in order,
 // with random interruptions and retries. The channels must match those of a single full import.
-func TestRun_InPartsGivesTheWhole(t *testing.T) {
+func TestRun_PartialExportsEqualAFullImport(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		said, last := talk(r)
 		whole, parts := newWorkspace(), newWorkspace()
@@ -116,9 +116,9 @@ func TestRun_InPartsGivesTheWhole(t *testing.T) {
 	})
 }
 
-// TestRun_PostsInTheMiddleLoseNothing checks that every message is imported exactly once when a
+// TestRun_ConcurrentPostsLoseNothing checks that every message is imported exactly once when a
 // user posts between any two import steps.
-func TestRun_PostsInTheMiddleLoseNothing(t *testing.T) {
+func TestRun_ConcurrentPostsLoseNothing(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		said, last := talk(r)
 		if rapid.Bool().Draw(r, "whole seconds") { // as in exports converted from other chat systems

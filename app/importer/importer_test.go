@@ -181,7 +181,7 @@ func TestRun_FitsNames(t *testing.T) {
 	}
 }
 
-func TestRun_ASecondTimeChangesNothing(t *testing.T) {
+func TestRun_IsIdempotent(t *testing.T) {
 	w := newWorkspace()
 	e := export{channels: []object{channel7("C1", "plans"), channel7("C2", "quiet")}, said: map[string][]object{
 		"plans": {say("U1", 1, "one"), say("U2", 2, "yes", 1), say("U1", 3, "two")},
@@ -211,7 +211,7 @@ func TestRun_ASecondTimeChangesNothing(t *testing.T) {
 	w.want(t, want)
 }
 
-func TestRun_GoesOnInItsChannels(t *testing.T) {
+func TestRun_AppendsToImportedChannels(t *testing.T) {
 	w := newWorkspace()
 	autumn := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one"), say("U2", 2, "two")}}}
 	winter := export{channels: []object{channel7("C1", "plans", "U1", "U2", "U3"), channel7("C2", "new")}, said: map[string][]object{
@@ -234,9 +234,9 @@ func TestRun_GoesOnInItsChannels(t *testing.T) {
 	}
 }
 
-// TestRun_BesideWhereSomebodyPosted checks that new messages go to a separate channel if a user
+// TestRun_UsesASeparateChannelAfterAUserPosts checks that new messages go to a separate channel if a user
 // posts in the original before or during the import.
-func TestRun_BesideWhereSomebodyPosted(t *testing.T) {
+func TestRun_UsesASeparateChannelAfterAUserPosts(t *testing.T) {
 	autumn := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one"), say("U2", 2, "two")}}}
 	winter := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{
 		"plans": {say("U1", 1, "one"), say("U2", 2, "two"), say("U3", 11, "late", 1), say("U3", 12, "three"), say("U3", 13, "later", 1)},
@@ -273,7 +273,7 @@ func TestRun_BesideWhereSomebodyPosted(t *testing.T) {
 	}
 }
 
-func TestRun_OlderMessagesGoBeside(t *testing.T) {
+func TestRun_OlderMessagesGoToASeparateChannel(t *testing.T) {
 	w := newWorkspace()
 	month := func(from, to int) *slack.Export {
 		e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{}}
@@ -295,7 +295,7 @@ func TestRun_OlderMessagesGoBeside(t *testing.T) {
 	}
 }
 
-func TestRun_NamesThatAreTaken(t *testing.T) {
+func TestRun_NameConflicts(t *testing.T) {
 	w := newWorkspace()
 	w.channels = []*channel{{AdminChannel: chat.AdminChannel{Channel: chat.Channel{ID: "C", Name: "general"}}}}
 	im, rs := run(t, w, export{
@@ -315,7 +315,7 @@ func TestRun_NamesThatAreTaken(t *testing.T) {
 
 // Imported mentions use the workspace's user and channel IDs, even for channels that are imported
 // later.
-func TestRun_TextsHaveThePeopleAndChannelsOfTheWorkspace(t *testing.T) {
+func TestRun_MentionsUseTheWorkspacesIDs(t *testing.T) {
 	w := newWorkspace("oda")
 	run(t, w, export{channels: []object{channel7("C1", "plans"), channel7("C2", "ops")}, said: map[string][]object{
 		"plans": {say("U1", 1, "<@U3> see <#C2|ops>, not `<@U3>`")},
@@ -329,9 +329,9 @@ func TestRun_TextsHaveThePeopleAndChannelsOfTheWorkspace(t *testing.T) {
 	}
 }
 
-// TestRun_WhatBecamePrivateStaysPrivate checks that new messages go to a private channel if a
+// TestRun_ChannelMadePrivateStaysPrivate checks that new messages go to a private channel if a
 // public channel became private between exports.
-func TestRun_WhatBecamePrivateStaysPrivate(t *testing.T) {
+func TestRun_ChannelMadePrivateStaysPrivate(t *testing.T) {
 	w := newWorkspace()
 	run(t, w, export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "for all")}}}.open(t), importer.Options{})
 	run(t, w, export{groups: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "for all"), say("U1", 2, "for us")}}}.open(t), importer.Options{})
@@ -341,7 +341,7 @@ func TestRun_WhatBecamePrivateStaysPrivate(t *testing.T) {
 	}
 }
 
-func TestRun_AnotherFileThatWasCutOffIsBegunAnew(t *testing.T) {
+func TestRun_RestartsAnInterruptedImportOfAnotherFile(t *testing.T) {
 	w := newWorkspace()
 	first := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one")}}}.open(t)
 	newer := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one"), say("U1", 2, "two")}}}.open(t)
@@ -380,7 +380,7 @@ func TestRun_AfterAnEarlierVersion(t *testing.T) {
 	}
 }
 
-func TestCheck_FindsWhatDiffers(t *testing.T) {
+func TestCheck_ReportsDifferences(t *testing.T) {
 	e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{
 		"plans": {say("U1", 1, "one"), say("U2", 2, "yes", 1), say("U1", 3, "two"), say("U2", 4, "no", 3)},
 	}}.open(t)
@@ -408,7 +408,7 @@ func TestCheck_FindsWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestDrop_LeavesWhereSomebodyPosted(t *testing.T) {
+func TestDrop_KeepsChannelsWithUserPosts(t *testing.T) {
 	w := newWorkspace()
 	run(t, w, export{channels: []object{channel7("C1", "plans"), channel7("C2", "ops")}}.open(t), importer.Options{})
 	w.post("ops", "hello")
@@ -431,9 +431,9 @@ func TestDrop_LeavesWhereSomebodyPosted(t *testing.T) {
 	}
 }
 
-// TestDrop_BelievesNoCellThatCannotDelete covers an older cell without the delete route. Drop must
+// TestDrop_FailsOnACellWithoutTheDeleteRoute covers an older cell without the delete route. Drop must
 // not mistake its not-found error for a deleted channel.
-func TestDrop_BelievesNoCellThatCannotDelete(t *testing.T) {
+func TestDrop_FailsOnACellWithoutTheDeleteRoute(t *testing.T) {
 	w := newWorkspace()
 	run(t, w, export{channels: []object{channel7("C1", "plans")}}.open(t), importer.Options{})
 	all, err := importer.Sources(t.Context(), w)
@@ -458,9 +458,9 @@ func (c *counted) After(ctx context.Context, ch topology.ChannelID, after topolo
 	return c.workspace.After(ctx, ch, after, limit)
 }
 
-// TestRun_TellsManyThreadsAgain checks that the importer copies thread roots to a separate channel
+// TestRun_CopiesThreadRootsInBatches checks that the importer copies thread roots to a separate channel
 // without a request per thread.
-func TestRun_TellsManyThreadsAgain(t *testing.T) {
+func TestRun_CopiesThreadRootsInBatches(t *testing.T) {
 	w := &counted{workspace: newWorkspace()}
 	var said, replies []object
 	for n := range 300 {
@@ -481,7 +481,7 @@ func TestRun_TellsManyThreadsAgain(t *testing.T) {
 }
 
 // A user who left a private channel is removed before newer messages are imported into it.
-func TestRun_WhoLeftAPrivateChannelReadsNoFurther(t *testing.T) {
+func TestRun_RemovesFormerMembersBeforeNewerMessages(t *testing.T) {
 	w := newWorkspace("zoe")
 	run(t, w, export{groups: []object{channel7("G1", "pay")}, said: map[string][]object{"pay": {say("U1", 1, "one")}}}.open(t), importer.Options{})
 	pay, zoe := w.channels[0], w.users[0].ID

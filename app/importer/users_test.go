@@ -17,7 +17,7 @@ import (
 )
 
 // The importer matches users by origin and email address, never by name alone.
-func TestRun_KnowsPeopleByOriginAndAddress(t *testing.T) {
+func TestRun_MatchesUsersByOriginAndAddress(t *testing.T) {
 	w := newWorkspace("kim")
 	lars := w.add("l.berg", "Lars Berg")
 	w.emails["lars@t7.example"] = append(w.emails["lars@t7.example"], lars.ID)
@@ -35,7 +35,7 @@ func TestRun_KnowsPeopleByOriginAndAddress(t *testing.T) {
 }
 
 // Shared, bot and invalid email addresses are not used to match users.
-func TestRun_AddressesThatProveNothing(t *testing.T) {
+func TestRun_IgnoresSharedBotAndInvalidAddresses(t *testing.T) {
 	w := newWorkspace()
 	for _, email := range []string{"info@t7.example", "none", "kim@t7.example"} {
 		w.emails[email] = append(w.emails[email], w.add("x "+email, "X").ID)
@@ -57,7 +57,7 @@ func TestRun_AddressesThatProveNothing(t *testing.T) {
 }
 
 // The plan counts members who do not exist in the workspace yet, as the import does.
-func TestPlan_CountsMembersWhoAreNotHereYet(t *testing.T) {
+func TestPlan_CountsMembersThatAreNotImportedYet(t *testing.T) {
 	w := newWorkspace()
 	e := export{channels: []object{channel7("C1", "plans")}}.open(t)
 	planned, err := importer.New(w, e, importer.Options{}).Plan(t.Context())
@@ -69,9 +69,9 @@ func TestPlan_CountsMembersWhoAreNotHereYet(t *testing.T) {
 	}
 }
 
-// TestMapping_TellsThatNewPartsNobody checks that mapping a user to "new" does not undo a match
+// TestMapping_NewDoesNotUndoAnEarlierMatch checks that mapping a user to "new" does not undo a match
 // made by an earlier import, and that the importer reports this to the operator.
-func TestMapping_TellsThatNewPartsNobody(t *testing.T) {
+func TestMapping_NewDoesNotUndoAnEarlierMatch(t *testing.T) {
 	w := newWorkspace()
 	lars := w.add("l.berg", "Lars Berg")
 	w.emails["lars@t7.example"] = append(w.emails["lars@t7.example"], lars.ID)
@@ -92,9 +92,9 @@ func write(t *testing.T, data string) string {
 	return name
 }
 
-// TestReadMapping_AsPeopleSaveIt reads the same mapping in the formats that spreadsheet programs
+// TestReadMapping_AcceptsSpreadsheetFormats reads the same mapping in the formats that spreadsheet programs
 // produce.
-func TestReadMapping_AsPeopleSaveIt(t *testing.T) {
+func TestReadMapping_AcceptsSpreadsheetFormats(t *testing.T) {
 	e := export{}.open(t)
 	w := newWorkspace("kim", "Jörg, Bär")
 	want := importer.Mapping{"U1": {Person: w.users[0].ID}, "U2": {Person: w.users[1].ID}, "U3": {New: true}}
@@ -130,7 +130,7 @@ func TestReadMapping_AsPeopleSaveIt(t *testing.T) {
 	}
 }
 
-func TestReadMapping_RefusesByLine(t *testing.T) {
+func TestReadMapping_ErrorsNameTheLine(t *testing.T) {
 	e := export{}.open(t)
 	w := newWorkspace("kim")
 	w.add("ole", "Ole Dahl")
@@ -189,8 +189,8 @@ func TestDraft_IsFilledInAndUsed(t *testing.T) {
 	}
 }
 
-// TestMapping_MendsAnImport checks that a mapping can fix an import that created duplicate users.
-func TestMapping_MendsAnImport(t *testing.T) {
+// TestMapping_FixesDuplicateUsers checks that a mapping can fix an import that created duplicate users.
+func TestMapping_FixesDuplicateUsers(t *testing.T) {
 	w := newWorkspace("kim")
 	e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one")}}}.open(t)
 	run(t, w, e, importer.Options{})

@@ -92,7 +92,7 @@ func TestDeleteWorkspace(t *testing.T) {
 }
 
 // A deleted workspace's tombstone is kept as long as tokens for it could be valid.
-func TestDeletedAreForgottenInTheEnd(t *testing.T) {
+func TestTombstonesExpire(t *testing.T) {
 	t.Parallel()
 	s := begun(t)
 	const day = 24 * 3600 * 1e6
@@ -118,7 +118,7 @@ func TestDeletedAreForgottenInTheEnd(t *testing.T) {
 	}
 }
 
-func TestWhatIsInTheWay(t *testing.T) {
+func TestDeletionErrorsNameDependents(t *testing.T) {
 	t.Parallel()
 	s := begun(t)
 	refusal := func(typ state.Type, id string) string {

@@ -35,7 +35,7 @@ func reloaded(t *testing.T, s *state.State) *state.State {
 	return out
 }
 
-func TestRestoreKeepsWhatTheCurrentStateKnows(t *testing.T) {
+func TestRestoreKeepsRevocationsAndTombstones(t *testing.T) {
 	t.Parallel()
 	now := begun(t)
 	applyNext(t, now, state.Activate, state.ActivateBody{ID: w1, Epoch: 1})

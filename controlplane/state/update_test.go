@@ -25,7 +25,7 @@ func begunActive(t *testing.T) (s *state.State, apply func(typ state.Type, body 
 	return s, apply
 }
 
-func TestUpdates_WhatIsNotGivenStays(t *testing.T) {
+func TestUpdates_KeepOmittedFields(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
 	yes := true
@@ -67,7 +67,7 @@ func TestUpdates_WhatIsNotGivenStays(t *testing.T) {
 }
 
 // A rename reaches the workspace's cell, even during a move.
-func TestUpdateWorkspace_ItsCellHearsTheName(t *testing.T) {
+func TestUpdateWorkspace_RenameReachesTheCell(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
 	must := func(err error) {
@@ -96,7 +96,7 @@ func TestUpdateWorkspace_ItsCellHearsTheName(t *testing.T) {
 	}
 }
 
-func TestUpdates_Refused(t *testing.T) {
+func TestUpdates_RejectBadInput(t *testing.T) {
 	t.Parallel()
 	yes := true
 	for name, tc := range map[string]struct {

@@ -53,7 +53,7 @@ func TestSecret(t *testing.T) {
 	}
 }
 
-func TestTLS_Faults(t *testing.T) {
+func TestTLS_RejectsBadConfig(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	empty := write(t, "")
 	mine, theirs := ca.Files("parley"), other.Files("parley")
@@ -122,7 +122,7 @@ func socketPair(t *testing.T) (server, client net.Conn) {
 
 // New connections present a certificate that was renewed on disk. A partially written renewal is
 // ignored.
-func TestTLS_ShowsARenewedCertificate(t *testing.T) {
+func TestTLS_PresentsARenewedCertificate(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	server, mine, next := ca.Server("engine.test"), other.Files("parley"), ca.Files("parley")
 	conf, err := credential.Files{CA: ca.File(), Cert: mine.Cert, Key: mine.Key}.TLS(nil)
@@ -153,7 +153,7 @@ func TestTLS_ShowsARenewedCertificate(t *testing.T) {
 	}
 }
 
-func TestTLS_TrustsWhomItShould(t *testing.T) {
+func TestTLS_VerifiesPeers(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	server := ca.Server("engine.test")
 	if err := handshake(t, server, ca.Files("parley"), "engine.test"); err != nil {

@@ -48,7 +48,7 @@ func TestMap_Validate(t *testing.T) {
 	}
 }
 
-func TestMap_Leads(t *testing.T) {
+func TestMap_ResolvesAddresses(t *testing.T) {
 	m := detour.Map{"db.example:5432": "127.0.0.1:1", "[2001:db8::1]:1": "127.0.0.1:1"}
 	for host, want := range map[string]bool{"db.example": true, "2001:db8::1": true, "127.0.0.1": false, "": false} {
 		if m.Leads(host) != want {
@@ -96,7 +96,7 @@ func greeted(t *testing.T, d *detour.Dialer, addr string) error {
 	return err
 }
 
-func TestDialer_GoesWhereTheMapLeads(t *testing.T) {
+func TestDialer_DialsTheMappedAddress(t *testing.T) {
 	at := listen(t, nil)
 	d := &detour.Dialer{Via: detour.Map{"nowhere.invalid:1": at, at: "127.0.0.1:1"}}
 	if err := greeted(t, d, "nowhere.invalid:1"); err != nil {
@@ -110,7 +110,7 @@ func TestDialer_GoesWhereTheMapLeads(t *testing.T) {
 	}
 }
 
-func TestDialer_TheOtherEndGoesByItsName(t *testing.T) {
+func TestDialer_RemoteAddrIsTheOriginalAddress(t *testing.T) {
 	at := listen(t, nil)
 	d := &detour.Dialer{Via: detour.Map{"192.0.2.1:9042": at, "db.invalid:5432": at}}
 	for addr, want := range map[string]string{"192.0.2.1:9042": "192.0.2.1:9042", "db.invalid:5432": at, at: at} {
@@ -152,7 +152,7 @@ func certificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
-func TestDialer_TLSIsWithTheNamedServer(t *testing.T) {
+func TestDialer_TLSVerifiesTheOriginalName(t *testing.T) {
 	cert, pool := certificate(t, "db.example")
 	at := listen(t, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12})
 	d := &detour.Dialer{Via: detour.Map{"db.example:5432": at, "other.example:5432": at}, TLS: func() *tls.Config { return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12} }}

@@ -18,7 +18,7 @@ import (
 var errFull = fmt.Errorf("write: %w", syscall.ENOSPC)
 
 // Writes block while the disk is full, and the outage is logged once.
-func TestPatience_WaitsForRoom(t *testing.T) {
+func TestFullDisk_WritesWaitForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		p := disk.NewRetrier(slog.New(slog.NewTextHandler(&log, nil)))
@@ -51,7 +51,7 @@ func TestPatience_WaitsForRoom(t *testing.T) {
 	})
 }
 
-func TestPatience_EndsAndPassesOn(t *testing.T) {
+func TestFullDisk_EndAndOtherErrorsStopRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := disk.NewRetrier(slog.New(slog.DiscardHandler))
 		other := errors.New("the disk is on fire")

@@ -9,7 +9,7 @@ import (
 	"parley/internal/freeport"
 )
 
-func TestNext_GivesNoPortTwiceAndNoneInUse(t *testing.T) {
+func TestNext_ReturnsUniqueFreePorts(t *testing.T) {
 	var mu sync.Mutex
 	given := map[int]bool{}
 	var all sync.WaitGroup

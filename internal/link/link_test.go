@@ -210,7 +210,7 @@ func (w *world) mustDial(tb testing.TB, addr string, h link.Handler, change ...f
 	return c
 }
 
-func TestHandshake_BothSidesKnowEachOther(t *testing.T) {
+func TestHandshake_ExchangesIdentities(t *testing.T) {
 	w := newWorld(t)
 	hellos, peers := make(chan frame.Hello, 1), make(chan pki.Identity, 1)
 	s := w.serve(t, serverOptions{accept: func(h frame.Hello, p pki.Identity) (frame.Welcome, link.Handler, error) {
@@ -404,7 +404,7 @@ func TestLink_I4_ClosedIsCalledOnceAndLast(t *testing.T) {
 }
 
 // I5: a link detects a peer whose reader hangs while its QUIC stack still acknowledges packets.
-func TestLink_I5_SilentPeerIsFoundOut(t *testing.T) {
+func TestLink_I5_DetectsAHungPeer(t *testing.T) {
 	w := newWorld(t)
 	r := newRecorder()
 	release := make(chan struct{})
@@ -453,7 +453,7 @@ func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestHandshake_RejectedByTheServer(t *testing.T) {
 	w := newWorld(t)
 	other := newWorld(t)
 	s := w.serve(t, serverOptions{handler: newRecorder()})
@@ -490,7 +490,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-func TestDial_NobodyThere(t *testing.T) {
+func TestDial_NoServer(t *testing.T) {
 	w := newWorld(t)
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -507,7 +507,7 @@ func TestDial_NobodyThere(t *testing.T) {
 	}
 }
 
-func TestNewServer_ListsAllFaults(t *testing.T) {
+func TestNewServer_ListsEveryConfigError(t *testing.T) {
 	_, err := link.NewServer(link.ServerConfig{})
 	if err == nil {
 		t.Fatal("no error")

@@ -123,7 +123,7 @@ func TestVersion_OtherALPNIsRefused(t *testing.T) {
 
 // An older peer that offers only the base ALPN protocol still works, and the link does not use
 // extensions that the peer lacks.
-func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
+func TestTraces_RequireSupportOnBothSides(t *testing.T) {
 	w := newWorld(t)
 	s := w.serve(t, serverOptions{handler: newRecorder()})
 	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() || !c.Presence() {

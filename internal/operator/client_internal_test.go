@@ -35,7 +35,7 @@ func (n nodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-func TestFailover_AsksTheNextWhereNothingWasDone(t *testing.T) {
+func TestFailover_RetriesOnlyUnappliedRequests(t *testing.T) {
 	for name, c := range map[string]struct {
 		first  node
 		status int // 0 = an error
@@ -66,7 +66,7 @@ func TestFailover_AsksTheNextWhereNothingWasDone(t *testing.T) {
 }
 
 // If all nodes are unavailable, the client returns the last node's response.
-func TestFailover_TellsWhatTheLastNodeSaid(t *testing.T) {
+func TestFailover_ReturnsTheLastNodesResponse(t *testing.T) {
 	no := node{http.StatusServiceUnavailable, problem.Unavailable}
 	f := &failover{urls: []string{"https://a", "https://b"}, next: nodes{"a": no, "b": no}}
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://control.invalid/x/ListCells", strings.NewReader("{}"))

@@ -70,7 +70,7 @@ func handshake(t *testing.T, server, client *tls.Config) (peer pki.Identity, ser
 	return peer, serverErr, clientErr
 }
 
-func TestMutualTLS_OnlyTheRolesExpected(t *testing.T) {
+func TestMutualTLS_AcceptsOnlyExpectedRoles(t *testing.T) {
 	a := authority(t)
 	gateway, edge, cell := issue(t, a, pki.RoleGateway), issue(t, a, pki.RoleEdge), issue(t, a, pki.RoleCell)
 	stranger := issue(t, authority(t), pki.RoleEdge)
@@ -99,7 +99,7 @@ func TestMutualTLS_OnlyTheRolesExpected(t *testing.T) {
 	}
 }
 
-func TestAuthority_IsFoundAgain(t *testing.T) {
+func TestAuthority_IsReloadedFromDisk(t *testing.T) {
 	dir := t.TempDir()
 	first, err := pki.OpenAuthority(dir)
 	if err != nil {
@@ -151,7 +151,7 @@ func TestParseURI(t *testing.T) {
 	}
 }
 
-func TestSign_IsARolesWord(t *testing.T) {
+func TestSign_SignatureIsBoundToARole(t *testing.T) {
 	a := authority(t)
 	control, cell := issue(t, a, pki.RoleControl), issue(t, a, pki.RoleCell)
 	said := []byte("this key signs")
@@ -179,7 +179,7 @@ func TestSign_IsARolesWord(t *testing.T) {
 	}
 }
 
-func TestEnds(t *testing.T) {
+func TestExpiry(t *testing.T) {
 	a := authority(t)
 	own, above := issue(t, a, pki.RoleEdge).Ends()
 	if in := time.Until(own); in < 364*24*time.Hour || in > 366*24*time.Hour {
@@ -192,7 +192,7 @@ func TestEnds(t *testing.T) {
 
 // After Renew, existing TLS configs present the new certificate and trust the new CA. Renew rejects
 // a certificate for a different identity.
-func TestRenew_CountsForNewConnections(t *testing.T) {
+func TestRenew_AppliesToNewConnections(t *testing.T) {
 	a, dir := authority(t), t.TempDir()
 	write := func(b *pki.Bundle) {
 		t.Helper()

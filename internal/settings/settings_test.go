@@ -58,7 +58,7 @@ func load(t *testing.T, file, env string, args ...string) (config, error) {
 	return c, err
 }
 
-func TestLoad_FlagAboveEnvironmentAboveFileAboveDefault(t *testing.T) {
+func TestLoad_PrecedenceIsFlagEnvironmentFileDefault(t *testing.T) {
 	file := "dir: /d\nname: file\nwait: 2s\nmany: [a, b]\nnested:\n  - id: x\n"
 	want := config{Common: Common{"/d"}, Name: "file", Wait: 2 * time.Second, Many: []string{"a", "b"}, Count: 3, Nested: []nested{{"x"}}}
 	for _, s := range []struct {
@@ -87,7 +87,7 @@ func TestLoad_FlagAboveEnvironmentAboveFileAboveDefault(t *testing.T) {
 	}
 }
 
-func TestLoad_NamesWhatIsWrong(t *testing.T) {
+func TestLoad_ErrorsNameTheSetting(t *testing.T) {
 	for _, s := range []struct {
 		name, file, env string
 		args            []string

@@ -70,7 +70,7 @@ func behind(t *testing.T, name string, hole int64) {
 	}
 }
 
-func TestOpen_RefusesArchives(t *testing.T) {
+func TestOpen_RejectsBadArchives(t *testing.T) {
 	lists := [2]string{"channels.json", "[]"}
 	var many [][2]string
 	for i := range 65 {
@@ -104,7 +104,7 @@ func TestOpen_RefusesArchives(t *testing.T) {
 }
 
 // Open never decompresses an entry beyond its declared size.
-func TestOpen_StopsWhereABombGoesOn(t *testing.T) {
+func TestOpen_StopsAtAnEntrysDeclaredSize(t *testing.T) {
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.BestCompression)
 	if err != nil {
@@ -149,7 +149,7 @@ func TestOpen_StopsWhereABombGoesOn(t *testing.T) {
 
 // Enclosing folders, path separators, code pages, Unicode normalization and OS metadata files do
 // not affect the result.
-func TestOpen_AnyWriter(t *testing.T) {
+func TestOpen_AcceptsAnyZIPWriter(t *testing.T) {
 	named := func(folder string) map[string]string { // the valid export, with its channel renamed to #größe
 		files := with(map[string]string{"channels.json": strings.Replace(good()["channels.json"], "general", "größe", 1)})
 		for _, day := range []string{"/2020-09-14.json", "/2020-09-15.json"} {
@@ -196,7 +196,7 @@ func TestOpen_AnyWriter(t *testing.T) {
 }
 
 // Some ZIP writers store the Unicode file name in an extra field.
-func TestOpen_NameBesideTheName(t *testing.T) {
+func TestOpen_ReadsTheUnicodePathField(t *testing.T) {
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
 	for name, data := range with(map[string]string{"channels.json": strings.Replace(good()["channels.json"], "general", "größe", 1)}) {

@@ -25,7 +25,7 @@ func words(t *testing.T, cases map[string][2]string) {
 	}
 }
 
-func TestWords_References(t *testing.T) {
+func TestText_References(t *testing.T) {
 	words(t, map[string][2]string{
 		"escapes":             {`"text":"R&amp;D: 2 &lt; 3 &gt; 1, &amp;lt; stays"`, "R&D: 2 < 3 > 1, &lt; stays"},
 		"people":              {`"text":"<@U2> and <@U1|ann>, <@U9|eve>, <@U8>"`, "<@U2|bobby> and <@U1|Ann Lee>, <@U9|eve>, <@U8>"},
@@ -46,7 +46,7 @@ func TestWords_References(t *testing.T) {
 	})
 }
 
-func TestWords_Blocks(t *testing.T) {
+func TestText_Blocks(t *testing.T) {
 	rich := func(elements string) string { return `"blocks":[{"type":"rich_text","elements":[` + elements + `]}]` }
 	words(t, map[string][2]string{
 		"rich text": {
@@ -81,7 +81,7 @@ func TestWords_Blocks(t *testing.T) {
 	})
 }
 
-func TestWords_Cards(t *testing.T) {
+func TestText_Attachments(t *testing.T) {
 	words(t, map[string][2]string{
 		"all of it": {
 			`"text":"","attachments":[{"pretext":"New order","author_name":"Shop","title":"No. 7","title_link":"https://x.org/7","text":"3 lamps","fields":[{"title":"Sum","value":"30"},{"title":"","value":"paid"}],"footer":"Berlin","fallback":"New order No. 7"}]`,
@@ -109,7 +109,7 @@ func TestWords_Cards(t *testing.T) {
 	})
 }
 
-func TestPeople_WhoSaidIt(t *testing.T) {
+func TestUsers_MessageAuthors(t *testing.T) {
 	at := func(fields string) string { return `{"text":"x","ts":"1600000005.000000",` + fields + `}` }
 	bot := func(id, name string) slack.User {
 		return slack.User{ID: id, Team: "T7", Name: name, DisplayName: name, Bot: true, File: "general/2020-09-14.json", Line: 1}

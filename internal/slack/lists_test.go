@@ -21,7 +21,7 @@ func with(changes map[string]string) map[string]string {
 	return files
 }
 
-func TestPeople_Lists(t *testing.T) {
+func TestUsers_Lists(t *testing.T) {
 	profiles := `[{"user":"U2","text":"new","ts":"1600080002.000000","user_profile":{"real_name":"Bob Orr-Lee"}},{"user":"U2","text":"old","ts":"1600080001.000000","user_profile":{"real_name":"Bob Orr"}}]`
 	for name, c := range map[string]struct {
 		files map[string]string
@@ -121,7 +121,7 @@ func TestChannels_Names(t *testing.T) {
 }
 
 // A private channel's messages must not leak into a public channel with the same name.
-func TestChannels_OneNameTwice(t *testing.T) {
+func TestChannels_PublicAndPrivateWithTheSameName(t *testing.T) {
 	private := strings.Replace(good()["channels.json"], "C1", "G1", 1)
 	e := open(t, write(t, with(map[string]string{"groups.json": private})))
 	if len(e.Channels) != 2 || e.Channels[0].Count != 0 || e.Channels[1].Count != 3 || !e.Channels[1].Private || told(e)["same-folder"] != 1 {
@@ -148,7 +148,7 @@ func TestChannels_PrivateNamesStayPrivate(t *testing.T) {
 }
 
 // Open reports the files and messages that it does not import, with counts.
-func TestOpen_CountsWhatItLeaves(t *testing.T) {
+func TestOpen_CountsSkippedItems(t *testing.T) {
 	two := `[{"user":"U1","text":"a","ts":"1600000000.000000"},{"user":"U1","text":"b","ts":"1600000001.000000"}]`
 	e := open(t, write(t, with(map[string]string{
 		"dms.json": `[{"id":"D1","members":["U1","U2"]}]`, "mpims.json": `[{"id":"G5","name":"mpdm-ann--bob-1"}]`, "D1/2020-09-14.json": two, "mpdm-ann--bob-1/2020-09-14.json": two,

@@ -62,7 +62,7 @@ func TestMessages_Times(t *testing.T) {
 	})
 }
 
-func TestMessages_WhatIsNone(t *testing.T) {
+func TestMessages_SkipsNonMessages(t *testing.T) {
 	check(t, map[string]talkCase{
 		"no objects": {`null,7,"x",[{}],{"user":"U1","text":"a","ts":"1600000005.000000"}`, []string{"U1: a"}, counts{"no-entry": 4}},
 		"a canvas":   {`{"id":"F9","created":1600000000,"user":"U1","title":"Notes"}`, nil, counts{"no-message": 1}},

@@ -20,7 +20,7 @@ import (
 type object = map[string]any
 
 // The imported messages do not depend on the order of files and entries or on the ZIP writer.
-func TestOpen_AnyOrderGivesTheSame(t *testing.T) {
+func TestOpen_ResultIsIndependentOfOrder(t *testing.T) {
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		days := conversation(t)

@@ -148,7 +148,7 @@ func TestOpen_LeavesNothingBehind(t *testing.T) {
 }
 
 // Open rejects only malformed or truncated exports, and the error gives the location.
-func TestOpen_Refuses(t *testing.T) {
+func TestOpen_RejectsMalformedExports(t *testing.T) {
 	const day = "general/2020-09-15.json"
 	for name, c := range map[string]struct{ file, data, want string }{
 		"not a list":       {"channels.json", `{"a":1}`, "channels.json:1: must be a JSON array"},

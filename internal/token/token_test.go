@@ -76,7 +76,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-func TestSign_RefusesTokensThatWouldNotBeTaken(t *testing.T) {
+func TestSign_RejectsInvalidClaims(t *testing.T) {
 	now := time.Now()
 	k := newKey(t, now)
 	for name, c := range map[string]token.Claims{

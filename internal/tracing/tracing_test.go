@@ -46,7 +46,7 @@ func start(tb testing.TB, c tracing.Config) (tracer *tracing.Tracer, stop func()
 }
 
 // A post's spans from two processes form one trace, and a failed span omits the error text.
-func TestTracer_JoinsWhatProcessesTell(t *testing.T) {
+func TestTracer_JoinsSpansAcrossProcesses(t *testing.T) {
 	c := tracingtest.Start(t)
 	edge, stopEdge := start(t, tracing.Config{Endpoint: c.URL, OneIn: 1, Service: "parley-edge"})
 	cell, stopCell := start(t, tracing.Config{Endpoint: c.URL + "/v1/traces", Service: "parley-cell"})
@@ -72,7 +72,7 @@ func TestTracer_JoinsWhatProcessesTell(t *testing.T) {
 }
 
 // After a failover, the new leader continues the same trace.
-func TestTracer_GoesOnWithAStory(t *testing.T) {
+func TestTracer_ContinuesATraceAfterFailover(t *testing.T) {
 	c := tracingtest.Start(t)
 	at := time.Unix(1_700_000_000, 0)
 	for _, do := range []func(*tracing.Story){
@@ -89,7 +89,7 @@ func TestTracer_GoesOnWithAStory(t *testing.T) {
 	}
 }
 
-func TestTracer_IsOffUnlessACollectorIsNamed(t *testing.T) {
+func TestTracer_IsOffWithoutACollector(t *testing.T) {
 	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"
 	url := tracingtest.Start(t).URL
 	for _, s := range []struct {
@@ -114,7 +114,7 @@ func TestTracer_IsOffUnlessACollectorIsNamed(t *testing.T) {
 }
 
 // The config and the standard OpenTelemetry variables control the sampling rate.
-func TestTracer_TracesWhatItIsAskedTo(t *testing.T) {
+func TestTracer_SamplesAtTheConfiguredRate(t *testing.T) {
 	c := tracingtest.Start(t)
 	for _, s := range []struct {
 		name        string
@@ -147,7 +147,7 @@ func TestTracer_TracesWhatItIsAskedTo(t *testing.T) {
 	}
 }
 
-func TestTracer_ReadsTraceparentAsItComes(t *testing.T) {
+func TestTracer_ParsesTraceparent(t *testing.T) {
 	tracer, stop := start(t, tracing.Config{Endpoint: tracingtest.Start(t).URL, OneIn: 1})
 	defer stop()
 	const id = "0af7651916cd43dd8448eb211c80319c"
@@ -171,7 +171,7 @@ func TestTracer_ReadsTraceparentAsItComes(t *testing.T) {
 	}
 }
 
-func TestCheck_NamesAnEndpointThatIsNone(t *testing.T) {
+func TestCheck_ReportsAnInvalidEndpoint(t *testing.T) {
 	for _, endpoint := range []string{"collector:4318", "127.0.0.1:4318", "http://", "grpc://collector:4317", "::"} {
 		if err := tracing.Check(endpoint); err == nil || !strings.Contains(err.Error(), "http://host:4318") {
 			t.Errorf("%q: %v", endpoint, err)

@@ -79,7 +79,7 @@ func TestDrain(t *testing.T) {
 }
 
 // A drain runs the configured number of moves concurrently.
-func TestDrain_AtOnce(t *testing.T) {
+func TestDrain_RunsMovesConcurrently(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
@@ -96,7 +96,7 @@ func TestDrain_AtOnce(t *testing.T) {
 }
 
 // If a workspace cannot move, the error names it and nothing changes.
-func TestDrain_Refused(t *testing.T) {
+func TestDrain_RejectsAnUnmovableWorkspace(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 5).cell("us-1", "us", 0)
 	c.workspace("german", "eu-1", 0, "eu")
@@ -177,7 +177,7 @@ func TestDrain_Undo(t *testing.T) {
 }
 
 // A reason that applies to many workspaces appears only once in the error.
-func TestDrain_RefusedForTheSameReason(t *testing.T) {
+func TestDrain_ReportsASharedReasonOnce(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("us-1", "us", 0)
 	for n := range 30 {

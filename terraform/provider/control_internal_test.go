@@ -38,7 +38,7 @@ func (p *plane) DeleteWorkspace(context.Context, *connect.Request[controlv1.Dele
 	return connect.NewResponse(&controlv1.DeleteWorkspaceResponse{}), nil
 }
 
-func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
+func TestControl_ConcurrentReadersShareOneRequest(t *testing.T) {
 	p := &plane{}
 	mux := http.NewServeMux()
 	mux.Handle(controlv1connect.NewControlServiceHandler(p))
@@ -76,7 +76,7 @@ func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
 	read() // retries until the election is over
 }
 
-func TestControl_NoneThere(t *testing.T) {
+func TestControl_NoReachableNode(t *testing.T) {
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
 	c, err := newControlClient(operator.Config{URLs: []string{srv.URL}, Token: "pot_1", TLS: srv.Client().Transport.(*http.Transport).TLSClientConfig})
 	srv.Close()

@@ -11,7 +11,7 @@ import (
 )
 
 // The generated pages in docs must contain every schema description.
-func TestDocs_SayWhatSchemasSay(t *testing.T) {
+func TestDocs_ContainEverySchemaDescription(t *testing.T) {
 	says := map[string][]string{} // by page
 	note := func(kind, name string, texts ...string) {
 		page := kind + "/" + strings.TrimPrefix(name, "parley_") + ".md"

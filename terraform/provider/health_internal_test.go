@@ -8,7 +8,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-func TestHealth_TellsWhichNodesAreNotWell(t *testing.T) {
+func TestHealth_ReportsUnhealthyNodes(t *testing.T) {
 	last := time.Date(2027, 1, 31, 12, 0, 0, 0, time.UTC)
 	nodes := &controlv1.ListPeersResponse{Published: map[string]uint64{"eu": 40}, Peers: []*controlv1.Peer{
 		{Id: "control-1", Leader: true, Health: "well", AppliedIndex: 42},

@@ -115,8 +115,8 @@ func TestSet(t *testing.T) {
 	}
 }
 
-// TestSet_AsTyped checks that text that only resembles markup is left unchanged.
-func TestSet_AsTyped(t *testing.T) {
+// TestSet_LeavesNonMarkupUnchanged checks that text that only resembles markup is left unchanged.
+func TestSet_LeavesNonMarkupUnchanged(t *testing.T) {
 	for _, text := range []string{
 		"*", "**", "* a", "5*3*2 = 30", "2 * 3 * 4", "a *b", "a* b*", "**bold**", "***", "*_*", "~_~ -_- ^_^ T_T", "_ _",
 		"snake_case_name and __init__ and a_b_", "*.go, *.mod*", "grep '.*foo.*' x", "/* a */ b /* c */", "f(*p, *q)", "char **argv, **envp",
@@ -150,8 +150,8 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// TestFound checks that search highlights map to the right positions in the rendered text.
-func TestFound(t *testing.T) {
+// TestFound_MapsHighlightsToRenderedText checks that search highlights map to the right positions in the rendered text.
+func TestFound_MapsHighlightsToRenderedText(t *testing.T) {
 	for text, want := range map[string]string{
 		"[plan] B":                      "[plan] B",
 		"<@U2|Sam Ray> has a [plan]":    "@Sam has a [plan]",
@@ -175,7 +175,7 @@ func TestFound(t *testing.T) {
 	}
 }
 
-func TestCalls(t *testing.T) {
+func TestCalls_DetectsMentionsOfTheUser(t *testing.T) {
 	for text, want := range map[string]bool{
 		"<@U1>": true, "@Ida.": true, "请@ida看": true, "<!channel>": true, "@here": true,
 		"`@ida`": false, "@idas": false, "<@U2>": false, "https://x.org/@ida": false, "ida": false, "```\n@here\n```": false,

@@ -53,7 +53,7 @@ func shout(t *testing.T, o *distance.Regions) (addr string) {
 	return l.Addr().String()
 }
 
-func TestStream_CrossesWholeAndLater(t *testing.T) {
+func TestStream_ArrivesIntactAndDelayed(t *testing.T) {
 	o := distance.New(across)
 	at := shout(t, o)
 	began := time.Now()
@@ -88,7 +88,7 @@ func TestStream_CrossesWholeAndLater(t *testing.T) {
 	}
 }
 
-func TestStream_EndsWithTheOtherSide(t *testing.T) {
+func TestStream_PropagatesClose(t *testing.T) {
 	o := distance.New(across)
 	l, err := o.From("us").ListenTCP(t.Context(), "127.0.0.1:0")
 	if err != nil {
@@ -115,7 +115,7 @@ func TestStream_EndsWithTheOtherSide(t *testing.T) {
 }
 
 // Connections within a region are plain TCP connections without added latency.
-func TestStream_IsPlainWithinARegion(t *testing.T) {
+func TestStream_AddsNoLatencyWithinARegion(t *testing.T) {
 	o := distance.New(across)
 	for name, o := range map[string]*distance.Regions{"one region": o, "no distance": distance.New(0)} {
 		c, err := o.From("us").DialTCP(t.Context(), shout(t, o))
@@ -147,7 +147,7 @@ func socketIn(t *testing.T, o *distance.Regions, region string) net.PacketConn {
 }
 
 // Datagrams in flight arrive in order, even if the sender has closed its socket.
-func TestDatagrams_CrossInOrderAndLater(t *testing.T) {
+func TestDatagrams_ArriveInOrderAndDelayed(t *testing.T) {
 	o := distance.New(across)
 	eu, us := socketIn(t, o, "eu"), socketIn(t, o, "us")
 	began := time.Now()

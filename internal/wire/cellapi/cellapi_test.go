@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// TestNamesStay pins the headers, paths and states that older versions depend on.
-func TestNamesStay(t *testing.T) {
+// TestNamesAreStable pins the headers, paths and states that older versions depend on.
+func TestNamesAreStable(t *testing.T) {
 	got := []string{
 		cellapi.HeaderPrefix, cellapi.HeaderWorkspace, cellapi.HeaderUser, cellapi.HeaderRole, cellapi.HeaderEpoch, cellapi.HeaderRequestID,
 		cellapi.PathWorkspaces, cellapi.PathWorkspace("W1"), cellapi.PathKeys, cellapi.StateOpen, cellapi.StateDeleted,
@@ -25,7 +25,7 @@ func TestNamesStay(t *testing.T) {
 	}
 }
 
-func TestBodiesStay(t *testing.T) {
+func TestBodiesAreStable(t *testing.T) {
 	from := time.Date(2026, 5, 4, 3, 2, 1, 5000, time.UTC)
 	for _, c := range []struct {
 		value any

@@ -150,7 +150,7 @@ func TestDecodeCopies(t *testing.T) {
 	}
 }
 
-func TestAppendRefusesWhatDecodeWould(t *testing.T) {
+func TestAppendRejectsUndecodableFrames(t *testing.T) {
 	many := make([]topology.SessionID, frame.SessionsMax+1)
 	for name, f := range map[string]frame.Frame{
 		"payload":  frame.Opened{Payload: make([]byte, frame.BytesMax)},
@@ -172,7 +172,7 @@ func TestAppendRefusesWhatDecodeWould(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidFrames(t *testing.T) {
 	body := func(b ...byte) []byte { return append([]byte{byte(len(b))}, b...) }
 	for name, c := range map[string]struct {
 		wire []byte
