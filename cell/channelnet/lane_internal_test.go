@@ -31,7 +31,7 @@ func want(t *testing.T, what string, err error, k problem.Kind) {
 	}
 }
 
-func TestLane_Clause1_OutcomeAfterADisconnect(t *testing.T) {
+func TestLane_N1_OutcomeAfterADisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane()
 		read, change := l.asking(t.Context(), false), l.asking(t.Context(), true)
@@ -47,7 +47,7 @@ func TestLane_Clause1_OutcomeAfterADisconnect(t *testing.T) {
 	})
 }
 
-func TestLane_Clause1_OutcomeAfterACancellation(t *testing.T) {
+func TestLane_N1_OutcomeAfterACancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLane()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

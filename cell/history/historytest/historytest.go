@@ -38,13 +38,13 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_ApplyIsRepeatable", applyIsIdempotent},
-		{"C1_GapIsRefused", gapIsRejected},
+		{"C1_ApplyIsIdempotent", applyIsIdempotent},
+		{"C1_GapIsRejected", gapIsRejected},
 		{"C1_ManyChannelsInOneCall", manyChannels},
 		{"C1_ConcurrentOverlaps", concurrentOverlaps},
-		{"C2_CrashLosesOnlyWhatIsAboveTheMark", crashKeepsCheckpointedRows},
-		{"C3_EmittedOnlyRises", emittedIsMonotonic},
-		{"C3_MarkIsKeptWithWhatWasAppliedBefore", setEmittedPersistsApplied},
+		{"C2_CrashKeepsCheckpointedRows", crashKeepsCheckpointedRows},
+		{"C3_EmittedIsMonotonic", emittedIsMonotonic},
+		{"C3_SetEmittedPersistsApplied", setEmittedPersistsApplied},
 		{"C3_EmittedAndApplyAreIndependent", emittedAndApply},
 		{"C4_Pages", pages},
 		{"C4_PageSeesWholeBatchesOnly", pageSeesWholeBatches},

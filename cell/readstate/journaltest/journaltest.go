@@ -28,16 +28,16 @@ func Run(t *testing.T, open func(t *testing.T) readstate.Journal) {
 		name string
 		run  func(*testing.T, readstate.Journal)
 	}{
-		{"J1_AppendIsThereAtOnce", appendIsVisible},
+		{"J1_AppendIsVisible", appendIsVisible},
 		{"J1_OrderPerKey", orderPerKey},
 		{"J1_ConcurrentAppends", concurrentAppends},
 		{"J1_AppendAgain", appendAgain},
-		{"J1_EmptyValuesStay", emptyValues},
-		{"J2_NothingIsNothing", replayEmpty},
-		{"J2_FirstErrorEndsIt", firstError},
-		{"J2_EndsWhileOthersAppend", endsWhileOthersAppend},
+		{"J1_EmptyValueIsNotADeletion", emptyValues},
+		{"J2_ReplayEmpty", replayEmpty},
+		{"J2_ReplayStopsAtTheFirstError", firstError},
+		{"J2_ReplayEndsDespiteConcurrentAppends", endsWhileOthersAppend},
 		{"J2_EndsWithContext", endsWithContext},
-		{"J3_ForgottenKeysEnd", forgetDeletesKeys},
+		{"J3_ForgetDeletesKeys", forgetDeletesKeys},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t)) })
 	}

@@ -38,26 +38,26 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_PutOnlyRises", putIsMonotonic},
-		{"C1_PutJoins", putMerges},
+		{"C1_PutIsMonotonic", putIsMonotonic},
+		{"C1_PutMerges", putMerges},
 		{"C1_PutIsDurable", putIsDurable},
 		{"C1_ConcurrentPuts", concurrentPuts},
 		{"C1_ConcurrentPutsThenCrash", concurrentPutsThenCrash},
 		{"C2_MarksByChannel", marksByChannel},
 		{"C2_MarksInChannels", marksInChannels},
-		{"C2_UsersApart", usersAreIsolated},
-		{"C3_AddMentionsIsRepeatable", addMentionsIsIdempotent},
+		{"C2_UsersAreIsolated", usersAreIsolated},
+		{"C3_AddMentionsIsIdempotent", addMentionsIsIdempotent},
 		{"C3_AddMentionsAfterCrash", addMentionsAfterCrash},
 		{"C4_MentionsFrom", mentionsFrom},
-		{"C4_EverybodyAndUserIsOne", doubleMentionCountsOnce},
-		{"C4_NotOnesOwn", ownMentionsAreExcluded},
+		{"C4_DoubleMentionCountsOnce", doubleMentionCountsOnce},
+		{"C4_OwnMentionsAreExcluded", ownMentionsAreExcluded},
 		{"C4_AtMostMentionsMax", atMostMentionsMax},
 		{"C4_ListAndAmendMentions", listAndAmendMentions},
 		{"C5_RecordsMergeInAnyOrder", recordsMergeInAnyOrder},
 		{"C5_ConcurrentRecordsThenCrash", concurrentRecordsThenCrash},
 		{"C5_InvalidRecords", invalidRecords},
 		{"C6_RecordRanges", recordRanges},
-		{"C6_OwnersApart", recordOwnersAreIsolated},
+		{"C6_RecordOwnersAreIsolated", recordOwnersAreIsolated},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			in, err := h()
