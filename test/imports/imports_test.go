@@ -103,8 +103,8 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestQuicStaysBehindItsTwoPackages checks that quic-go is used only for links and HTTP/3.
-func TestQuicStaysBehindItsTwoPackages(t *testing.T) {
+// TestOnlyLinkAndH3ImportQUIC checks that quic-go is used only for links and HTTP/3.
+func TestOnlyLinkAndH3ImportQUIC(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
 			behind := p.ImportPath == "parley/internal/link" || p.ImportPath == "parley/internal/h3"
@@ -116,9 +116,9 @@ func TestQuicStaysBehindItsTwoPackages(t *testing.T) {
 	}
 }
 
-// TestClientsOfEnginesStayBehindTheirDrivers checks that only an engine's driver imports its client
+// TestOnlyDriversImportEngineClients checks that only an engine's driver imports its client
 // library, so that changing the library affects one package.
-func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
+func TestOnlyDriversImportEngineClients(t *testing.T) {
 	behind := map[string]string{
 		"github.com/gocql/gocql":                     "cell/cassandra",
 		"github.com/twmb/franz-go":                   "cell/kafka",
@@ -151,8 +151,8 @@ func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
 	}
 }
 
-// TestNobodyStandsOnTheRoof checks that the packages that app assembles do not import app.
-func TestNobodyStandsOnTheRoof(t *testing.T) {
+// TestLowerLayersDoNotImportApp checks that the packages that app assembles do not import app.
+func TestLowerLayersDoNotImportApp(t *testing.T) {
 	for _, p := range packages(t) {
 		if slices.ContainsFunc([]string{"app", "cmd", "chaos", "bench"}, func(dir string) bool { return under(p.ImportPath, "parley/"+dir) }) {
 			continue
@@ -165,9 +165,9 @@ func TestNobodyStandsOnTheRoof(t *testing.T) {
 	}
 }
 
-// TestNobodyImportsWhatBreaksAndMeasures checks that the product does not import drills or
+// TestProductDoesNotImportDrillsOrBenchmarks checks that the product does not import drills or
 // benchmarks. They test it from outside and must be able to change independently.
-func TestNobodyImportsWhatBreaksAndMeasures(t *testing.T) {
+func TestProductDoesNotImportDrillsOrBenchmarks(t *testing.T) {
 	for _, p := range packages(t) {
 		if under(p.ImportPath, "parley/chaos") || under(p.ImportPath, "parley/bench") || under(p.ImportPath, "parley/cmd") || under(p.ImportPath, "parley/test") {
 			continue
