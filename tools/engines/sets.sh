@@ -73,15 +73,18 @@ node_names() {
   done
 }
 
-# select_nodes [ENGINE[-NODE]] stores the matching nodes in the array "selected".
+# select_nodes [ENGINE[-NODE][,…]] stores the matching nodes in the array "selected".
 select_nodes() {
-  local n all
+  local n all name
   mapfile -t all < <(node_names)
+  for name in ${1//,/ }; do
+    [[ " ${all[*]} ${all[*]%-*} " == *" $name "* ]] || usage_error "$set has no engine or node '$name'; valid nodes: ${all[*]}"
+  done
   selected=()
   for n in "${all[@]}"; do
-    [[ -z $1 || $n == "$1" || ${n%-*} == "$1" ]] && selected+=("$n")
+    [[ -z $1 || ,$1, == *,"$n",* || ,$1, == *,"${n%-*}",* ]] && selected+=("$n")
   done
-  (( ${#selected[@]} )) || usage_error "$set has no engine or node '$1'; valid nodes: ${all[*]}"
+  (( ${#selected[@]} )) || usage_error "'$1' names no engine or node; valid nodes: ${all[*]}"
 }
 
 # use_node NODE selects the current node.
