@@ -5,13 +5,21 @@ DATA    ?= data
 LINT    := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF_MOD := tools/buf/go.mod
 
-# Results are never cached, because Go's cache does not track the programs that a test starts.
-# `make lint` runs vet.
-TEST = $(GO) test -count=1 -vet=off $(if $(SHORT),-short)
+# Without debug information, as in a release, a binary links faster. Stack traces and profiles do not need it.
+GO_LDFLAGS ?= -s -w
 
-# Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. All targets
-# share the setting so that they share the build cache.
+# Go's result cache does not track the programs that a test starts, so such tests use TEST and the
+# others CACHED_TEST. `make lint` runs vet. Most parallel tests wait, so more run than there are cores.
+GO_TEST     = $(GO) test -vet=off $(if $(SHORT),-short)
+TEST        = $(GO_TEST) -count=1
+CACHED_TEST = $(GO_TEST) $(if $(UNCACHED),-count=1)
+
+# Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. -trimpath lets
+# all clones share compiled packages and test results. All targets share these settings so that they
+# share the build cache.
 export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
 
@@ -22,8 +30,12 @@ help: ## List the targets
 	@awk -F':.*## ' '/^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## Build bin/parley
-	@GO=$(GO) bash tools/build.sh -o bin/parley ./cmd/parley
+build: ## Build bin/parley (GO_LDFLAGS=: keep the symbols for a debugger)
+	@GO=$(GO) bash tools/build.sh -ldflags '$(GO_LDFLAGS)' -o bin/parley ./cmd/parley
+
+.PHONY: etcd
+etcd:
+	$(GO) build -ldflags '$(GO_LDFLAGS)' -o bin/etcd go.etcd.io/etcd/server/v3
 
 .PHONY: dev
 dev: build ## Start two regions, four cells, two edges and a control plane on this machine (DATA=dir)
@@ -39,42 +51,53 @@ check-package: ## Install the package on a clean Debian and run every role (need
 
 ##@ Test (docs/contributing/testing.md)
 
-# One drill per kind of fault: process crash, hang, lost event, control plane outage, network
-# partition, overload, clock step, full disk, live migration and failover, and one for notifications and files.
-SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe
-
 .PHONY: test
-test: ## Run all unit and conformance tests, a short simulation, the end-to-end tests and one drill per kind of fault
+test: ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
 	$(MAKE) unit sim SHORT=1
 	$(MAKE) walk
-	$(MAKE) e2e-short DRILLS="$(SMOKE_DRILLS)"
 
-.PHONY: test-all
-test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
-test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-test-all: test-tools unit sim walk test-operations test-adoption e2e-short e2e-upgrade terraform kubernetes test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, Kubernetes, browsers and real engines
+.PHONY: ci test-all
+ci test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
+ci test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
+ci: test-tools ## Run make test and the other suites of .ci/run, skipping those whose inputs have not changed (UNCACHED=1: skip none)
+	@$(GO) run ./test/internal/suites ci
+test-all: test-tools ## Run every suite at full length without cached results; resumes an unfinished run (UNCACHED=1: start again)
+	@$(GO) run ./test/internal/suites all
 
 .PHONY: test-tools
 test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs and Alertmanager
 	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager; do tools/engines/engines path $$program || exit; done
 
+# A package whose tests import a way to start programs is never cached, unless it is listed here
+# because its tests start only their own binary.
+STARTS_ITSELF := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions
+if-starts      = {{if eq . "os/exec" "parley/internal/process" "parley/internal/testcluster"}}{{$$.ImportPath}} {{end}}
+list-packages  = $(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...)))
+uncached       = $(filter-out $(STARTS_ITSELF),$(call list-packages,{{range .TestImports}}$(if-starts){{end}}{{range .XTestImports}}$(if-starts){{end}}))
+cached         = $(filter-out $(uncached),$(call list-packages,{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}))
+test-packages  = $(if $(2),$(1) $(UNIT_FLAGS) -p 4 -parallel 8 -timeout 30m $(2))
+
+.PHONY: unit
+unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random cases; PKG=./edge)
+	@$(call test-packages,$(CACHED_TEST),$(cached))
+	@$(call test-packages,$(TEST),$(uncached))
+
 # SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
 # tests several times slower and checks none of our code.
 RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false')
 
-.PHONY: unit
-unit: ## Run unit, conformance and fuzz seed tests with -race (SHORT=1: fewer random cases; PKG=./edge)
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -p 4 -timeout 30m $(or $(PKG),./...)
-	$(if $(PKG),,cd terraform && $(TEST) ./...)
+.PHONY: test-race
+test-race: ## Run the tests of unit with the race detector, which needs a C compiler (SHORT=1; PKG=./edge)
+	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)"
 
 .PHONY: test-short
-test-short: ## Run unit and conformance tests without -race, reusing Go's cached results
-	$(GO) test -short -timeout 10m ./...
+test-short:
+	$(MAKE) unit SHORT=1
 
 .PHONY: sim
 sim: ## Simulate hours of cell, Raft, move and failover faults, and check protocol mutants (SEEDS=20; SHORT=1)
-	$(TEST) -tags failpoints -timeout $(if $(SEEDS),5h,30m) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
-	$(if $(SHORT),,$(TEST) -tags failpoints -run Mutant ./controlplane/failover ./controlplane/state)
+	$(CACHED_TEST) -tags failpoints -timeout $(if $(SEEDS),5h,30m) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+	$(if $(SHORT),,$(CACHED_TEST) -tags failpoints -run Mutant ./controlplane/failover ./controlplane/state)
 
 .PHONY: sim-moves
 sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000), simulation (SEEDS=50), model checking; 20 minutes, 4 GB
@@ -87,8 +110,7 @@ walk: build ## Run the end-to-end tests: import, posts through both edges, termi
 	$(TEST) -tags e2e -timeout 15m ./test/e2e
 
 .PHONY: test-operations
-test-operations: build ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+test-operations: build etcd ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
 	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/operations
 
 .PHONY: test-adoption
@@ -97,9 +119,8 @@ test-adoption: build ## Test parley serve, sign-in, export and the Slack API wit
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
-drill-binaries:
-	$(GO) build -tags failpoints -o bin/parley-drill ./cmd/parley
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+drill-binaries: etcd
+	$(GO) build -ldflags '$(GO_LDFLAGS)' -tags failpoints -o bin/parley-drill ./cmd/parley
 
 # docs/drills.md names the tested commit, so it is updated only from a clean working tree.
 DRILLED = $(shell git diff --quiet HEAD -- . ':!docs/drills.md' && git describe --always)
@@ -116,6 +137,12 @@ e2e: drill-binaries test-tools ## Run every fault drill under load and update do
 .PHONY: e2e-short
 e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
 	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
+
+# One drill per kind of fault: process crash, hang, lost event, control plane outage, network
+# partition, overload, clock step, full disk, live migration and failover, and one for notifications and files.
+.PHONY: e2e-smoke
+e2e-smoke: DRILLS = cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe
+e2e-smoke: e2e-short ## Run one short drill per kind of fault
 
 .PHONY: e2e-upgrade
 e2e-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
@@ -163,15 +190,19 @@ e2e-engines-short: drill-binaries ## Run the short drills: kill a channel server
 	bash tools/engines/drills.sh --speed 0.4 --short $(DRILLS)
 
 .PHONY: conformance-engines
-conformance-engines: ## Start real engines, run every driver's conformance and outage tests, and stop them
-	bash tools/engines/test.sh suite
+conformance-engines: ## Run the drivers' conformance and outage tests, starting only the engines that they use (PKG=./cell/kafka)
+	PKG="$(PKG)" bash tools/engines/test.sh suite
+
+.PHONY: test-engines-three-nodes
+test-engines-three-nodes: ## Run the failure tests on three Cassandra and three Kafka nodes
+	bash tools/engines/test.sh suite3
+
+.PHONY: test-engines-secure
+test-engines-secure: etcd ## Run the credential rotation tests on engines with authentication
+	bash tools/engines/test.sh secure
 
 .PHONY: test-engines
-test-engines: conformance-engines ## Run conformance-engines, the three-node failure tests and e2e-engines-short
-	bash tools/engines/test.sh suite3
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
-	bash tools/engines/test.sh secure
-	$(MAKE) e2e-engines-short
+test-engines: conformance-engines test-engines-three-nodes test-engines-secure e2e-engines-short ## Run the three targets above and e2e-engines-short
 
 ##@ Terraform, Kubernetes and monitoring
 
@@ -184,8 +215,7 @@ terraform-provider: ## Build bin/terraform-provider-parley and the CLI config bi
 .PHONY: terraform
 terraform: ## Test the provider and modules with the Terraform CLI on a local cluster
 	@command -v terraform >/dev/null || { echo "terraform is not on the PATH: install 1.11 or later" >&2; exit 1; }
-	$(MAKE) build terraform-provider
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+	$(MAKE) build etcd terraform-provider
 	cd terraform && $(TEST) ./...
 	$(TEST) -tags e2e -timeout 25m ./test/terraform
 
@@ -217,18 +247,16 @@ bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ON
 	$(if $(QUICK),--quick,$(if $(ONLY),,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json --resume --write docs/$(1).md))
 
 .PHONY: bench
-bench: build ## Generate docs/benchmarks.md; two to three hours, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
+bench: build etcd ## Generate docs/benchmarks.md; two to three hours, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
 	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --texts-credit "$$TEXTS_CREDIT" \
 		$(if $(ROUNDS),--rounds "$(ROUNDS)") --duration 4s --profile 4s $(call bench_flags,benchmarks)
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries
-engine-binaries: build
+engine-binaries: build etcd
 	$(GO) build -o bin/parley-bench ./bench/run
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	tools/engines/engines install cell-1
 
 .PHONY: bench-engines
@@ -240,8 +268,7 @@ replay-engines: engine-binaries ## Replay a Slack export on real engines and che
 	bin/parley-bench bench replay-engines $(or $(REPLAY),$(error REPLAY=export.zip is missing)) --parley bin/parley $(if $(FOR),--replay-duration $(FOR))
 
 .PHONY: bench-compare
-bench-compare: ## Compare two commits with benchstat (BASE=HEAD~1 HEAD=HEAD ROUNDS=5 ONLY=fan-out,idle)
-	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
+bench-compare: etcd ## Compare two commits with benchstat (BASE=HEAD~1 HEAD=HEAD ROUNDS=5 ONLY=fan-out,idle)
 	bash bench/compare.sh "$(or $(BASE),HEAD~1)" "$(or $(HEAD),HEAD)" "$(or $(ROUNDS),5)" "$(ONLY)"
 
 ##@ Web clients

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// recordTTL bounds the number of records. It also makes every suite run now and then against the
+// current versions of the programs that come from the operating system.
+const recordTTL = 30 * 24 * time.Hour
+
+// records is a directory with one file for each passed run. The file holds the run's duration.
+type records string
+
+// prepare creates the directory and deletes its expired records.
+func (r records) prepare() error {
+	if err := os.MkdirAll(string(r), 0o750); err != nil {
+		return fmt.Errorf("create the directory for results: %w; set PARLEY_SUITE_RECORDS", err)
+	}
+	entries, err := os.ReadDir(string(r))
+	for _, entry := range entries {
+		if info, statErr := entry.Info(); statErr == nil && filepath.Ext(entry.Name()) == ".passed" && time.Since(info.ModTime()) > recordTTL {
+			err = errors.Join(err, os.Remove(filepath.Join(string(r), entry.Name())))
+		}
+	}
+	return err
+}
+
+func (r records) path(key string) string {
+	return filepath.Join(string(r), fmt.Sprintf("%x.passed", sha256.Sum256([]byte(key))))
+}
+
+// get reports whether the run passed, and how long it took. An unreadable record counts as none.
+func (r records) get(key string) (time.Duration, bool) {
+	text, err := os.ReadFile(r.path(key))
+	if err != nil {
+		return 0, false
+	}
+	took, err := time.ParseDuration(string(text))
+	return took, err == nil
+}
+
+func (r records) put(key string, took time.Duration) error {
+	return os.WriteFile(r.path(key), []byte(took.String()), 0o600)
+}
+
+func (r records) delete(key string) error {
+	if err := os.Remove(r.path(key)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
