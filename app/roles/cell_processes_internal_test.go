@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"parley/cell/directory"
+	"parley/internal/celltest/migrated"
 	"parley/internal/link"
 	"parley/internal/network"
 	"parley/internal/pki"
@@ -55,6 +56,7 @@ func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 	})
 	must(t, err)
 	t.Cleanup(e.Close)
+	migrated.File(t, c.dir)
 	c.stores, err = Cell{Process: Process{Dir: c.dir}}.openStores(t.Context(), c.log, newMetricSet(), nil)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.stores.closeAll()) })

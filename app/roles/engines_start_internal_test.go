@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 )
 
@@ -22,6 +23,7 @@ func startWith(t *testing.T, configure func(*Engines)) error {
 	t.Helper()
 	c := DefaultCell()
 	c.ID, c.Dir, c.Stores.StartTimeout = "eu-1", t.TempDir(), 0
+	migrated.File(t, c.Dir)
 	configure(&c.Stores)
 	s, err := c.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), pacer())
 	if err == nil {

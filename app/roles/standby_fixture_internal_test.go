@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/link"
 	"parley/internal/network"
@@ -71,6 +72,7 @@ func (r *region) startCell(id topology.CellID) *testCell {
 	cfg.ID, cfg.Region, cfg.Etcd, cfg.Workers = id, "eu", []string{r.etcd}, []string{workerMentions}
 	cfg.Servers, cfg.Files.ReserveBytes = []topology.ServerID{topology.ServerID(id + "-cs")}, 0
 	cfg.Gateways = []Gateway{{ID: topology.GatewayID(id + "-gw"), LinkAddr: freeUDP(r.t), APIAddr: freeUDP(r.t)}}
+	migrated.File(r.t, cfg.Dir)
 	return r.start(cfg)
 }
 

@@ -14,6 +14,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/msglog"
 	"parley/cell/purge"
+	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/regions"
@@ -60,6 +61,7 @@ func TestIdentifyStore_LostMessageLog(t *testing.T) {
 	t.Parallel()
 	for _, hadID := range []bool{false, true} {
 		dir := t.TempDir()
+		migrated.File(t, dir)
 		open := func(do func(w *cell)) {
 			w := &cell{Cell: Cell{Process: Process{Dir: dir}}}
 			var err error

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
+	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -57,7 +57,7 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{t: t, ctx: t.Context(), outbox: make(chan mail.Message, 1000)}
-	rows, err := directory.Open(f.ctx, filepath.Join(t.TempDir(), "directory.db"), f.now, slog.New(slog.DiscardHandler))
+	rows, err := directory.Open(f.ctx, migrated.File(t, t.TempDir()), f.now, slog.New(slog.DiscardHandler))
 	f.check(err)
 	t.Cleanup(func() { f.check(rows.Close()) })
 	f.dir = directory.NewCache(rows, directory.CacheConfig{TTL: time.Hour})

@@ -3,7 +3,6 @@ package agree_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/search"
 	"parley/cell/search/embedded"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -57,7 +57,7 @@ func stores(t *testing.T) agree.Stores {
 	db, err := pebbledb.Open(pebbledb.Config{Dir: "db", FS: vfs.NewMem()})
 	must(err)
 	t.Cleanup(func() { _ = db.Close() })
-	rows, err := directory.Open(ctx, filepath.Join(t.TempDir(), "directory.db"), time.Now, nil)
+	rows, err := directory.Open(ctx, migrated.File(t, t.TempDir()), time.Now, nil)
 	must(err)
 	t.Cleanup(func() { _ = rows.Close() })
 	must(rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))

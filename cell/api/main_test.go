@@ -33,6 +33,7 @@ import (
 	"parley/cell/search/rebuild"
 	"parley/cell/unread"
 	"parley/cell/worker"
+	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -108,7 +109,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(t.TempDir(), "store")})
 	c.check(err)
 	t.Cleanup(func() { c.check(db.Close()) })
-	c.rows, err = directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, log)
+	c.rows, err = directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
 	c.check(err)
 	t.Cleanup(func() { c.check(c.rows.Close()) })
 	bus := router.NewLocal(router.LocalConfig{})

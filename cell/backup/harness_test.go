@@ -28,6 +28,7 @@ import (
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/worker"
+	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -140,7 +141,7 @@ func newCell(t *testing.T) *cell {
 	db, err := pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })
-	d, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, log)
+	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
 	must(t, err)
 	t.Cleanup(func() { must(t, d.Close()) })
 	c.rows = directory.NewCache(d, directory.CacheConfig{})

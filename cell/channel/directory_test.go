@@ -2,12 +2,12 @@ package channel_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
+	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -16,7 +16,7 @@ import (
 // This test uses the real directory and roster instead of the fake.
 func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 	c := newCell(t)
-	d, err := directory.Open(c.ctx(), filepath.Join(t.TempDir(), "cell.db"), c.clock.now, quiet())
+	d, err := directory.Open(c.ctx(), migrated.File(t, t.TempDir()), c.clock.now, quiet())
 	if err != nil {
 		t.Fatal(err)
 	}

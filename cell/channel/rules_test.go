@@ -2,7 +2,6 @@ package channel_test
 
 import (
 	"encoding/json"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -29,7 +29,7 @@ func newRuledCell(t *testing.T) *ruledCell {
 	t.Helper()
 	c := &ruledCell{cell: newCell(t), place: topology.Place{Workspace: "W1", Generation: 1}}
 	var err error
-	c.rows, err = directory.Open(c.ctx(), filepath.Join(t.TempDir(), "cell.db"), time.Now, quiet())
+	c.rows, err = directory.Open(c.ctx(), migrated.File(t, t.TempDir()), time.Now, quiet())
 	c.check(err)
 	t.Cleanup(func() { c.check(c.rows.Close()) })
 	c.check(c.rows.PutWorkspace(c.ctx(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))

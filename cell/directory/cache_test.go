@@ -3,7 +3,6 @@ package directory_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"parley/cell/directory"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -44,7 +44,7 @@ var place = topology.Place{Workspace: "W1", Generation: 1}
 func processes(t *testing.T) (open func() *directory.Directory, clock *handClock) {
 	t.Helper()
 	clock = &handClock{at: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
-	file := filepath.Join(t.TempDir(), "d.db")
+	file := migrated.File(t, t.TempDir())
 	open = func() *directory.Directory {
 		d, err := directory.Open(t.Context(), file, clock.now, nil)
 		if err != nil {

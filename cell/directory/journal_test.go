@@ -1,24 +1,14 @@
 package directory_test
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/celltest/migrated"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
-
-func openForJournal(t *testing.T, now func() time.Time) *directory.Directory {
-	t.Helper()
-	d, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { noError(t, d.Close()) })
-	return d
-}
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -29,7 +19,7 @@ func noError(t *testing.T, err error) {
 
 func TestJournal_IsBounded(t *testing.T) {
 	ctx, clock := t.Context(), &handClock{at: time.Unix(1e9, 0)}
-	d := openForJournal(t, clock.now)
+	d := migrated.Open(t, clock.now)
 	noError(t, d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: place.Generation, State: directory.StateOpen}))
 	// write adds a user in the first transaction that trims the journal, at least skip writes from now.
 	write := func(u topology.UserID, skip int) (at directory.Position, entries int) {
@@ -71,7 +61,7 @@ func TestJournal_IsBounded(t *testing.T) {
 // has replaced.
 func TestJournal_InvalidatesTheStandbysCaches(t *testing.T) {
 	ctx, o := t.Context(), newOutage(t)
-	primary := openForJournal(t, o.clock.now)
+	primary := migrated.Open(t, o.clock.now)
 	at, copyAt := topology.Place{Workspace: "W7", Generation: 1}, topology.Place{Workspace: "W7", Generation: 5}
 	noError(t, primary.PutWorkspace(ctx, directory.Workspace{ID: "W7", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	from, err := primary.StartJournal(ctx, at, time.Hour)

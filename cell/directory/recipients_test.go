@@ -2,19 +2,19 @@ package directory_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"parley/cell/directory"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 func TestRecipients_SQLite(t *testing.T) {
-	d, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, nil)
+	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/roster"
 	"parley/cell/router"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -138,7 +138,7 @@ func inOrder(t *testing.T, log *sharedLog, d *directory.Directory) {
 }
 
 func TestSQLite_RostersAtOnce(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "d.db")
+	file := migrated.File(t, t.TempDir())
 	var ds []*directory.Directory
 	for range 3 {
 		d, err := directory.Open(t.Context(), file, time.Now, nil)

@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/directory/directorytest"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -33,9 +34,6 @@ func (o *onDisk) file() string {
 }
 
 func (o *onDisk) open() (err error) {
-	if err := os.MkdirAll(filepath.Dir(o.file()), 0o700); err != nil {
-		return err
-	}
 	o.d, err = directory.Open(context.Background(), o.file(), o.now, nil)
 	return err
 }
@@ -99,6 +97,7 @@ func copyFile(from, to string) error {
 func TestSQLite(t *testing.T) {
 	directorytest.Run(t, func(now func() time.Time) (directorytest.Instance, error) {
 		o := &onDisk{dir: t.TempDir(), now: now}
+		migrated.File(t, filepath.Dir(o.file()))
 		return o, o.open()
 	})
 }

@@ -2,12 +2,12 @@ package files_test
 
 import (
 	"log/slog"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"parley/cell/directory"
 	"parley/cell/files"
+	"parley/internal/celltest/migrated"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -21,7 +21,7 @@ func TestPurgeChannel_WaitsForARestore(t *testing.T) {
 		}
 	}
 	ctx, log := t.Context(), slog.New(slog.DiscardHandler)
-	d, err := directory.Open(ctx, filepath.Join(t.TempDir(), "directory.db"), time.Now, log)
+	d, err := directory.Open(ctx, migrated.File(t, t.TempDir()), time.Now, log)
 	check(err)
 	t.Cleanup(func() { check(d.Close()) })
 	rows := directory.NewCache(d, directory.CacheConfig{})

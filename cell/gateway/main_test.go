@@ -21,6 +21,7 @@ import (
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/unread"
+	"parley/internal/celltest/migrated"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
@@ -68,7 +69,7 @@ func newCell(tb testing.TB) *cell {
 			tb.Error(err)
 		}
 	})
-	if c.rows, err = directory.Open(tb.Context(), filepath.Join(dir, "directory.db"), time.Now, quiet()); err != nil {
+	if c.rows, err = directory.Open(tb.Context(), migrated.File(tb, dir), time.Now, quiet()); err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +35,7 @@ import (
 	"parley/cell/router"
 	"parley/cell/unread"
 	"parley/cell/worker"
+	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -103,7 +103,7 @@ func newEmptyCell(t *testing.T, service *pushtest.Service, mailer *mailServer) *
 	c.db, err = pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
 	c.must(err)
 	t.Cleanup(func() { c.must(c.db.Close()) })
-	rows, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, log)
+	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
 	c.must(err)
 	t.Cleanup(func() { c.must(rows.Close()) })
 	c.dir, c.marks = directory.NewCache(rows, directory.CacheConfig{}), replica.NewReaders(c.db.ReadState())

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +28,7 @@ import (
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/worker"
+	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -102,7 +102,7 @@ func newCell(t *testing.T) *cell {
 	c.db, err = pebbledb.Open(pebbledb.Config{Dir: "db", FS: vfs.NewMem()})
 	c.must(err)
 	t.Cleanup(func() { c.must(c.db.Close()) })
-	c.rows, err = directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), c.clock.now, nil)
+	c.rows, err = directory.Open(t.Context(), migrated.File(t, t.TempDir()), c.clock.now, nil)
 	c.must(err)
 	t.Cleanup(func() { c.must(c.rows.Close()) })
 	c.index, err = embedded.Open(embedded.Config{Dir: t.TempDir()})

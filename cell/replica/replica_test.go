@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -34,6 +33,7 @@ import (
 	"parley/cell/replica"
 	"parley/cell/roster"
 	"parley/cell/router"
+	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -75,7 +75,7 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID, alter ...func(
 	c.must(err)
 	t.Cleanup(func() { c.must(c.db.Close()) })
 	c.marks = replica.NewReaders(c.db.ReadState())
-	d, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, log)
+	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
 	c.must(err)
 	t.Cleanup(func() { c.must(d.Close()) })
 	c.rows = directory.NewCache(d, directory.CacheConfig{})

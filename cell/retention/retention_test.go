@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/retention"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -58,7 +58,7 @@ func (d *movingDirectory) Workspace(ctx context.Context, ws topology.WorkspaceID
 
 func newFixture(t *testing.T, channels ...topology.ChannelID) *fixture {
 	t.Helper()
-	dir, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, slog.New(slog.DiscardHandler))
+	dir, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
 	f := &fixture{t: t, dir: &movingDirectory{Directory: dir}, messages: map[topology.ChannelID][]int64{}, bounds: map[topology.ChannelID]change.Bound{}}
 	f.check(err)
 	t.Cleanup(func() { f.check(dir.Close()) })

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/roster"
 	"parley/cell/router"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -164,7 +164,7 @@ func newWorld(t *testing.T) *world {
 		t: t, logs: &logs{of: map[topology.ChannelID][]channel.Member{}, inside: map[topology.ChannelID]int{}},
 		bus: router.NewLocal(router.LocalConfig{}), clock: &clock{at: time.Now()},
 	}
-	d, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), w.clock.now, nil)
+	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), w.clock.now, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"parley/cell/notify/push"
 	"parley/cell/sso"
 	"parley/cell/sso/ssotest"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -42,7 +42,7 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{t: t, provider: ssotest.Start(t)}
-	rows, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, slog.New(slog.DiscardHandler))
+	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
 	f.check(err)
 	t.Cleanup(func() { f.check(rows.Close()) })
 	f.dir = directory.NewCache(rows, directory.CacheConfig{TTL: time.Millisecond})

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/router"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 // newPrimary returns a primary of workspaces W0 and W1, each with the ready standby 5.
 func newPrimary(t *testing.T, store func(ctx context.Context, addr string, it item) error) *primary {
 	t.Helper()
-	rows, err := directory.Open(t.Context(), filepath.Join(t.TempDir(), "directory.db"), time.Now, slog.New(slog.DiscardHandler))
+	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
 	must(t, err)
 	t.Cleanup(func() { must(t, rows.Close()) })
 	p := &primary{t: t, rows: rows, bus: router.NewLocal(router.LocalConfig{}), version: 10, store: store}

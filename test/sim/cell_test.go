@@ -26,6 +26,7 @@ import (
 	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/chaos/history"
+	"parley/internal/celltest/migrated"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
 	"parley/internal/link"
@@ -91,7 +92,7 @@ func (c *cell) createStores() {
 	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(dir, "store")})
 	must(c.t, err)
 	c.t.Cleanup(func() { must(c.t, db.Close()) })
-	rows, err := directory.Open(c.t.Context(), filepath.Join(dir, "directory.db"), time.Now, c.log)
+	rows, err := directory.Open(c.t.Context(), migrated.File(c.t, dir), time.Now, c.log)
 	must(c.t, err)
 	c.t.Cleanup(func() { must(c.t, rows.Close()) })
 	c.store, c.db, c.marks, c.rows = newWeakStore(c.writes), db, slowMarks{db.ReadState(), c.writes}, rows

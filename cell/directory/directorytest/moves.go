@@ -4,12 +4,12 @@ package directorytest
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -144,16 +144,9 @@ func newTwoCells(t *testing.T, w *fixture) *twoCells {
 		_, e, err := c.d.CreateChannel(bg(), w.place, directory.Channel{ID: topology.ChannelID("C" + ch), Name: ch, Private: ch == "two", CreatedBy: "U1"}, []topology.UserID{"U1", "U2"})
 		c.complete(e, err)
 	}
-	var err error
-	if c.other, err = directory.Open(bg(), filepath.Join(t.TempDir(), "other.db"), func() time.Time { return start }, nil); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.other.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	c.other = migrated.Open(t, func() time.Time { return start })
 	c.move(c.other, order(directory.StepCopy, 7))
+	var err error
 	if c.claim, err = c.other.ClaimCopy(bg(), c.dst); err != nil {
 		t.Fatal(err)
 	}
