@@ -15,8 +15,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/inbox"
-	"parley/cell/pebbledb"
 	"parley/cell/readstate"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -127,11 +127,8 @@ func (r inboxRoom) wantList(list string, want ...string) {
 // log, which it applies backward and one change at a time.
 func (r inboxRoom) replayed(alter func(*change.Change)) *inbox.Service {
 	r.t.Helper()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: r.t.TempDir()})
-	r.check(err)
-	r.t.Cleanup(func() { r.check(db.Close()) })
 	ctx, s, ref := r.t.Context(), *r.inbox, topology.ChannelRef{Place: place, Channel: r.id}
-	s.Store = db.ReadState()
+	s.Store = celltest.OpenStore(r.t, time.Now).ReadState()
 	for _, kind := range readstate.AuthoredKinds() {
 		rs, err := readstate.AllRecords(ctx, r.inbox.Store, readstate.Query{User: inboxBob(), Kind: kind})
 		r.check(err)

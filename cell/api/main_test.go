@@ -3,13 +3,9 @@ package api_test
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -23,17 +19,14 @@ import (
 	"parley/cell/directory"
 	"parley/cell/finder"
 	"parley/cell/inbox"
-	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/recovery"
-	"parley/cell/roster"
-	"parley/cell/router"
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/search/rebuild"
 	"parley/cell/unread"
 	"parley/cell/worker"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -104,29 +97,13 @@ var place = topology.Place{Workspace: "W1", Generation: 1}
 // newCell serves workspace W1 at epoch 3, with ann, bob, cid and an admin, root.
 func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	t.Helper()
-	c := &cell{t: t, epoch: "3", online: presence.NewMemory(time.Now)}
-	log := slog.New(slog.DiscardHandler)
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(t.TempDir(), "store")})
+	base := celltest.New(t, celltest.Config{Cache: directory.CacheConfig{TTL: time.Millisecond}})
+	base.StartServer("eu-1-cs-1", func(_ *channel.Config, d *channel.Deps) { d.Directory = directory.ForChannels(base.Rows) })
+	c := &cell{t: t, epoch: "3", rows: base.Rows, cached: base.Cache, online: base.Presence}
+	db, cached, servers, bus, log := base.DB, base.Cache, base.Servers, base.Bus, base.Log
+	found, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	c.check(err)
-	t.Cleanup(func() { c.check(db.Close()) })
-	c.rows, err = directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
-	c.check(err)
-	t.Cleanup(func() { c.check(c.rows.Close()) })
-	bus := router.NewLocal(router.LocalConfig{})
-	servers := channel.NewCluster(channel.ClusterConfig{Cell: "eu-1"})
-	cached := directory.NewCache(c.rows, directory.CacheConfig{TTL: time.Millisecond})
-	c.cached = cached
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell = "eu-1-cs-1", "eu-1"
-	cfg.OwnershipEvery = 20 * time.Millisecond
-	s, err := channel.New(cfg, channel.Deps{
-		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows), Peers: servers, Logger: log,
-	})
-	c.check(err)
-	c.run(s.Run)
-	found, err := embedded.Open(embedded.Config{Dir: filepath.Join(t.TempDir(), "search")})
-	c.check(err)
-	t.Cleanup(func() { c.check(found.Close()) })
+	celltest.CloseAtEnd(t, found)
 	c.index = &index{DB: found, t: t}
 	indexer, err := worker.NewSearchIndexer(worker.SearchDeps{
 		Events: db.Events(), Changes: worker.FromLog(db.Log()), History: db.History(), Directory: cached, Index: c.index, Log: log,
@@ -139,7 +116,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	counter := unread.New(cached, servers, db.ReadState(), bus)
 	c.inbox = &inbox.Service{Directory: cached, Channels: servers, Store: db.ReadState(), Unread: counter, Bus: bus, Now: time.Now}
 	deps := api.Deps{
-		Cell: "eu-1", Directory: cached, Roles: cached, Roster: roster.New(roster.Config{}, cached, servers, bus, time.Now, log),
+		Cell: "eu-1", Directory: cached, Roles: cached, Roster: base.Roster,
 		Channels: servers, Unread: counter, Inbox: c.inbox, Marks: db.ReadState(), Now: time.Now, Log: log,
 		Search:   finder.New(finder.Deps{Index: c.index, Directory: cached, Messages: servers, Now: time.Now, Log: log}),
 		Presence: c.online,
@@ -179,42 +156,17 @@ func (c *cell) put(w directory.Workspace) {
 }
 
 // run starts a component and stops it when the test ends.
-func (c *cell) run(part func(context.Context, func()) error) {
-	c.t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- part(ctx, func() { close(ready) }) }()
-	c.t.Cleanup(func() {
-		cancel()
-		c.check(<-ended)
-	})
-	select {
-	case <-ready:
-	case <-time.After(patience):
-		c.t.Fatal("timed out waiting for a component to become ready")
-	}
-}
+func (c *cell) run(part func(context.Context, func()) error) { celltest.Run(c.t, part) }
 
 // serve serves h over mutual TLS with a test CA.
 func (c *cell) serve(h http.Handler) {
 	c.t.Helper()
-	authority, err := pki.OpenAuthority(filepath.Join(c.t.TempDir(), "ca"))
-	c.check(err)
-	issue := func(r pki.Role) *pki.Bundle {
-		b, err := authority.Issue(pki.Identity{Region: "eu", Cell: "eu-1", Role: r, Name: "one"}, nil)
-		c.check(err)
-		return b
-	}
-	srv := httptest.NewUnstartedServer(h)
-	srv.Listener = tls.NewListener(srv.Listener, issue(pki.RoleGateway).Server(pki.RoleEdge, pki.RoleControl))
-	srv.Start()
-	c.t.Cleanup(srv.Close)
+	ca := celltest.NewCA(c.t)
 	client := func(r pki.Role) *http.Client {
-		tr := &http.Transport{TLSClientConfig: issue(r).Client(pki.RoleGateway)}
-		c.t.Cleanup(tr.CloseIdleConnections)
-		return &http.Client{Transport: tr, Timeout: patience}
+		return &http.Client{Transport: celltest.Transport(c.t, ca.Issue(r, "eu-1", "one").Client(pki.RoleGateway)), Timeout: patience}
 	}
-	c.url, c.edge, c.control = "https://"+srv.Listener.Addr().String(), client(pki.RoleEdge), client(pki.RoleControl)
+	c.url = "https://" + celltest.Serve(c.t, h, ca.Issue(pki.RoleGateway, "eu-1", "one").Server(pki.RoleEdge, pki.RoleControl))
+	c.edge, c.control = client(pki.RoleEdge), client(pki.RoleControl)
 }
 
 // answered is a fully read response.

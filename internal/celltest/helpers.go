@@ -1,0 +1,100 @@
+package celltest
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Timeout bounds every wait. It only detects hangs, so it allows for an overloaded machine.
+const Timeout = 3 * time.Minute
+
+// Must fails the test if err is not nil.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// CloseAtEnd closes c when the test ends, and reports its error.
+func CloseAtEnd(tb testing.TB, c io.Closer) {
+	tb.Helper()
+	tb.Cleanup(func() {
+		if err := c.Close(); err != nil {
+			tb.Errorf("closing %T: %v", c, err)
+		}
+	})
+}
+
+// Logger returns a logger that writes to standard error if PARLEY_TEST_LOG is set, and otherwise
+// discards its records.
+func Logger() *slog.Logger {
+	if os.Getenv("PARLEY_TEST_LOG") != "" {
+		return slog.New(slog.NewTextHandler(os.Stderr, nil))
+	}
+	return slog.New(slog.DiscardHandler)
+}
+
+// Run starts a component and waits until it is ready. The component runs until the test ends or
+// calls stop, which waits for it to return and reports its error.
+func Run(tb testing.TB, run func(ctx context.Context, ready func()) error) (stop func()) {
+	tb.Helper()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(tb.Context())) // later cleanups may still need the component
+	ready, done := make(chan struct{}), make(chan struct{})
+	var err error
+	go func() {
+		defer close(done)
+		err = run(ctx, sync.OnceFunc(func() { close(ready) }))
+	}()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		<-done
+		if err != nil {
+			tb.Errorf("a component failed: %v", err)
+		}
+	})
+	tb.Cleanup(stop)
+	select {
+	case <-ready:
+	case <-done:
+		tb.Fatal("a component stopped during startup")
+	case <-time.After(Timeout):
+		tb.Fatal("timed out waiting for a component to become ready")
+	}
+	return stop
+}
+
+// Eventually polls until ok returns true, and fails the test after Timeout.
+func Eventually(tb testing.TB, what string, ok func() bool) {
+	tb.Helper()
+	if !poll(ok) {
+		tb.Fatalf("timed out after %v waiting for: %s", Timeout, what)
+	}
+}
+
+// Retry polls until try returns nil, and fails the test with the last error after Timeout.
+func Retry(tb testing.TB, try func() error) {
+	tb.Helper()
+	var err error
+	if !poll(func() bool { err = try(); return err == nil }) {
+		tb.Fatalf("timed out after %v: %v", Timeout, err)
+	}
+}
+
+// poll reports whether ok became true in time. The interval grows from 1 to 50 ms, so that a short
+// wait ends promptly and a long one uses little CPU time.
+func poll(ok func() bool) bool {
+	for start := time.Now(); !ok(); {
+		elapsed := time.Since(start)
+		if elapsed > Timeout {
+			return false
+		}
+		<-time.After(min(time.Millisecond+elapsed/20, 50*time.Millisecond))
+	}
+	return true
+}
