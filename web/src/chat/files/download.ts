@@ -1,5 +1,6 @@
 import { toast, toastOnError } from '../../ui/toasts.svelte'
-import type { Files, StoredFile } from '../model/file-types'
+import type { StoredFile } from '../model/file-types'
+import type { Files } from '../model/types'
 import { t } from '../t'
 
 /** How long the browser has to start reading a downloaded blob. */

@@ -4,7 +4,7 @@
   import type { Block, Mark } from '../model/types'
   import { t } from '../t'
   import { formatFull } from '../time'
-  import Body from './Body.svelte'
+  import Body from './Body.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
   import Line from './Line.svelte'
 
   interface Props {

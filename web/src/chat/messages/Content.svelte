@@ -11,8 +11,7 @@
 </script>
 
 <script lang="ts">
-  import type { Rich } from '../model/rich-types'
-  import type { Block } from '../model/types'
+  import type { Block, Rich } from '../model/types'
   import Body from './Body.svelte'
 
   /** Renders a message's rich content, or `body` if it has none or the renderer has not loaded yet. */

@@ -3,7 +3,7 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Avatar from '../Avatar.svelte'
-  import type { Ephemeral } from '../model/command-types'
+  import type { Ephemeral } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { clock, formatFull } from '../time'

@@ -2,7 +2,7 @@
   import type { Inline } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
-  import Line from './Line.svelte'
+  import Line from './Line.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
 
   /** Renders inline message content. All strings are inserted as text, never as HTML. */
   let { content, inLink = false }: { content: readonly Inline[]; inLink?: boolean } = $props()

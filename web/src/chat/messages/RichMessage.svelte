@@ -1,6 +1,6 @@
 <script lang="ts">
   import { parseRich } from '../model/rich'
-  import type { Rich } from '../model/rich-types'
+  import type { Rich } from '../model/types'
   import RichNodes from './RichNodes.svelte'
 
   /** Renders a bot's blocks and attachments. Load it with `import()`, as `Content` does. */

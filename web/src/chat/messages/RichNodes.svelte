@@ -6,7 +6,7 @@
   import Line from './Line.svelte'
   import { s } from './rich-strings'
   import RichControls from './RichControls.svelte'
-  import RichNodes from './RichNodes.svelte'
+  import RichNodes from './RichNodes.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
 
   let { nodes }: { nodes: readonly RichNode[] } = $props()
 

@@ -1,9 +1,11 @@
+import type { Api } from './api'
+import type { Inbox } from './inbox.svelte'
 import { Journal } from './journal'
 import { toApiError } from './problem'
 import { discard, upload } from './transfer'
 import type * as T from './types'
+import type { UserCache } from './users.svelte'
 import type { PresenceSettings, WireDnd, WireUser } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const path = '/api/v1/users/me'
 const avatarTimeoutMs = 10 * 60_000
@@ -12,13 +14,19 @@ export function browserTimeZone(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone
 }
 
+interface Deps extends Pick<T.Workspace, 'me'> {
+  readonly api: Api
+  readonly inbox: Pick<Inbox, 'preferences' | 'setPreferences'>
+  readonly userCache: Pick<UserCache, 'update'>
+}
+
 /** The user's own profile and presence settings. The server reports when do not disturb starts and ends. */
 export class AccountModel implements T.Account {
   #settings = $state.raw<Partial<PresenceSettings>>({})
   readonly #journal = new Journal<PresenceSettings>()
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get preferences(): T.Preferences {
     return this.ws.inbox.preferences

@@ -1,4 +1,5 @@
 import { ApiError } from './problem'
+import type { HttpClient, RequestOptions } from './types'
 import type { WireSession } from './wire'
 
 /** The browser's network APIs. Tests replace them with fakes. */
@@ -66,21 +67,8 @@ const maxAttempts = 6
 /** The time limit for the body of a file, which can be very large. */
 const downloadTimeoutMs = 2 * 3_600_000
 
-export interface RequestOptions {
-  query?: Record<string, string | number | boolean | undefined>
-  body?: unknown
-  /** Set to false if the request must not be retried after an unknown outcome. */
-  idempotent?: boolean
-  signal?: AbortSignal
-  headers?: Record<string, string>
-  /** Replaces the default timeout. */
-  timeoutMs?: number
-  /** Returns the response as a Blob instead of parsing it as JSON. */
-  blob?: boolean
-}
-
 /** The HTTP API for one session. */
-export class Api {
+export class Api implements HttpClient {
   #key?: { key: string; renewAt: number; expiresAt: number }
   #renewing?: Promise<void>
   /** Called when the session has ended. */

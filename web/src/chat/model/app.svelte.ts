@@ -4,10 +4,10 @@ import { deviceName, pushDeviceKey } from './device'
 import { EmojiModel } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
-import { openTabs } from './tabs'
+import { openTabs, type Tabs } from './tabs'
 import type * as T from './types'
 import type { WireSession } from './wire'
-import { idOf, WorkspaceModel, type SessionInfo, type Tabs } from './workspace.svelte'
+import { idOf, WorkspaceModel, type SessionInfo } from './workspace.svelte'
 
 /** The browser services that the app depends on. Tests replace them with fakes. */
 export interface Environment {

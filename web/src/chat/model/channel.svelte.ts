@@ -1,7 +1,6 @@
 import type { Row } from './store'
-import type { Channel, ChannelSettings, User } from './types'
+import type { Channel, ChannelSettings, User, Workspace } from './types'
 import type { WireChannel, WireReadState } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 /** A channel as stored in IndexedDB. */
 export interface ChannelRow extends Row {
@@ -13,6 +12,12 @@ export interface ChannelRow extends Row {
   muted: boolean
   lastActivity: number
   marks: [string, string][]
+}
+
+/** The parts of the workspace that a channel reads. */
+export interface ChannelDeps extends Pick<Workspace, 'me' | 'user'> {
+  readonly inbox: { isMuted(channelId: string): boolean }
+  readonly threads: { readonly mentions: ReadonlyMap<string, number> }
 }
 
 export class ChannelModel implements Channel {
@@ -37,10 +42,10 @@ export class ChannelModel implements Channel {
   lastReceivedAt = 0
   /** The JSON of the last saved row, used to skip redundant writes. */
   #savedJson = ''
-  readonly #ws: WorkspaceModel
+  readonly #ws: ChannelDeps
 
   constructor(
-    ws: WorkspaceModel,
+    ws: ChannelDeps,
     readonly id: string,
   ) {
     this.#ws = ws

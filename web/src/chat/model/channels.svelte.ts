@@ -1,13 +1,13 @@
-import type { RequestOptions } from './api'
-import { ChannelModel, type ChannelRow } from './channel.svelte'
+import { ChannelModel, type ChannelRow, type ChannelDeps } from './channel.svelte'
+import type { Drafts } from './drafts'
 import { Journal } from './journal'
 import { channelPath } from './paths'
 import { toApiError } from './problem'
 import { fold } from './spans'
-import type { Writes } from './store'
-import type { Message, Page } from './types'
+import type { Store, Writes } from './store'
+import type { Message, Page, RequestOptions, Workspace } from './types'
+import type { UserCache } from './users.svelte'
 import type { ChannelChange, WireChannel } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const order = new Intl.Collator(undefined, { numeric: true, sensitivity: 'base' })
 const pageSize = 200
@@ -15,6 +15,13 @@ const pageSize = 200
 const maxPageSize = 1_000
 const pagesMax = 100
 const saveDelayMs = 500
+
+interface Deps extends ChannelDeps, Pick<Workspace, 'api'> {
+  readonly store: Pick<Store, 'all' | 'transact'>
+  readonly drafts: Pick<Drafts, 'get'>
+  readonly userCache: Pick<UserCache, 'retry'>
+  readonly sync: { onAccessLost(channelId: string): void }
+}
 
 /** The channel cache. */
 export class Channels {
@@ -39,7 +46,7 @@ export class Channels {
   #dirty = new Set<ChannelModel>()
   #timer?: ReturnType<typeof setTimeout>
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   async open(): Promise<void> {
     const rows = await this.ws.store.all<ChannelRow>('channels')

@@ -1,16 +1,20 @@
 import { idempotencyKey } from './api'
 import { parseBody } from './body'
-import type { Command, Commands, Ephemeral, EphemeralEvent } from './command-types'
 import { channelPath } from './paths'
 import { toApiError } from './problem'
 import { TimelineModel } from './timeline.svelte'
-import type { Timeline } from './types'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { Command, Commands, Ephemeral, Timeline, Workspace } from './types'
+import type { UserCache } from './users.svelte'
+import type { EphemeralEvent } from './wire'
 
 /** How long completion uses the list of commands before it loads the list again. */
 const listTtlMs = 30_000
 /** The number of ephemeral messages kept, in all channels together. */
 const ephemeralsMax = 100
+
+interface Deps extends Pick<Workspace, 'api'> {
+  readonly userCache: Pick<UserCache, 'get' | 'namesVersion' | 'resolveOrLoad'>
+}
 
 export class CommandsModel implements Commands {
   #list?: readonly Command[]
@@ -18,7 +22,7 @@ export class CommandsModel implements Commands {
   #loading?: Promise<void>
   #ephemerals = $state.raw<readonly { event: EphemeralEvent; message: Ephemeral }[]>([])
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   async find(prefix: string, cachedOnly: boolean): Promise<readonly Command[]> {
     if (!cachedOnly && Date.now() - this.#loadedAt > listTtlMs) await this.#load().catch(() => undefined)

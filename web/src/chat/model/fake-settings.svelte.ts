@@ -1,8 +1,9 @@
 /** The files, notification settings and retention of the fake model. */
-import type { Attachments, FileEntry, Files, StoredFile, Upload } from './file-types'
+import type { Attachments, StoredFile, Upload } from './file-types'
 import { fakeFeed } from './fake-entities.svelte'
 import type * as T from './policy-types'
 import { ApiError } from './problem'
+import type { FileEntry, Files } from './types'
 
 export const sampleFiles = {
   photo: {

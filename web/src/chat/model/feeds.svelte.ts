@@ -1,10 +1,12 @@
 import type { ChannelModel } from './channel.svelte'
+import type { Channels } from './channels.svelte'
 import { FeedModel } from './feed.svelte'
 import type { MessageModel } from './message.svelte'
+import type { Messages } from './messages'
 import { channelPath } from './paths'
-import type { Page } from './types'
+import type { Threads } from './threads.svelte'
+import type { Page, Workspace } from './types'
 import type { Change, WireMessage, WireThreadState } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 interface Item {
   message: MessageModel
@@ -25,6 +27,12 @@ const pinListsMax = 12
 const recentMentionsMax = 20
 
 const messageId = (item: Item) => item.message.id
+
+interface Deps extends Pick<Workspace, 'api'> {
+  readonly channelList: Pick<Channels, 'attach'>
+  readonly messages: Pick<Messages, 'load'>
+  readonly threads: Pick<Threads, 'get' | 'apply'>
+}
 
 /** The lists of threads, mentions, saved messages and pins. */
 export class Feeds {
@@ -48,7 +56,7 @@ export class Feeds {
   /** Mentions in top-level messages from the stream. No event reports when the server has indexed them. */
   #recent = $state.raw<readonly Pick<Item, 'message' | 'channel'>[]>([])
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   pins(channelId: string): FeedModel<Item> {
     const feed =

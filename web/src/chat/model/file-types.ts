@@ -1,5 +1,5 @@
-/** The model's interface for files. See types.ts for the conventions. */
-import type { Feed, Problem, User } from './types'
+/** The model's interface for stored files and uploads. See types.ts for the conventions. */
+import type { Problem } from './problem'
 
 /** An uploaded file. It never changes. */
 export interface StoredFile {
@@ -16,28 +16,6 @@ export interface StoredFile {
 }
 
 export type FileVariant = 'content' | 'thumbnail'
-
-export interface Files {
-  /** Returns a URL for an `<img>` or a link, or '' after failover. Such URLs work only at the edge that set the cookie. */
-  url(fileId: string, variant: FileVariant): string
-  /** Returns the URL of a file's content if the page's own edge has recovered since a failover, and '' otherwise. */
-  recoveredUrl(fileId: string): Promise<string>
-  /** Fetches an image from any edge, with retries, and returns a `blob:` URL that the model owns. */
-  imageUrl(fileId: string, variant: FileVariant): Promise<string>
-  /** Fetches a file from any edge. The blob is untyped, so the browser never renders it as a page. */
-  download(fileId: string): Promise<Blob>
-  /** Returns the files of a channel and its threads, newest first. */
-  list(channelId: string): Feed<FileEntry>
-  /** Returns the workspace's storage use in bytes. A quota of 0 means unlimited. */
-  usage(): Promise<{ readonly used: number; readonly quota: number }>
-}
-
-export interface FileEntry {
-  readonly file: StoredFile
-  readonly author: User
-  readonly time: number
-  readonly message: { readonly id: string; readonly channelId: string; readonly threadRoot: string }
-}
 
 /** The files of a draft. Uploads continue while the user is in another channel. */
 export interface Attachments {

@@ -1,10 +1,9 @@
-import { request } from './api'
+import { request, type Api } from './api'
 import { FeedModel } from './feed.svelte'
-import type { FileEntry, Files, FileVariant } from './file-types'
+import type { FileVariant } from './file-types'
 import { channelPath, filePath } from './paths'
-import type { Page } from './types'
+import type { FileEntry, Files, Page, Workspace } from './types'
 import type { Change, WireFileInfo } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const imagesMax = 200
 const imageBytesMax = 100 * 2 ** 20
@@ -15,6 +14,10 @@ const deletedMax = 1_000
 /** The image formats that every browser displays and that cannot contain scripts. */
 export const imageTypes = ['image/jpeg', 'image/png', 'image/gif', 'image/webp']
 
+interface Deps extends Pick<Workspace, 'session' | 'user'> {
+  readonly api: Api
+}
+
 /** Reads the workspace's files. */
 export class FilesModel implements Files {
   /** An LRU cache of the images that were fetched through the API. */
@@ -23,7 +26,7 @@ export class FilesModel implements Files {
   /** Recently deleted messages. The server removes their files in the background, so a list can still include them. */
   #deleted: string[] = []
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   url(fileId: string, variant: FileVariant): string {
     const { edges } = this.ws.api

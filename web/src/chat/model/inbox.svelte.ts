@@ -1,15 +1,25 @@
+import type { Channels } from './channels.svelte'
 import { Journal } from './journal'
 import { Optimistic } from './optimistic.svelte'
 import { channelPath, messagePath } from './paths'
 import { toApiError } from './problem'
-import type { Row } from './store'
-import type { Preferences } from './types'
-import type { InboxChange, WireInbox } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { Row, Store } from './store'
+import type { Preferences, Workspace } from './types'
+import type { InboxChange, WireInbox, WireThreadState } from './wire'
 
 type Settings = Omit<WireInbox, 'unread_threads'>
 
 const saveDelayMs = 500
+
+interface Deps extends Pick<Workspace, 'api'> {
+  readonly store: Pick<Store, 'get' | 'transact'>
+  readonly channelList: Pick<Channels, 'mine' | 'getOrPlaceholder' | 'markDirty'>
+  readonly threads: {
+    readonly unread: readonly WireThreadState[]
+    apply(state: WireThreadState): void
+    replaceUnread(states: readonly WireThreadState[]): void
+  }
+}
 
 /** Mirrors the server's inbox: muted channels, saved messages and preferences. It passes thread states to `Threads`. */
 export class Inbox {
@@ -33,7 +43,7 @@ export class Inbox {
     ),
   )
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   async open(): Promise<void> {
     const row = await this.ws.store.get<WireInbox & Row>('about', 'inbox')

@@ -1,10 +1,11 @@
 import { channelNames, linkChannels } from '../messages/complete'
 import { sleep } from './api'
+import type { Channels } from './channels.svelte'
 import { channelPath } from './paths'
 import { fold, spans } from './spans'
 import type * as T from './types'
+import type { UserCache } from './users.svelte'
 import type { WireUser } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const findTimeoutMs = 250
 /** A message is sent without links to unjoined channels if resolving their names takes longer. */
@@ -13,12 +14,17 @@ const linkNamesMax = 10
 /** The server's limit on IDs per request. */
 const idsMax = 200
 
+interface Deps extends Pick<T.Workspace, 'api' | 'channels' | 'user'> {
+  readonly channelList: Pick<Channels, 'find' | 'page'>
+  readonly userCache: Pick<UserCache, 'find' | 'update' | 'loadNames' | 'resolveUser' | 'getOrFetch'>
+}
+
 /** Finds users, channels and members by name, for autocomplete, browsing and the text of outgoing messages. */
 export class Lookup {
   /** The known memberships of the channel that autocomplete last ranked for. */
   #ranked = { channelId: '', isMember: new Map<string, boolean>() }
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   async find(text: string, options: T.FindOptions): Promise<T.Found> {
     const { limit = 10, kinds = ['channel', 'person'], channelId = '' } = options

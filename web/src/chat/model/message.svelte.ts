@@ -1,15 +1,30 @@
 import { tombstone } from './amend'
 import { idempotencyKey } from './api'
 import { parseBody, mentionsUser } from './body'
+import type { MessageCache } from './cache'
+import type { Inbox } from './inbox.svelte'
+import type { Lookup } from './lookup'
 import { Optimistic } from './optimistic.svelte'
 import { messagePath } from './paths'
 import { toApiError } from './problem'
+import type { Threads } from './threads.svelte'
 import type { UserModel } from './user.svelte'
-import type { Block, Message, MessageState, Reaction } from './types'
+import type { Block, Message, MessageState, Reaction, Workspace } from './types'
+import type { UserCache } from './users.svelte'
 import type { Posted, WireMessage } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const noFiles: Message['files'] = []
+
+/** The parts of the workspace that a message reads and updates. */
+export interface MessageDeps extends Pick<Workspace, 'api' | 'me' | 'user' | 'channel'> {
+  readonly cache: Pick<MessageCache, 'erase'>
+  readonly inbox: Pick<Inbox, 'isSaved' | 'save'>
+  readonly lookup: Pick<Lookup, 'linkChannels'>
+  readonly threads: Pick<Threads, 'get' | 'isFollowing' | 'follow'>
+  readonly userCache: Pick<UserCache, 'get' | 'namesVersion' | 'resolveUser' | 'resolveOrLoad'>
+  readonly messages: { fetch(channelId: string, id: string): Promise<unknown> }
+  readonly readState: { markUnread(m: MessageModel): Promise<void> }
+}
 
 export class MessageModel implements Message {
   readonly key: string
@@ -26,11 +41,11 @@ export class MessageModel implements Message {
   problem = $state<string>()
   retry = (): void => undefined
   discard = (): void => undefined
-  readonly #ws: WorkspaceModel
+  readonly #ws: MessageDeps
   readonly #reacting = new Optimistic<boolean>()
   #parsed?: { text: string; names: number; body: Block[] }
 
-  constructor(ws: WorkspaceModel, m: WireMessage) {
+  constructor(ws: MessageDeps, m: WireMessage) {
     this.#ws = ws
     this.wire = $state.raw(m)
     this.mine = m.user_id === ws.me.id

@@ -1,9 +1,13 @@
 import { applyChange, mergeCopies, targetOf, tombstone } from './amend'
 import { Journal } from './journal'
-import { MessageModel } from './message.svelte'
+import { MessageModel, type MessageDeps } from './message.svelte'
+import type { Outbox } from './outbox.svelte'
 import { messagePath } from './paths'
 import type { MessageChange, WireMessage } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
+
+interface Deps extends MessageDeps {
+  readonly outbox: Pick<Outbox, 'onDelivered'>
+}
 
 /**
  * An identity map of the messages in memory. Timelines, feeds and search results share one model per message, so a
@@ -16,7 +20,7 @@ export class Messages {
     if (!this.get(channelId, id)) this.#byChannel.get(channelId)?.delete(id)
   })
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get(channelId: string, id: string): MessageModel | undefined {
     return this.#byChannel.get(channelId)?.get(id)?.deref()

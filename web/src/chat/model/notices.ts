@@ -1,12 +1,22 @@
+import type { AccountModel } from './account.svelte'
+import type { Channels } from './channels.svelte'
 import { hasKeyword } from './keywords'
 import type { MessageModel } from './message.svelte'
 import { settingsMaxAgeMs } from './notifications.svelte'
-import type { Notice } from './types'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { Threads } from './threads.svelte'
+import type { Notice, Workspace } from './types'
+import type { UserCache } from './users.svelte'
 
 /** Messages older than this do not trigger notifications. */
 const maxAgeMs = 60_000
 const waitingMax = 200
+
+interface Deps extends Pick<Workspace, 'channel' | 'notifications'> {
+  readonly account: Pick<AccountModel, 'isPaused'>
+  readonly channelList: Pick<Channels, 'getOrFetch'>
+  readonly threads: Pick<Threads, 'get'>
+  readonly userCache: Pick<UserCache, 'getOrFetch'>
+}
 
 /** Decides which messages from other users trigger a notification. */
 export class Notices {
@@ -14,7 +24,7 @@ export class Notices {
   /** Recent replies in threads that the user is not known to follow. The thread's state can arrive after the reply. */
   #waiting: MessageModel[] = []
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   subscribe(listener: (notice: Notice) => void): () => void {
     this.#listeners.add(listener)

@@ -2,8 +2,8 @@ import { deviceName } from './device'
 import { channelPath } from './paths'
 import type * as T from './policy-types'
 import { toApiError } from './problem'
+import type { Workspace } from './types'
 import type { WireNotificationSettings } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const settingsPath = '/api/v1/notifications/settings'
 const devicesPath = '/api/v1/devices'
@@ -20,7 +20,7 @@ export class NotificationsModel implements T.Notifications {
   #loading?: Promise<T.NotificationSettings>
   #queue: Promise<unknown> = Promise.resolve()
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
   /** Runs requests one at a time, so that an older response never replaces a newer one. */
   #enqueue<R>(work: () => Promise<R>): Promise<R> {

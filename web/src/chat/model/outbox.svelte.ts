@@ -1,18 +1,23 @@
 import { sleep } from './api'
-import { MessageModel } from './message.svelte'
+import { MessageModel, type MessageDeps } from './message.svelte'
 import { channelPath } from './paths'
 import { toApiError, ApiError } from './problem'
 import { Queue, type QueuedMessage } from './queue'
+import type { Store } from './store'
+import type { Stream } from './stream'
+import type { Tabs } from './tabs'
 import type { PostOptions } from './types'
 import type { Posted, WireMessage } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
 const retryWindowMs = 23 * 3_600_000
 const retryDelayMs = 500
 
-/** Runs work under a lock that all tabs of this browser share. */
-export type Lock = (work: () => Promise<void>) => Promise<void>
+interface Deps extends MessageDeps {
+  readonly store: Store
+  readonly stream: Pick<Stream, 'isLive' | 'request' | 'rev'>
+  readonly tabs: Pick<Tabs, 'broadcast' | 'lock'>
+}
 
 /**
  * The queue of the user's outgoing messages. It stores them until the server acknowledges them and delivers them in
@@ -27,7 +32,7 @@ export class Outbox {
   #count = 0
   readonly #queue: Queue
 
-  constructor(readonly ws: WorkspaceModel) {
+  constructor(readonly ws: Deps) {
     this.#queue = new Queue(ws.store)
   }
 

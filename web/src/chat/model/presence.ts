@@ -1,10 +1,17 @@
+import type { Stream } from './stream'
+import type { Workspace } from './types'
+import type { UserCache } from './users.svelte'
 import type { WirePresence } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 /** The server's limit on the size of a subscription. */
 const usersMax = 500
 /** Changes within this time share one frame, so that scrolling does not flood the socket. */
 const batchMs = 250
+
+interface Deps extends Pick<Workspace, 'me'> {
+  readonly stream: Pick<Stream, 'send'>
+  readonly userCache: Pick<UserCache, 'get' | 'presence' | 'refresh'>
+}
 
 /** Keeps the socket subscribed to the presence of the signed-in user and of the users on screen. */
 export class PresenceSubscription {
@@ -12,7 +19,7 @@ export class PresenceSubscription {
   #subscribed = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   /** Adds a user to the subscription, and returns a function that removes them. */
   watch = (id: string): (() => void) => {

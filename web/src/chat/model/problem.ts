@@ -1,6 +1,14 @@
-import type { Problem } from './types'
-
 /** An error whose message can be shown to the user. */
+export interface Problem extends Error {
+  /** `offline` if no server was reachable; otherwise the server's error kind, such as `not_found` or `denied`. */
+  readonly kind: string
+  /** The invalid request field, if any. */
+  readonly field?: string
+  /** False if repeating the same request cannot succeed, as with an invalid search query. */
+  readonly retryable: boolean
+}
+
+/** A failed request. */
 export class ApiError extends Error implements Problem {
   override name = 'ApiError'
   /** The retry delay that the server requested, in ms. */

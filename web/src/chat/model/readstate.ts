@@ -1,18 +1,31 @@
 import { sleep } from './api'
 import type { ChannelModel } from './channel.svelte'
+import type { Channels } from './channels.svelte'
+import type { Inbox } from './inbox.svelte'
 import { Journal } from './journal'
 import type { MessageModel } from './message.svelte'
 import { channelPath } from './paths'
 import { toApiError } from './problem'
+import type { Stream } from './stream'
+import type { Threads } from './threads.svelte'
 import type { TimelineModel } from './timeline.svelte'
+import type { Timelines } from './timelines.svelte'
+import type { Workspace } from './types'
 import type { WirePage, WireReadState } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 /** A server count that arrives within this time after a message may or may not include that message. */
 const raceWindowMs = 2_000
 const refetchDelayMs = 3_000
 const retryDelayMs = 1_000
 const initialLoadTimeoutMs = 600
+
+interface Deps extends Pick<Workspace, 'api'> {
+  readonly channelList: Pick<Channels, 'mine' | 'getOrPlaceholder' | 'markDirty' | 'prefetch'>
+  readonly inbox: Pick<Inbox, 'load'>
+  readonly stream: Pick<Stream, 'isLive' | 'request'>
+  readonly threads: Pick<Threads, 'load' | 'mark' | 'sendMark' | 'settle'>
+  readonly timelines: Pick<Timelines, 'all' | 'get'>
+}
 
 /**
  * Tracks read positions and unread counts. The server sends counts when the read position changes, and the client
@@ -23,7 +36,7 @@ export class ReadState {
   readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   /** Marks a message and all earlier ones as read. */
   mark(t: TimelineModel, messageId: string): void {

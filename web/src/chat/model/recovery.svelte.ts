@@ -1,6 +1,7 @@
+import type { Channels } from './channels.svelte'
 import type { DataLoss, Recovery } from './policy-types'
-import type { Row } from './store'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { Row, Store } from './store'
+import type { Workspace } from './types'
 
 /** A rev is the workspace's timeline times this, plus a counter. See docs/api/protocol.md. */
 const revsPerTimeline = 2 ** 39
@@ -15,6 +16,11 @@ interface WireLock {
   loss?: { cause: DataLoss['cause']; from_ts?: string; until_ts: string }
 }
 
+interface Deps extends Pick<Workspace, 'api' | 'me'> {
+  readonly store: Pick<Store, 'get' | 'transact'>
+  readonly channelList: Pick<Channels, 'mine' | 'markDirty' | 'save'>
+}
+
 /** Handles a forced failover or a restore, after which the server may lack changes that this browser has seen. */
 export class RecoveryModel implements Recovery {
   unreviewed = $state.raw<DataLoss>()
@@ -22,7 +28,7 @@ export class RecoveryModel implements Recovery {
   #timeline = 0
   #lockIsStale = $state(false)
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   async open(): Promise<void> {
     this.#timeline = (await this.ws.store.get<TimelineRow>('about', 'timeline'))?.timeline ?? 0

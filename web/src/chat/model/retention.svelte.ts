@@ -1,7 +1,7 @@
 import type { Retention, RetentionImpact, RetentionPeriod } from './policy-types'
 import { ApiError } from './problem'
+import type { Workspace } from './types'
 import type { WireRetentionResult } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const dryRunPagesMax = 10_000
 const dryRunTimeoutMs = 60_000
@@ -10,7 +10,7 @@ const dryRunTimeoutMs = 60_000
 export class RetentionModel implements Retention {
   #periods = $state.raw<ReadonlyMap<string, RetentionPeriod>>(new Map())
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
   get(channelId: string): RetentionPeriod | undefined {
     return this.#periods.get(channelId)

@@ -1,8 +1,8 @@
 /** Converts Slack's blocks and attachments to nodes for display. It accepts any JSON and never throws. */
 import { markdown } from './markdown'
 import { formatDate, link, literal, mrkdwn, plain, safeHref, unescape } from './mrkdwn'
-import type { Rich, RichControl, RichNode } from './rich-types'
-import type { Block, Inline } from './types'
+import type { RichControl, RichNode } from './rich-types'
+import type { Block, Inline, Rich } from './types'
 
 type Json = Record<string, unknown>
 

@@ -1,12 +1,20 @@
 import { browserTimeZone } from './account.svelte'
 import { parseBody } from './body'
+import type { Channels } from './channels.svelte'
+import type { Messages } from './messages'
 import { toApiError } from './problem'
-import type { SearchOptions, SearchPage } from './types'
+import type { SearchOptions, SearchPage, Workspace } from './types'
+import type { UserCache } from './users.svelte'
 import type { WireSearch } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
+
+interface Deps extends Pick<Workspace, 'api'> {
+  readonly channelList: Pick<Channels, 'attach'>
+  readonly messages: Pick<Messages, 'load'>
+  readonly userCache: Pick<UserCache, 'resolveOrLoad'>
+}
 
 /** Searches messages. The results follow later edits and deletions. */
-export async function search(ws: WorkspaceModel, q: string, options: SearchOptions): Promise<SearchPage> {
+export async function search(ws: Deps, q: string, options: SearchOptions): Promise<SearchPage> {
   const query = { q, cursor: options.cursor, sort: options.sort, channel_id: options.channelId, limit: 20 }
   const request = () =>
     ws.api.get<WireSearch>('/api/v1/search', { ...query, tz: browserTimeZone() }).catch((err) => {

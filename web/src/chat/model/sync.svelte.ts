@@ -1,8 +1,25 @@
+import type { AccountModel } from './account.svelte'
+import type { Api } from './api'
+import type { MessageCache } from './cache'
+import type { Channels } from './channels.svelte'
+import type { CommandsModel } from './commands.svelte'
+import type { Feeds } from './feeds.svelte'
+import type { FilesModel } from './files'
+import type { Inbox } from './inbox.svelte'
+import type { Lookup } from './lookup'
+import type { Messages } from './messages'
+import type { Notices } from './notices'
 import { settingsMaxAgeMs } from './notifications.svelte'
-import type { Listener } from './stream'
-import type { Status } from './types'
+import type { Outbox } from './outbox.svelte'
+import type { PresenceSubscription } from './presence'
+import type { ReadState } from './readstate'
+import type { RecoveryModel } from './recovery.svelte'
+import type { Listener, Stream } from './stream'
+import type { Threads } from './threads.svelte'
+import type { Timelines } from './timelines.svelte'
+import type { Status, Workspace } from './types'
+import type { UserCache } from './users.svelte'
 import { isMessageChange, userCursor, type Change, type ChannelChange, type Hello, type MessageChange } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 /** Shorter disconnects are not shown to the user. Messages are queued and sent after reconnecting. */
 const disconnectGraceMs = 3_000
@@ -13,6 +30,28 @@ const maxReplayTotal = 5_000
 const keyCheckIntervalMs = 5 * 60_000
 /** A new retention period causes a burst of events, which share one reload per this interval. */
 const expiryBatchMs = 500
+
+interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
+  readonly api: Pick<Api, 'renewKey'>
+  readonly account: Pick<AccountModel, 'apply'>
+  readonly cache: Pick<MessageCache, 'revs' | 'drop' | 'erase' | 'recordChange'>
+  readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
+  readonly commands: Pick<CommandsModel, 'onEphemeral'>
+  readonly feeds: Pick<Feeds, 'invalidate' | 'onEvent' | 'onMention'>
+  readonly files: Pick<FilesModel, 'invalidate' | 'onEvent'>
+  readonly inbox: Pick<Inbox, 'load' | 'onEvent'>
+  readonly lookup: Pick<Lookup, 'onMembersChanged'>
+  readonly messages: Pick<Messages, 'apply' | 'erase' | 'expire' | 'intern' | 'invalidate'>
+  readonly notices: Pick<Notices, 'onMessage' | 'onThreadState'>
+  readonly outbox: Pick<Outbox, 'drain' | 'dropAcked'>
+  readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
+  readonly readState: Pick<ReadState, 'loadClosed' | 'onEvent' | 'onMessage' | 'resend' | 'scheduleRefetch'>
+  readonly recovery: Pick<RecoveryModel, 'onHello'>
+  readonly stream: Pick<Stream, 'rev' | 'start' | 'stop'>
+  readonly threads: Pick<Threads, 'invalidate' | 'unread'>
+  readonly timelines: Pick<Timelines, 'all' | 'of' | 'onMessage' | 'onTyping'>
+  readonly userCache: Pick<UserCache, 'presence' | 'refresh' | 'retry' | 'update'>
+}
 
 /** Runs a workspace's stream, tracks its status and routes its events to the other parts of the model. */
 export class Sync implements Listener {
@@ -25,7 +64,7 @@ export class Sync implements Listener {
   /** The latest retention cutoff of each channel that waits for its reload. */
   readonly #expiring = new Map<string, number>()
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get status(): Status {
     return this.browserOffline && this.#status !== 'signedout' ? 'offline' : this.#status

@@ -1,4 +1,10 @@
-import type { Tabs } from './workspace.svelte'
+/** Messaging and locking between the tabs of one browser. */
+export interface Tabs {
+  broadcast(message: string): void
+  /** Runs work under a lock that all tabs share. */
+  lock(work: () => Promise<void>): Promise<void>
+  close(): void
+}
 
 /** Opens a broadcast channel and a lock shared by the tabs that show the same workspace. */
 export function openTabs(name: string, listener: (message: string) => void): Tabs {

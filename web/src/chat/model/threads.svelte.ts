@@ -1,11 +1,17 @@
 import { SvelteMap } from 'svelte/reactivity'
+import type { Channels } from './channels.svelte'
+import type { Inbox } from './inbox.svelte'
 import { Optimistic } from './optimistic.svelte'
 import { messagePath } from './paths'
-import type { TimelineModel } from './timeline.svelte'
+import type { Message, Workspace } from './types'
 import type { WireThreadState } from './wire'
-import type { WorkspaceModel } from './workspace.svelte'
 
 const threadsMax = 2_000
+
+interface Deps extends Pick<Workspace, 'channel'> {
+  readonly channelList: Pick<Channels, 'prefetch'>
+  readonly inbox: Pick<Inbox, 'request'>
+}
 
 /** The user's state in threads, by root ID. The server pushes the unread threads, and the others load on demand. */
 export class Threads {
@@ -27,7 +33,7 @@ export class Threads {
     ),
   )
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get(rootId: string): WireThreadState | undefined {
     return this.#all.get(rootId)
@@ -79,7 +85,7 @@ export class Threads {
   }
 
   /** Advances the local read position and reports whether it changed. `settle` must follow once it has been sent. */
-  mark(t: TimelineModel, seq: number): boolean {
+  mark(t: { rootId: string; atEnd: boolean; sent: readonly (Message & { seq: number })[] }, seq: number): boolean {
     const was = this.get(t.rootId)
     if (seq <= (this.#reading.get(t.rootId) ?? was?.last_read_seq ?? 0)) return false
     this.#reading.set(t.rootId, seq)

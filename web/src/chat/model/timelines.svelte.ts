@@ -1,16 +1,40 @@
-import { tailId } from './cache'
+import type { Api } from './api'
+import { tailId, type MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
+import type { Channels } from './channels.svelte'
+import type { Drafts } from './drafts'
 import { loadHistory, loadReplies, type Position } from './history'
+import type { Lookup } from './lookup'
 import type { MessageModel } from './message.svelte'
-import type { PostOptions } from './types'
+import type { Messages } from './messages'
+import type { Outbox } from './outbox.svelte'
+import type { Stream } from './stream'
+import type { Threads } from './threads.svelte'
+import type { PostOptions, Workspace } from './types'
+import type { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
 import { TimelineModel, type Source, type MessageRange } from './timeline.svelte'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { UserCache } from './users.svelte'
 
 /** The number of timelines kept in memory, so that returning to one restores it immediately. */
 const maxTimelines = 12
 const typingTimeoutMs = 5_000
 const typingIntervalMs = 3_000
+
+interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
+  readonly api: Api
+  readonly cache: Pick<MessageCache, 'putPage' | 'tail' | 'touch'>
+  readonly channelList: Pick<Channels, 'fetch'>
+  readonly drafts: Pick<Drafts, 'get' | 'set'>
+  readonly lookup: Pick<Lookup, 'nonMembers'>
+  readonly messages: Pick<Messages, 'get' | 'fetch' | 'load'>
+  readonly outbox: Pick<Outbox, 'add' | 'items'>
+  readonly stream: Pick<Stream, 'rev' | 'send'>
+  readonly threads: Pick<Threads, 'get'>
+  readonly uploads: Pick<Uploads, 'of'>
+  readonly userCache: Pick<UserCache, 'get'>
+  readonly readState: { countsReady(): Promise<void> | undefined; mark(t: TimelineModel, messageId: string): void }
+}
 
 /** An LRU cache of open and recently opened timelines. */
 export class Timelines implements Source {
@@ -19,7 +43,7 @@ export class Timelines implements Source {
   #typingTimers = new Map<string, ReturnType<typeof setTimeout>>()
   #typingSentAt = 0
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get(channelId: string, rootId = ''): TimelineModel | undefined {
     return this.#open.get(tailId(channelId, rootId))

@@ -6,11 +6,10 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
-import type { Api } from './api'
-import type { Commands } from './command-types'
-import type { Attachments, Files, StoredFile } from './file-types'
+import type { Attachments, FileVariant, StoredFile } from './file-types'
 import type { Notifications, Recovery, Retention } from './policy-types'
-import type { Rich } from './rich-types'
+
+export type { Problem } from './problem'
 
 /** The root of the model, with one workspace per session in this browser. */
 export interface App {
@@ -65,7 +64,7 @@ export interface Workspace {
   /** The ID of this browser's session. */
   readonly session: string
   /** The session's HTTP API, for lazily loaded screens that keep no state in the model. */
-  readonly api: Pick<Api, 'get' | 'post' | 'call'>
+  readonly api: HttpClient
   readonly slug: string
   readonly name: string
   readonly me: User
@@ -149,6 +148,26 @@ export interface Workspace {
    * function that unsubscribes.
    */
   onNotice(listener: (notice: Notice) => void): () => void
+}
+
+/** Sends a session's requests, with retries and failover. */
+export interface HttpClient {
+  get<T>(path: string, query?: RequestOptions['query'], signal?: AbortSignal): Promise<T>
+  post<T>(path: string, body?: unknown, options?: RequestOptions): Promise<T>
+  call<T>(method: string, path: string, options?: RequestOptions): Promise<T>
+}
+
+export interface RequestOptions {
+  query?: Record<string, string | number | boolean | undefined>
+  body?: unknown
+  /** Set to false if the request must not be retried after an unknown outcome. */
+  idempotent?: boolean
+  signal?: AbortSignal
+  headers?: Record<string, string>
+  /** Replaces the default timeout. */
+  timeoutMs?: number
+  /** Returns the response as a Blob instead of parsing it as JSON. */
+  blob?: boolean
 }
 
 export interface Page<T> {
@@ -379,6 +398,21 @@ export interface Message {
   markUnread(): Promise<void>
 }
 
+/** The Slack content of a bot's message. The server stores blocks and attachments as the bot sent them. */
+export interface Rich {
+  /** The message's own text in Slack's mrkdwn. It is not displayed if there are blocks. */
+  readonly text?: string
+  readonly blocks?: readonly unknown[]
+  readonly attachments?: readonly unknown[]
+  readonly username?: string
+  readonly icon_emoji?: string
+  readonly icon_url?: string
+  /** True if `text` has no formatting. */
+  readonly literal?: boolean
+  /** True if a typed @name is a mention. */
+  readonly link_names?: boolean
+}
+
 export interface Reaction {
   /** The emoji name, without colons. */
   readonly name: string
@@ -504,6 +538,58 @@ export interface Notice {
   readonly channel: Channel
 }
 
+export interface Files {
+  /** Returns a URL for an `<img>` or a link, or '' after failover. Such URLs work only at the edge that set the cookie. */
+  url(fileId: string, variant: FileVariant): string
+  /** Returns the URL of a file's content if the page's own edge has recovered since a failover, and '' otherwise. */
+  recoveredUrl(fileId: string): Promise<string>
+  /** Fetches an image from any edge, with retries, and returns a `blob:` URL that the model owns. */
+  imageUrl(fileId: string, variant: FileVariant): Promise<string>
+  /** Fetches a file from any edge. The blob is untyped, so the browser never renders it as a page. */
+  download(fileId: string): Promise<Blob>
+  /** Returns the files of a channel and its threads, newest first. */
+  list(channelId: string): Feed<FileEntry>
+  /** Returns the workspace's storage use in bytes. A quota of 0 means unlimited. */
+  usage(): Promise<{ readonly used: number; readonly quota: number }>
+}
+
+export interface FileEntry {
+  readonly file: StoredFile
+  readonly author: User
+  readonly time: number
+  readonly message: { readonly id: string; readonly channelId: string; readonly threadRoot: string }
+}
+
+/** The workspace's slash commands, and the ephemeral messages that bots have sent to the user. */
+export interface Commands {
+  /** Returns the commands whose names start with `prefix`. With `cachedOnly`, it does not wait for the server. */
+  find(prefix: string, cachedOnly: boolean): Promise<readonly Command[]>
+  /** Reports whether a command exists. It rejects if the server cannot be asked and never has been. */
+  exists(name: string): Promise<boolean>
+  /** Runs a command and resolves when its bot has acknowledged it. */
+  run(timeline: Timeline, name: string, text: string): Promise<void>
+  /** Returns a timeline's ephemeral messages, oldest first. */
+  ephemerals(timeline: Timeline): readonly Ephemeral[]
+  dismiss(id: string): void
+}
+
+/** A slash command. `name` has no slash. */
+export interface Command {
+  readonly name: string
+  readonly description?: string
+  readonly usage_hint?: string
+}
+
+/** A bot's message that only this user sees. It is lost when the page reloads. */
+export interface Ephemeral {
+  readonly id: string
+  readonly time: number
+  readonly author: User
+  readonly text: string
+  readonly body: readonly Block[]
+  readonly rich?: Rich
+}
+
 /**
  * A block of parsed message text. All strings must be rendered as text, never as HTML. `href` is always an http, https
  * or mailto URL.
@@ -541,13 +627,3 @@ export type Inline =
   | { readonly type: 'channel'; readonly id: string; readonly label: string; readonly hit?: boolean }
   /** A shortcode such as `:tada:`. Show `app.emoji.symbol(name)`, or `:name:` if that is empty. */
   | { readonly type: 'emoji'; readonly name: string; readonly hit?: boolean }
-
-/** An error whose message can be shown to the user. */
-export interface Problem extends Error {
-  /** `offline` if no server was reachable; otherwise the server's error kind, such as `not_found` or `denied`. */
-  readonly kind: string
-  /** The invalid request field, if any. */
-  readonly field?: string
-  /** False if repeating the same request cannot succeed, as with an invalid search query. */
-  readonly retryable: boolean
-}

@@ -1,7 +1,8 @@
+import type { Api } from './api'
 import { filesPerMessage, type Attachments, type StoredFile, type Upload } from './file-types'
 import { toApiError, type ApiError } from './problem'
 import { discard, upload, type Transfer } from './transfer'
-import type { WorkspaceModel } from './workspace.svelte'
+import type { Workspace } from './types'
 
 /** Leaves some of the browser's six connections to an edge for other requests. */
 const concurrentMax = 3
@@ -15,6 +16,10 @@ interface SavedUpload {
   file?: StoredFile
 }
 
+interface Deps extends Pick<Workspace, 'id'> {
+  readonly api: Api
+}
+
 /**
  * Runs the uploads of a workspace's drafts. It saves them in sessionStorage, so that they survive a reload but two tabs
  * never write to the same upload.
@@ -24,7 +29,7 @@ export class Uploads {
   readonly #queue: (() => Promise<void>)[] = []
   #running = 0
 
-  constructor(readonly ws: WorkspaceModel) {}
+  constructor(readonly ws: Deps) {}
 
   get #prefix(): string {
     return `parley:attachments:${this.ws.id}:`

@@ -1,9 +1,7 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
-import type { EphemeralEvent } from './command-types'
 import type { StoredFile } from './file-types'
 import type { NotificationLevel, RetentionPeriod } from './policy-types'
-import type { Rich } from './rich-types'
-import type { ChannelSettings, Presence, Schedule } from './types'
+import type { ChannelSettings, Presence, Rich, Schedule } from './types'
 
 export interface WireMessage {
   message_id: string
@@ -239,6 +237,21 @@ export interface ChannelChange {
 }
 
 export type InboxChange = ({ type: 'inbox' } & WireInbox) | ({ type: 'thread_state' } & WireThreadState)
+
+/** The event that delivers an ephemeral message. */
+export interface EphemeralEvent {
+  type: 'ephemeral'
+  ephemeral_id: string
+  channel_id: string
+  thread_root?: string
+  user_id: string
+  ts: string
+  /** Empty if the event only removes earlier responses. */
+  text: string
+  rich?: Rich
+  command_id?: string
+  replace?: boolean
+}
 
 /** The events that the stream passes to its listener. It handles all others itself. */
 export type Change =

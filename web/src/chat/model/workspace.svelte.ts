@@ -13,7 +13,7 @@ import { Lookup } from './lookup'
 import { Messages } from './messages'
 import { Notices } from './notices'
 import { NotificationsModel } from './notifications.svelte'
-import { Outbox, type Lock } from './outbox.svelte'
+import { Outbox } from './outbox.svelte'
 import { channelPath } from './paths'
 import { PresenceSubscription } from './presence'
 import { ReadState } from './readstate'
@@ -23,6 +23,7 @@ import { search } from './search'
 import type { Store } from './store'
 import { Stream } from './stream'
 import { Sync } from './sync.svelte'
+import type { Tabs } from './tabs'
 import { Threads } from './threads.svelte'
 import type { TimelineModel } from './timeline.svelte'
 import { Timelines } from './timelines.svelte'
@@ -31,13 +32,6 @@ import { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
 import { UserCache } from './users.svelte'
 import type { WireChannel, WirePage, WireSession } from './wire'
-
-/** Messaging and locking between the tabs of one browser. */
-export interface Tabs {
-  broadcast(message: string): void
-  lock: Lock
-  close(): void
-}
 
 export interface SessionInfo {
   session: string

@@ -1,5 +1,23 @@
-import type { WireDnd, WireInbox, WireMessage, WireNotificationSettings, WireThreadState } from '../wire'
-import type { Server } from './server'
+import type {
+  Event,
+  WireDnd,
+  WireInbox,
+  WireMessage,
+  WireNotificationSettings,
+  WireReadState,
+  WireThreadState,
+  WireUser,
+} from '../wire'
+import type { Room } from './room'
+
+interface Server {
+  readonly users: ReadonlyMap<string, WireUser>
+  readonly messages: ReadonlyMap<string, WireMessage>
+  room(id: string): Room
+  emit(userId: string, e: Event): void
+  mark(channelId: string, userId: string, messageId: string): void
+  state(channelId: string, userId: string): WireReadState
+}
 
 /** One user's state on the fake server. See docs/api/read-state.md and docs/api/presence.md. */
 export class Account {

@@ -1,5 +1,13 @@
-import type { Amendment, WireMessage } from '../wire'
-import type { Server } from './server'
+import type { Amendment, Event, WireMessage, WireReadState } from '../wire'
+import type { Room } from './room'
+
+interface Server {
+  readonly messages: ReadonlyMap<string, WireMessage>
+  room(id: string): Room
+  emit(userId: string, e: Event): void
+  state(channelId: string, userId: string): WireReadState
+  append(channelId: string, c: Amendment): void
+}
 
 /** The fake server's edits, deletions, reactions and pins. See docs/api/messages.md. */
 export class Amendments {

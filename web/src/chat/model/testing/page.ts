@@ -1,7 +1,8 @@
 import { vi } from 'vitest'
 import { AppModel } from '../app.svelte'
 import { MemoryStore, tables, type Store } from '../store'
-import type { Tabs, WorkspaceModel } from '../workspace.svelte'
+import type { Tabs } from '../tabs'
+import type { WorkspaceModel } from '../workspace.svelte'
 import type { Server } from './server'
 
 /** A fake browser. Its storage outlives its pages, and its tabs can message each other. */

@@ -2,30 +2,8 @@ import type { Transport } from '../api'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
 import { Account } from './account'
 import { Amendments } from './amendments'
-import { Socket } from './socket'
-
-interface Room {
-  info: Omit<WireChannel, 'is_member' | 'member_count'>
-  members: Set<string>
-  log: (Change & { rev: number })[]
-  messages: WireMessage[]
-  replies: Map<string, WireMessage[]>
-  read: Map<string, string>
-  /** The message count at the time each user joined. */
-  joined: Map<string, number>
-  keys: Map<string, WireMessage>
-}
-
-/** The simulated network conditions between a page and an edge. */
-export interface Network {
-  /** Requests and sockets are refused. */
-  down: boolean
-  /** Requests and sockets hang without a response. */
-  hangs: boolean
-  ms: number
-  /** Delays HTTP responses after the server has built them, so that events can overtake them. */
-  responseMs?: number
-}
+import type { Room } from './room'
+import { Socket, type Network } from './socket'
 
 /**
  * An in-memory fake server with channel logs, read state and several edges, for tests with fake timers and UI

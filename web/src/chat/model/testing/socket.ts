@@ -1,5 +1,34 @@
-import type { Event } from '../wire'
-import type { Server } from './server'
+import type { Event, WireMessage, WireReadState, WireSession, WireUser } from '../wire'
+import type { Room } from './room'
+
+/** The simulated network conditions between a page and an edge. */
+export interface Network {
+  /** Requests and sockets are refused. */
+  down: boolean
+  /** Requests and sockets hang without a response. */
+  hangs: boolean
+  ms: number
+  /** Delays HTTP responses after the server has built them, so that events can overtake them. */
+  responseMs?: number
+}
+
+interface Server {
+  readonly users: ReadonlyMap<string, WireUser>
+  readonly rooms: ReadonlyMap<string, Room>
+  readonly sessions: ReadonlyMap<string, WireSession>
+  readonly sockets: Set<Socket>
+  readonly dropsAcks: boolean
+  readonly rejectWith: string
+  readonly outage: string
+  readonly maxReplay: number
+  readonly timeline: number
+  network(edge: string): Network
+  account(userId: string): { urev: number }
+  channelsOf(userId: string): Room[]
+  mark(channelId: string, userId: string, messageId: string): void
+  state(channelId: string, userId: string): WireReadState
+  post(channelId: string, userId: string, text: string, root?: string, key?: string): WireMessage
+}
 
 /** A fake WebSocket that also implements the edge's side of the connection. */
 export class Socket {
