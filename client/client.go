@@ -12,7 +12,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -20,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/wire/chat"
@@ -125,7 +125,7 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 		if r.method != http.MethodGet && problem.Is(err, problem.Unknown) {
 			unknown = err
 		}
-		if attempt+1 == maxAttempts || sleep.For(ctx, max(wait, backoff(attempt))) != nil {
+		if attempt+1 == maxAttempts || sleep.For(ctx, max(wait, retryDelay(attempt))) != nil {
 			return cmp.Or(unknown, err) // more informative than the context's error
 		}
 	}
@@ -217,11 +217,11 @@ func decodeProblem(res *http.Response) error {
 	return &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}
 }
 
-// backoff returns the delay before attempt n+1: a fixed minimum plus exponential backoff with full
+// retryDelay returns the delay before attempt n+1: a fixed minimum plus exponential backoff with full
 // jitter.
-func backoff(n int) time.Duration {
-	top := min(backoffMax, backoffMin<<min(n, 16))
-	return backoffMin/2 + rand.N(top)
+func retryDelay(n int) time.Duration {
+	const fixed = backoffMin / 2
+	return fixed + backoff.Policy{First: backoffMin - fixed, Max: backoffMax - fixed, Jitter: 1}.Delay(n)
 }
 
 // IsGone reports whether err means that the token or workspace has been rejected permanently, so

@@ -42,7 +42,7 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 	for round := 0; ; round++ {
 		w := dialHedged(ctx, others)
 		w.index += index + 1
-		if w.socket != nil || sleep.For(socketCtx, backoff(round)) != nil {
+		if w.socket != nil || sleep.For(socketCtx, retryDelay(round)) != nil {
 			return w
 		}
 	}

@@ -39,7 +39,7 @@ func (c *Client) CreateSession(ctx context.Context, link, device string) (s chat
 	r := call{method: http.MethodPost, path: "/api/v1/sessions", key: rand.Text()}
 	for attempt := 0; ; attempt++ {
 		s, token, err = c.createSessionOnce(ctx, r, body)
-		if err == nil || attempt+1 == maxAttempts || !retryable(err, true) || sleep.For(ctx, backoff(attempt)) != nil {
+		if err == nil || attempt+1 == maxAttempts || !retryable(err, true) || sleep.For(ctx, retryDelay(attempt)) != nil {
 			return s, token, err
 		}
 	}

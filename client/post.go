@@ -50,7 +50,7 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 			return posted, nil
 		}
 		unknown = unknown || problem.Is(err, problem.Unknown)
-		if retryable(err, true) && ctx.Err() == nil && sleep.For(ctx, backoff(attempt)) == nil {
+		if retryable(err, true) && ctx.Err() == nil && sleep.For(ctx, retryDelay(attempt)) == nil {
 			continue
 		}
 		if unknown && !problem.Is(err, problem.Conflict) {

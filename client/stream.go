@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -60,7 +61,7 @@ const (
 
 // openTimeout returns the timeout for the next connection attempt.
 func (s *Stream) openTimeout() time.Duration {
-	return min(maxOpenTimeout, initialOpenTimeout<<min(s.timeouts/len(s.edges), 8))
+	return backoff.Policy{First: initialOpenTimeout, Max: maxOpenTimeout}.Exact(s.timeouts / len(s.edges))
 }
 
 // streamQueueMax is the capacity of the Events channel.
@@ -130,7 +131,7 @@ func (s *Stream) Run(ctx context.Context) error {
 		if failures++; received {
 			failures = 0
 		}
-		if err := sleep.For(ctx, backoff(failures)); err != nil {
+		if err := sleep.For(ctx, retryDelay(failures)); err != nil {
 			return nil
 		}
 	}

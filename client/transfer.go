@@ -51,7 +51,7 @@ func (t Transfer) retry(ctx context.Context, c *Client, attempt func(edge *Clien
 		if position > furthest || n == 0 {
 			furthest, failures, deadline = position, 0, time.Now().Add(t.RetryFor)
 		}
-		wait := backoff(failures)
+		wait := retryDelay(failures)
 		if e, ok := errors.AsType[*problem.Error](err); ok {
 			wait = max(wait, e.RetryAfter)
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"parley/controlplane/state"
+	"parley/internal/backoff"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -79,12 +80,12 @@ const (
 
 // runCellCommands sends one cell's commands as they become pending, until ctx is done.
 func (l *leader) runCellCommands(ctx context.Context, web *http.Client, cell string) {
-	wait := commandBackoffMin
+	delays := backoff.New(commandBackoffMin, commandBackoffMax)
 	for {
 		stateChanged := l.n.fsm.nextChange()
 		_, _, _, statusChanged := l.liveEndpoints()
 		if l.sendPending(ctx, web, cell) {
-			wait = commandBackoffMin
+			delays.Reset()
 			select {
 			case <-stateChanged:
 			case <-ctx.Done():
@@ -92,8 +93,7 @@ func (l *leader) runCellCommands(ctx context.Context, web *http.Client, cell str
 			}
 			continue
 		}
-		retry := time.NewTimer(wait)
-		wait = min(2*wait, commandBackoffMax)
+		retry := time.NewTimer(delays.Next())
 		select {
 		case <-statusChanged:
 		case <-retry.C:

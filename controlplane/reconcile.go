@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"parley/controlplane/state"
+	"parley/internal/backoff"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/migration"
@@ -36,7 +37,7 @@ const (
 func (l *leader) runReconciliation(ctx context.Context) {
 	var started int64   // identifies the reconciliation
 	var since time.Time // when this leader first saw it
-	backoff := commandBackoffMin
+	delays := backoff.New(commandBackoffMin, reconcileBackoffMax)
 	for ctx.Err() == nil {
 		changed, pending := l.n.fsm.nextChange(), false
 		l.n.fsm.read(func(s *state.State) { pending = s.Reconciling() })
@@ -52,7 +53,8 @@ func (l *leader) runReconciliation(ctx context.Context) {
 			continue
 		}
 		if s.Restore.Started != started {
-			started, since, backoff = s.Restore.Started, time.Now(), commandBackoffMin
+			started, since = s.Restore.Started, time.Now()
+			delays.Reset()
 		}
 		progress, err := l.reconcileOnce(ctx, s, time.Since(since) > commandExpiry)
 		if err != nil && ctx.Err() == nil {
@@ -60,10 +62,9 @@ func (l *leader) runReconciliation(ctx context.Context) {
 			changed = nil // the round's own entry would end the backoff at once
 		}
 		if progress {
-			backoff = commandBackoffMin
+			delays.Reset()
 		}
-		retry := time.NewTimer(backoff)
-		backoff = min(2*backoff, reconcileBackoffMax)
+		retry := time.NewTimer(delays.Next())
 		select {
 		case <-changed:
 		case <-retry.C:

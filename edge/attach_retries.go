@@ -1,9 +1,10 @@
 package edge
 
 import (
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"parley/internal/backoff"
 )
 
 // repairsMax limits a session's repairs per repairsWindow. Beyond that the socket is closed, and
@@ -26,9 +27,8 @@ type attachRetries struct {
 func (r *attachRetries) recordRefusal(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delay := min(assignRetryInterval<<min(r.refusals, 10), maxBackoff)
+	r.notBefore = now.Add(backoff.Policy{First: assignRetryInterval, Max: maxBackoff, Jitter: 0.5}.Delay(int(r.refusals)))
 	r.refusals++
-	r.notBefore = now.Add(delay/2 + rand.N(delay))
 }
 
 func (r *attachRetries) resetRefusals() {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -130,9 +131,8 @@ func (q *peer) preconnect() {
 
 // recordFailure starts a jittered exponential backoff. The caller must hold q.mu.
 func (q *peer) recordFailure() {
-	delay := min(minBackoff<<min(q.failures, 10), maxBackoff)
+	q.backoffUntil = time.Now().Add(backoff.Policy{First: minBackoff, Max: maxBackoff, Jitter: 0.5}.Delay(q.failures))
 	q.failures++
-	q.backoffUntil = time.Now().Add(delay/2 + rand.N(delay))
 }
 
 func (q *peer) handleLinkClosed(w *gatewayLink) {

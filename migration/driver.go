@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -85,7 +86,7 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 		}
 	}()
 	d.updateKnown(number, func(k *Known) { *k = Known{} })
-	backoff := minBackoff
+	retry := backoff.New(minBackoff, maxBackoff)
 	for ctx.Err() == nil {
 		m, known, changed := d.world.Move(number)
 		if !known || !m.Active() {
@@ -103,13 +104,13 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 		}
 		d.executeAll(ctx, m, do)
 		if now, _, _ := d.world.Move(number); now.Phase != m.Phase || d.Known(number) != before {
-			backoff = minBackoff
+			retry.Reset()
 			continue
 		}
-		wait(ctx, changed, backoff)
-		if backoff = min(2*backoff, maxBackoff); do[0].Request == RequestPass {
-			backoff = min(backoff, maxPassBackoff)
+		if retry.Max = maxBackoff; do[0].Request == RequestPass {
+			retry.Max = maxPassBackoff
 		}
+		wait(ctx, changed, retry.Next())
 	}
 	return Rest{}
 }

@@ -3,7 +3,6 @@ package regions
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,8 +10,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -45,7 +44,7 @@ func positionOf(metaRead *clientv3.GetResponse) etcdPosition {
 // follow loads and watches the registry until ctx is done, and closes loaded after the first load.
 // It reloads whenever the watch ends, which is always safe and rarely needed.
 func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
-	first, wait := true, backoffMin
+	first, retry := true, backoff.New(backoffMin, backoffMax)
 	for ctx.Err() == nil {
 		at, err := r.load(ctx)
 		if err == nil {
@@ -53,7 +52,7 @@ func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 				first = false
 				close(loaded)
 			}
-			wait = backoffMin
+			retry.Reset()
 			err = r.watch(ctx, at)
 		}
 		if ctx.Err() != nil {
@@ -63,18 +62,10 @@ func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 			r.setConnected(false)
 		}
 		r.log.Debug("reloading registry from etcd", "err", err)
-		if !sleepBackoff(ctx, &wait) {
+		if retry.Sleep(ctx) != nil {
 			return
 		}
 	}
-}
-
-// sleepBackoff sleeps with jitter and doubles the next delay, up to backoffMax. It returns false if
-// ctx is done.
-func sleepBackoff(ctx context.Context, wait *time.Duration) bool {
-	d := *wait/2 + rand.N(*wait)
-	*wait = min(*wait*2, backoffMax)
-	return sleep.For(ctx, d) == nil
 }
 
 // rangeEnd returns the end of the key range that this registry reads.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -167,15 +168,15 @@ func (r *Registry) keepRegistered(ctx context.Context, g *Registration) {
 	case <-ctx.Done():
 		return
 	}
-	wait := backoffMin
+	retry := backoff.New(backoffMin, backoffMax)
 	for {
-		lease, err := r.runLease(ctx, g, &wait)
+		lease, err := r.runLease(ctx, g, &retry)
 		if ctx.Err() != nil {
 			r.deregister(ctx, g, lease)
 			return
 		}
 		r.log.Warn("registration lost; registering again", "entry", g.key, "err", err)
-		if !sleepBackoff(ctx, &wait) {
+		if retry.Sleep(ctx) != nil {
 			return
 		}
 	}
@@ -185,13 +186,13 @@ func (r *Registry) keepRegistered(ctx context.Context, g *Registration) {
 var errConnReplaced = errors.New("the etcd connection was replaced")
 
 // runLease registers g under a new lease and renews the lease until it is lost.
-func (r *Registry) runLease(ctx context.Context, g *Registration, wait *time.Duration) (clientv3.LeaseID, error) {
+func (r *Registry) runLease(ctx context.Context, g *Registration, retry *backoff.Backoff) (clientv3.LeaseID, error) {
 	lease, err := r.grant(ctx)
 	if err != nil {
 		return 0, err
 	}
 	for written := false; ; written = true {
-		err := r.keepAlive(ctx, r.client.current(), g, lease, written, wait)
+		err := r.keepAlive(ctx, r.client.current(), g, lease, written, retry)
 		if !errors.Is(err, errConnReplaced) {
 			return lease, err
 		}
@@ -199,7 +200,7 @@ func (r *Registry) runLease(ctx context.Context, g *Registration, wait *time.Dur
 }
 
 // keepAlive renews a lease and writes g's updates for as long as conn is in use.
-func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registration, lease clientv3.LeaseID, written bool, wait *time.Duration) error {
+func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registration, lease clientv3.LeaseID, written bool, retry *backoff.Backoff) error {
 	// Use a separate context so that renewal stops when this function returns.
 	renewCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -209,7 +210,7 @@ func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registrat
 	}
 	for {
 		if !written {
-			if err := r.write(ctx, g, lease, wait); err != nil {
+			if err := r.write(ctx, g, lease, retry); err != nil {
 				return err
 			}
 		}
@@ -223,17 +224,16 @@ func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registrat
 // write stores g's entry. After a transient failure it schedules another write and keeps the lease,
 // because the entry may exist, and revoking the lease would deregister a healthy process. After any
 // other failure it revokes the lease and returns the error.
-func (r *Registry) write(ctx context.Context, g *Registration, lease clientv3.LeaseID, wait *time.Duration) error {
+func (r *Registry) write(ctx context.Context, g *Registration, lease clientv3.LeaseID, retry *backoff.Backoff) error {
 	err := r.putLeased(ctx, g, lease)
 	switch {
 	case err == nil:
-		*wait = backoffMin
+		retry.Reset()
 	case ctx.Err() != nil:
 		return err
 	case isTransientWrite(err):
 		r.log.Warn("failed to write registration; retrying", "entry", g.key, "err", err)
-		time.AfterFunc(*wait, g.requestWrite)
-		*wait = min(*wait*2, backoffMax)
+		time.AfterFunc(retry.Next(), g.requestWrite)
 	default:
 		r.revoke(ctx, g, lease)
 		return err

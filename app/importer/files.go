@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"parley/client"
+	"parley/internal/backoff"
 	"parley/internal/bytesize"
 	"parley/internal/problem"
 	"parley/internal/slack"
@@ -270,7 +271,7 @@ func (im *Importer) fetch(ctx context.Context, f *slack.File, tmp *os.File) (int
 		if !ok || e.Kind != problem.Unavailable || attempt == downloadAttempts {
 			return size, err
 		}
-		if sleep.For(ctx, max(e.RetryAfter, downloadBackoff<<(attempt-1))) != nil {
+		if sleep.For(ctx, max(e.RetryAfter, backoff.Policy{First: downloadBackoff}.Delay(attempt-1))) != nil {
 			return 0, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 )
@@ -29,7 +30,8 @@ type startRetrier struct {
 // retry runs step until it succeeds, fails for a reason that waiting cannot fix, or the deadline passes.
 // An attempt that is in progress at the deadline may finish, because it may be a long schema migration.
 func (r startRetrier) retry(ctx context.Context, step func(context.Context) error) error {
-	for delay := startBackoffMin; ; delay = min(2*delay, startBackoffMax) {
+	delays := backoff.New(startBackoffMin, startBackoffMax)
+	for {
 		err := step(ctx)
 		if err == nil || slices.ContainsFunc(joined(err), isPermanent) {
 			return restartable(err)
@@ -41,7 +43,7 @@ func (r startRetrier) retry(ctx context.Context, step func(context.Context) erro
 		if ctx.Err() == nil {
 			r.log.Warn("database is not ready; retrying", "time_left", left.Round(time.Second).String(), "err", err)
 		}
-		if err := sleep.For(ctx, min(delay, left)); err != nil {
+		if err := sleep.For(ctx, min(delays.Next(), left)); err != nil {
 			return err
 		}
 	}

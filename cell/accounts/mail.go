@@ -11,6 +11,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -122,14 +123,13 @@ func (s *Service) deliver(ctx context.Context, m outgoingMail) {
 
 // retry calls do until it succeeds, its error is not temporary or the attempts are used up.
 func retry(ctx context.Context, temporary func(error) bool, do func(context.Context) error) error {
-	backoff := mailBackoff
+	delays := backoff.Policy{First: mailBackoff, Factor: 3}
 	for attempt := 1; ; attempt++ {
 		attemptCtx, cancel := context.WithTimeout(ctx, mailAttemptTimeout)
 		err := do(attemptCtx)
 		cancel()
-		if err == nil || attempt == mailAttempts || !temporary(err) || sleep.For(ctx, backoff) != nil {
+		if err == nil || attempt == mailAttempts || !temporary(err) || sleep.For(ctx, delays.Delay(attempt-1)) != nil {
 			return err
 		}
-		backoff *= 3
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/directory"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -222,7 +223,7 @@ func (c *capture) retry(ctx context.Context, step func() error) error {
 			attempt = 1
 		}
 		transient := problem.Is(err, problem.Unavailable) || problem.Is(err, problem.Unknown)
-		if !transient || isStoreError(err) || attempt == attemptsMax || sleep.For(ctx, firstRetryDelay<<(attempt-1)) != nil {
+		if !transient || isStoreError(err) || attempt == attemptsMax || sleep.For(ctx, backoff.Policy{First: firstRetryDelay}.Delay(attempt-1)) != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 )
 
@@ -58,8 +59,8 @@ func (s *Service) schedule(t *term, w *tracked, now time.Time) {
 	}
 }
 
-// retryDoublings limits the delay after repeated failures to 16 poll intervals.
-const retryDoublings = 4
+// maxBackoffPolls is the longest delay after repeated failures, in poll intervals.
+const maxBackoffPolls = 16
 
 func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}, run func(context.Context, *tracked) error) {
 	j.running = true
@@ -76,7 +77,8 @@ func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}
 				s.deps.Log.Warn("backup failed; retrying", "workspace", w.row.ID, "err", err)
 			}
 			s.metrics.failures.Inc()
-			j.err, j.retryAt = err, s.deps.Now().Add(s.pollInterval()<<min(j.failures, retryDoublings))
+			delays := backoff.Policy{First: s.pollInterval(), Max: maxBackoffPolls * s.pollInterval()}
+			j.err, j.retryAt = err, s.deps.Now().Add(delays.Delay(j.failures))
 			j.failures++
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"parley/cell/msglog"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -21,13 +22,14 @@ const (
 	fenceRaise = `UPDATE fence SET tok = ?, owner = ? WHERE cell = ? AND shard = ? IF tok = ?`
 )
 
-const (
-	// raiseRounds limits the attempts of a conditional batch under contention. One contender
-	// succeeds in each round, and a cell has a few dozen channel servers at most.
-	raiseRounds = 32
-	// raiseBackoff is the base of the random delay that keeps contenders from colliding again.
-	raiseBackoff = 30 * time.Millisecond
-)
+// raiseRounds limits the attempts of a conditional batch under contention. One contender succeeds in
+// each round, and a cell has a few dozen channel servers at most.
+const raiseRounds = 32
+
+// raiseDelay returns a delay that keeps contenders from colliding again. It is below 30 ms at first.
+func raiseDelay(retries int) time.Duration {
+	return backoff.Policy{First: 15 * time.Millisecond, Max: 240 * time.Millisecond, Jitter: 1}.Delay(retries)
+}
 
 // Raise increments the fencing tokens of the claimed shards (msglog.Store, clause 1). The claims
 // form one conditional batch, which Cassandra rejects entirely if any claim is stale. Raise then
@@ -49,7 +51,7 @@ func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []
 	results := make(map[topology.Shard]msglog.Fence, len(claims))
 	left, err := claims, error(nil)
 	for round := 0; len(left) > 0; round++ {
-		if round == raiseRounds || round > 0 && sleepJitter(ctx, raiseBackoff<<min(round-1, 3)) != nil {
+		if round == raiseRounds || round > 0 && sleep.For(ctx, raiseDelay(round-1)) != nil {
 			return nil, problem.Wrap(err, problem.Unknown, "update of the shard fences was not confirmed and may have been applied; try again")
 		}
 		if left, err = l.raiseRound(ctx, owner, left, results); errors.Is(err, gocql.ErrNoConnections) && round == 0 {

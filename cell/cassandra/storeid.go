@@ -7,6 +7,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"parley/internal/problem"
+	"parley/internal/sleep"
 )
 
 // storeIDPartition returns the partition of the fence table whose only row holds the cell's store ID
@@ -44,7 +45,7 @@ func (l *logStore) InitStoreID(ctx context.Context, id int64) (int64, error) {
 		if stored, ok := present["tok"].(int64); err == nil && ok {
 			return stored, nil
 		}
-		if round == raiseRounds || sleepJitter(ctx, raiseBackoff<<min(round, 3)) != nil {
+		if round == raiseRounds || sleep.For(ctx, raiseDelay(round)) != nil {
 			return 0, problem.Wrap(err, problem.Unavailable, "Cassandra: cannot write the store ID; try again")
 		}
 	}

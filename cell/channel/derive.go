@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -78,7 +79,7 @@ func (cp *commitPipeline) deriveLoop() {
 // on wake and then for batchDelay, so that more work can accumulate. Each successful round doubles
 // batchDelay, up to maxBatchDelay.
 func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Duration, operation string, next func() (round func() error)) {
-	backoff := minDeriveBackoff
+	retry := backoff.New(minDeriveBackoff, maxDeriveBackoff)
 	for cp.ctx.Err() == nil {
 		round := next()
 		if round == nil {
@@ -94,15 +95,15 @@ func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Durati
 		}
 		err := round()
 		if err == nil {
-			backoff, batchDelay = minDeriveBackoff, min(2*batchDelay, maxBatchDelay)
+			retry.Reset()
+			batchDelay = backoff.Policy{Max: maxBatchDelay}.After(batchDelay)
 			continue
 		}
 		if cp.ctx.Err() == nil {
 			cp.s.metrics.retries.Inc()
 			cp.s.log.Warn("failed to update derived data; retrying", "what", operation, "err", err)
 		}
-		_ = sleep.For(cp.ctx, backoff)
-		backoff = min(2*backoff, maxDeriveBackoff)
+		_ = retry.Sleep(cp.ctx)
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/change"
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -174,7 +174,7 @@ func waitForParked(ctx context.Context, ps []*parked) error {
 // awaitStandby blocks until the standby has confirmed cs, or the workspace no longer waits. It has no
 // timeout. It returns Moved if the cell has lost the workspace, and NotOwner if the shard is closed.
 func (sh *shard) awaitStandby(p *parked, ref topology.ChannelRef, cs []change.Change) error {
-	began, backoff := time.Now(), minStandbyBackoff
+	began, retry, logged := time.Now(), backoff.New(minStandbyBackoff, maxStandbyBackoff), false
 	for {
 		switch err := sh.sendToStandby(ref, cs); {
 		case sh.ctx.Err() != nil:
@@ -182,11 +182,11 @@ func (sh *shard) awaitStandby(p *parked, ref topology.ChannelRef, cs []change.Ch
 		case problem.Is(err, problem.Moved):
 			return err
 		case err != nil:
-			if backoff == minStandbyBackoff {
+			if !logged {
+				logged = true
 				sh.s.log.Warn("failed to confirm changes with the standby; retrying", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
 			}
-			_ = sleep.For(sh.ctx, backoff) // the next iteration checks the context
-			backoff = min(2*backoff, maxStandbyBackoff)
+			_ = retry.Sleep(sh.ctx) // the next iteration checks the context
 		case sh.s.parking.tryRelease(p):
 			sh.s.metrics.standby.Observe(time.Since(began).Seconds())
 			return nil

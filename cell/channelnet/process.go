@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"parley/cell/channel"
+	"parley/internal/backoff"
 	"parley/internal/gen/parley/cell/v1/cellv1connect"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -67,7 +67,7 @@ func (p *process) run(ctx context.Context) {
 	defer close(p.done)
 	defer p.transport.CloseIdleConnections()
 	defer p.deregisterAll()
-	wait, last := backoffMin, ""
+	retry, last := backoff.New(backoffMin, backoffMax), ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		c, streams, err := p.connect(ctx)
@@ -82,25 +82,24 @@ func (p *process) run(ctx context.Context) {
 			last = ""
 		}
 		if time.Since(began) > backoffMax {
-			wait = backoffMin
+			retry.Reset()
 		}
 		if text := err.Error(); ctx.Err() == nil && text != last {
 			p.peers.log.Warn("peer process is unreachable; retrying", "process", p.addr, "err", err)
 			last = text
 		}
-		if p.isUnlisted() || !p.backoff(ctx, &wait) {
+		if p.isUnlisted() || !p.waitToDial(ctx, retry.Next()) {
 			return
 		}
 	}
 }
 
-// backoff waits before the next connection attempt. A call to requestDial shortens the wait to
+// waitToDial waits before the next connection attempt. A call to requestDial shortens the wait to
 // backoffMin.
-func (p *process) backoff(ctx context.Context, wait *time.Duration) bool {
-	minWait, fullWait := time.NewTimer(backoffMin), time.NewTimer(*wait/2+rand.N(*wait))
+func (p *process) waitToDial(ctx context.Context, delay time.Duration) bool {
+	minWait, fullWait := time.NewTimer(backoffMin), time.NewTimer(delay)
 	defer minWait.Stop()
 	defer fullWait.Stop()
-	*wait = min(2**wait, backoffMax)
 	select {
 	case <-minWait.C:
 	case <-ctx.Done():

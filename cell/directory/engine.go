@@ -7,8 +7,8 @@ import (
 	"time"
 	interned "unique"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -63,13 +63,12 @@ func (d *Directory) call(ctx context.Context, do func(ctx context.Context) error
 	if err != nil {
 		return err
 	}
-	backoff := initialBackoff
+	retry := backoff.New(initialBackoff, 0)
 	for attempt := 1; ; attempt++ {
 		err = do(ctx)
-		if err == nil || attempt == maxAttempts || !d.engine.retryable(err) || sleep.For(ctx, backoff) != nil {
+		if err == nil || attempt == maxAttempts || !d.engine.retryable(err) || retry.Sleep(ctx) != nil {
 			return finish(err)
 		}
-		backoff *= 2
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/files/media"
+	"parley/internal/backoff"
 	"parley/internal/bytesize"
 	"parley/internal/ids"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -241,7 +241,8 @@ func (s *Service) extend(ctx context.Context, tx *directory.FileTx, f *directory
 // awaitOffset waits until an upload has reached offset. It polls, because another process may be
 // handling the previous chunk.
 func (s *Service) awaitOffset(ctx context.Context, r Ref, offset int64) (directory.File, error) {
-	for delay := minChunkPoll; ; delay = min(2*delay, maxChunkPoll) {
+	poll := backoff.New(minChunkPoll, maxChunkPoll)
+	for {
 		f, err := s.ownFile(ctx, r)
 		if err != nil || f.Received >= offset {
 			return f, err
@@ -249,7 +250,7 @@ func (s *Service) awaitOffset(ctx context.Context, r Ref, offset int64) (directo
 		if w, err := s.dir.Workspace(ctx, r.Place.Workspace); err == nil && (w.State != directory.StateOpen || w.Place() != r.Place) {
 			return f, problem.New(problem.Moved, "this cell does not serve the workspace")
 		}
-		if err := sleep.For(ctx, delay); err != nil {
+		if err := poll.Sleep(ctx); err != nil {
 			return f, problem.Wrap(err, problem.Unavailable, "an earlier part of the upload did not arrive; try again")
 		}
 	}

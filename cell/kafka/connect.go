@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"parley/internal/backoff"
 	"parley/internal/credential"
 	"parley/internal/detour"
 	"parley/internal/problem"
@@ -50,7 +51,7 @@ func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 		kgo.RequestRetries(maxRetries),
 		kgo.MetadataMaxAge(metadataTTL),
 		kgo.MetadataMinAge(100 * time.Millisecond),
-		kgo.RetryBackoffFn(backoff),
+		kgo.RetryBackoffFn(retryDelay),
 		kgo.WithLogger(clientLog{log}),
 	}
 	mechanism, err := c.saslMechanism(log)
@@ -68,15 +69,15 @@ func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 	return slices.Clip(append(opts, kgo.Dialer(dialer.DialContext))), nil // callers append to it
 }
 
-func backoff(n int) time.Duration {
-	return min(minBackoff<<min(n, 10), maxBackoff)
+func retryDelay(n int) time.Duration {
+	return backoff.Policy{First: minBackoff, Max: maxBackoff}.Delay(n)
 }
 
 // retry runs call until it succeeds, returns a non-retriable error, or ctx is done.
 func retry(ctx context.Context, call func() error) error {
 	for n := 0; ; n++ {
 		err := call()
-		if err == nil || !kerr.IsRetriable(err) || sleep.For(ctx, backoff(n)) != nil {
+		if err == nil || !kerr.IsRetriable(err) || sleep.For(ctx, retryDelay(n)) != nil {
 			return err
 		}
 	}

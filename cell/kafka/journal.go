@@ -159,7 +159,7 @@ func fetchUpTo(ctx context.Context, offset, end int64, fetch func(context.Contex
 		if err != nil || got.next > offset || got.start > offset || got.end >= end {
 			return got, err
 		}
-		if sleep.For(ctx, backoff(n)) != nil {
+		if sleep.For(ctx, retryDelay(n)) != nil {
 			return got, unavailable(errLeaderLagging, "cannot read the complete read state journal yet")
 		}
 	}

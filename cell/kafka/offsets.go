@@ -163,7 +163,7 @@ func (g *group) store(ctx context.Context, c *commit) error {
 	for n := 0; ; n++ {
 		err := g.storeOnce(ctx, c)
 		again := kerr.IsRetriable(err) || errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration)
-		if err == nil || !again || n >= maxRetries || sleep.For(ctx, backoff(n)) != nil {
+		if err == nil || !again || n >= maxRetries || sleep.For(ctx, retryDelay(n)) != nil {
 			return g.commitError(err)
 		}
 	}

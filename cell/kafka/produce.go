@@ -88,7 +88,7 @@ func (w *partitionWriter) append(ctx context.Context, b batch) error {
 			doubt = true
 		case notStored:
 		}
-		if sleep.For(ctx, backoff(n)) == nil {
+		if sleep.For(ctx, retryDelay(n)) == nil {
 			continue
 		}
 		if !doubt {

@@ -143,7 +143,7 @@ func (t *topic) fetch(ctx context.Context, p int32, offset int64, bytes int32) (
 		if err == nil || problem.Is(err, problem.Internal) {
 			return got, err
 		}
-		if n >= maxRetries || sleep.For(ctx, backoff(n)) != nil {
+		if n >= maxRetries || sleep.For(ctx, retryDelay(n)) != nil {
 			return got, err
 		}
 	}

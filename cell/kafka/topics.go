@@ -110,7 +110,7 @@ func (d *DB) waitForTopics(ctx context.Context, specs []topicSpec) error {
 		if ready {
 			return nil
 		}
-		if sleep.For(ctx, backoff(n)) != nil {
+		if sleep.For(ctx, retryDelay(n)) != nil {
 			return unavailable(errors.Join(err, ctx.Err()), "some partitions have no leader")
 		}
 	}

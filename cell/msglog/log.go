@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -207,16 +208,15 @@ func (l *Log) remove(h *Hold) {
 // retry calls do with exponential backoff until it succeeds, fails permanently, ctx is done or
 // maxAttempts is reached. It returns the last error.
 func (l *Log) retry(ctx context.Context, do func() error) error {
-	backoff := minBackoff
+	delays := backoff.New(minBackoff, maxBackoff)
 	for attempt := 1; ; attempt++ {
 		err := do()
 		if err == nil || isPermanent(err) || attempt == maxAttempts || ctx.Err() != nil {
 			return err
 		}
-		if l.opts.wait(ctx, backoff) != nil {
+		if l.opts.wait(ctx, delays.Next()) != nil {
 			return err // ctx is done, but the store's error is more informative
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
 }
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"parley/cell/directory"
 	"parley/cell/notify/push"
+	"parley/internal/backoff"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -193,11 +193,7 @@ func (e *engine) judge(t ticket, attempts int, failure *push.Error) (o outcome, 
 	if failure.Class != push.Retry || attempts >= attemptsMax {
 		return outcomeFailed, 0
 	}
-	backoff := firstBackoff
-	for range attempts - 1 {
-		backoff *= backoffFactor
-	}
-	return outcomeRetried, max(failure.RetryAfter, backoff-backoff/4+rand.N(backoff/2))
+	return outcomeRetried, max(failure.RetryAfter, backoff.Policy{First: firstBackoff, Factor: backoffFactor}.Delay(attempts-1))
 }
 
 func (e *engine) finishPush(d *delivery, o outcome, why reason, errorText string) {

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"parley/cell/readstate"
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -184,7 +184,7 @@ func (o *backlogEntry) complete(err error) {
 // run appends queued entries to the journal until ctx is done.
 func (b *backlog) run(ctx context.Context) {
 	defer b.flushOnClose()
-	wait := appendBackoffMin
+	retry := backoff.New(appendBackoffMin, appendBackoffMax)
 	for {
 		select {
 		case <-ctx.Done():
@@ -197,13 +197,12 @@ func (b *backlog) run(ctx context.Context) {
 				break
 			}
 			if b.deliver(ctx, os) {
-				wait = appendBackoffMin
+				retry.Reset()
 				continue
 			}
-			if sleep.For(ctx, wait) != nil {
+			if retry.Sleep(ctx) != nil {
 				return
 			}
-			wait = min(2*wait, appendBackoffMax)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 )
 
 // Subscriber connection settings. A node that sends nothing for livenessTimeout is considered
@@ -87,7 +87,7 @@ func (n *node) publishLoop(ctx context.Context) {
 // subscribeLoop maintains the subscriber connection until ctx is done, reconnecting with backoff.
 func (n *node) subscribeLoop(ctx context.Context) {
 	d := n.bus.d
-	wait, logged := redialBackoffMin, false
+	retry, logged := backoff.New(redialBackoffMin, redialBackoffMax), false
 	for {
 		began := time.Now()
 		err := n.runConnection(ctx)
@@ -95,7 +95,8 @@ func (n *node) subscribeLoop(ctx context.Context) {
 			return
 		}
 		if time.Since(began) > redialBackoffMax {
-			wait, logged = redialBackoffMin, false
+			retry.Reset()
+			logged = false
 		}
 		if !logged { // once per outage
 			d.log.Warn("Redis pub/sub connection failed; reconnecting", "addr", n.addr, "err", err)
@@ -103,10 +104,9 @@ func (n *node) subscribeLoop(ctx context.Context) {
 		}
 		d.metrics.reconnects.Inc()
 		d.requestRefresh()
-		if sleep.For(ctx, wait) != nil {
+		if retry.Sleep(ctx) != nil {
 			return
 		}
-		wait = min(2*wait, redialBackoffMax)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"parley/internal/sleep"
+	"parley/internal/backoff"
 )
 
 // Publish batch limits, large enough to amortize a round trip.
@@ -65,7 +65,7 @@ func (o *publishQueue) push(it item) bool {
 // run sends queued items until ctx is done.
 func (o *publishQueue) run(ctx context.Context, to *redis.Client) {
 	var spare []item
-	wait := sendBackoffMin
+	retry := backoff.New(sendBackoffMin, sendBackoffMax)
 	for {
 		select {
 		case <-ctx.Done():
@@ -79,13 +79,12 @@ func (o *publishQueue) run(ctx context.Context, to *redis.Client) {
 		for rest := items; len(rest) > 0; {
 			n := batchLen(rest)
 			if err := o.send(ctx, to, rest[:n]); err == nil {
-				wait = sendBackoffMin
+				retry.Reset()
 			} else {
 				o.requestRefresh()
-				if sleep.For(ctx, wait) != nil {
+				if retry.Sleep(ctx) != nil {
 					return
 				}
-				wait = min(2*wait, sendBackoffMax)
 			}
 			rest = rest[n:]
 		}

@@ -8,12 +8,11 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
-	"time"
 
 	"parley/cell/directory"
 	"parley/cell/pace"
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -27,8 +26,8 @@ const (
 	checksumBatchSize = 5000
 	// channelCost is the cost of starting to read a channel, in messages.
 	channelCost = 8
-	// maxBatchRetryDelay ends the retries of a batch. The delay doubles from minPassDelay.
-	maxBatchRetryDelay = 10 * time.Second
+	// maxBatchRetries retries take about 10 s, because the delay doubles from minPassDelay.
+	maxBatchRetries = 9
 )
 
 // mismatchError describes a difference between the cells.
@@ -128,15 +127,15 @@ func batchLen[T any](items []T, changes func(T) topology.Rev) int {
 // cutover. It also rechecks a mismatch twice, because a read may have raced with an amendment or
 // with the channel's deletion.
 func retryBatch(ctx context.Context, do func() error) error {
-	rechecks := 2
-	for delay := minPassDelay; ; delay *= 2 {
+	rechecks, retry := 2, backoff.New(minPassDelay, 0)
+	for retries := 0; ; retries++ {
 		err := do()
 		if _, mismatch := errors.AsType[mismatchError](err); mismatch && rechecks > 0 {
 			rechecks--
 		} else if !problem.Is(err, problem.Unavailable) {
 			return err
 		}
-		if delay > maxBatchRetryDelay || sleep.For(ctx, delay) != nil {
+		if retries == maxBatchRetries || retry.Sleep(ctx) != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/cell/router"
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -103,7 +104,7 @@ func (c *copier) run(ctx context.Context) {
 			return
 		}
 	}
-	backoff := minPassDelay
+	retry := backoff.New(2*minPassDelay, maxBackoff)
 	for {
 		began, waited := time.Now(), c.remote.limiter.totalWait()
 		p, _ := c.snapshot()
@@ -117,10 +118,9 @@ func (c *copier) run(ctx context.Context) {
 		delay := c.delayAfter(took)
 		if err != nil {
 			c.Log.Warn("workspace copy pass failed; retrying after backoff", "workspace", c.place.Workspace, "move", c.remote.move, "err", err)
-			backoff = min(2*backoff, maxBackoff)
-			delay = backoff
+			delay = retry.Next()
 		} else {
-			backoff = minPassDelay
+			retry.Reset()
 			c.dropWakeup(level)
 		}
 		c.updateProgress(func(p *cellapi.CopyProgress) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -33,10 +34,11 @@ const (
 // Retry calls do until it succeeds, fails permanently, or has failed for timeout.
 func Retry(ctx context.Context, timeout time.Duration, do func() error) error {
 	deadline := time.Now().Add(timeout)
-	for delay := minBackoff; ; delay = min(2*delay, maxBackoff) {
+	retry := backoff.New(minBackoff, maxBackoff)
+	for {
 		err := do()
 		transient := []problem.Kind{problem.Unavailable, problem.Unknown, problem.Exhausted, problem.NotOwner, problem.Fenced}
-		if err == nil || !slices.Contains(transient, problem.KindOf(err)) || time.Now().After(deadline) || sleep.For(ctx, delay) != nil {
+		if err == nil || !slices.Contains(transient, problem.KindOf(err)) || time.Now().After(deadline) || retry.Sleep(ctx) != nil {
 			return err
 		}
 	}

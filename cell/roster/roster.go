@@ -83,8 +83,8 @@ type Roster struct {
 	now      func() time.Time
 	log      *slog.Logger
 	locks    channelLocks
-	standby  atomic.Bool                     // another process holds the sweep lease
-	backoffs map[topology.ChannelRef]backoff // owned by the sweep goroutine
+	standby  atomic.Bool                          // another process holds the sweep lease
+	backoffs map[topology.ChannelRef]channelRetry // owned by the sweep goroutine
 }
 
 // New returns a Roster.
@@ -92,7 +92,7 @@ func New(cfg Config, d Directory, m Members, b router.Bus, now func() time.Time,
 	if cfg.Every <= 0 {
 		cfg.Every = 5 * time.Second
 	}
-	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]backoff{}}
+	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]channelRetry{}}
 }
 
 // Create creates a channel with its initial members.

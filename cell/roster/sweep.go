@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -23,9 +24,9 @@ const (
 	leaseSweeps = 3
 )
 
-// backoff records when to retry a channel that rejected an entry with an apparently permanent
+// channelRetry records when to retry a channel that rejected an entry with an apparently permanent
 // error. The cause may have been fixed by then.
-type backoff struct {
+type channelRetry struct {
 	next time.Time
 	wait time.Duration
 }
@@ -126,7 +127,7 @@ func (r *Roster) updateBackoff(ref topology.ChannelRef, err error, now time.Time
 		return
 	}
 	f := r.backoffs[ref]
-	f.wait = min(max(2*f.wait, r.cfg.Every), maxBackoffSweeps*r.cfg.Every)
+	f.wait = backoff.Policy{First: r.cfg.Every, Max: maxBackoffSweeps * r.cfg.Every}.After(f.wait) // whole sweeps, so no jitter
 	f.next = now.Add(f.wait)
 	if _, ok := r.backoffs[ref]; ok || len(r.backoffs) < maxBackoffEntries {
 		r.backoffs[ref] = f

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -29,7 +30,7 @@ const (
 // doubles with each consecutive failure, in case the gateway is only distant or overloaded.
 const (
 	silenceTimeout  = 600 * time.Millisecond
-	maxDoublings    = 2
+	maxSilence      = 4 * silenceTimeout
 	minBytesPerS    = 1 << 20 // extends the timeout for a large request
 	positionTimeout = 5 * time.Second
 )
@@ -72,7 +73,7 @@ func (b *batcher) dispatch(limit int) {
 		batch := slices.Clone(b.queue[:n])
 		b.queue = slices.Delete(b.queue, 0, n)
 		b.inFlight++
-		go b.send(batch, silenceTimeout<<min(b.failures, maxDoublings)) // ends with the Sender's context
+		go b.send(batch, backoff.Policy{First: silenceTimeout, Max: maxSilence}.Exact(b.failures)) // ends with the Sender's context
 	}
 	if len(b.queue) > 0 && !b.lingering && b.inFlight < maxRequests {
 		b.lingering = true

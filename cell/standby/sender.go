@@ -13,9 +13,9 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/router"
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -144,7 +144,8 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payload 
 	if w.background {
 		maxDelay = maxBackgroundRetryDelay
 	}
-	for delay := minRetryDelay; ; delay = min(2*delay, maxDelay) {
+	retry := backoff.New(minRetryDelay, maxDelay)
+	for {
 		switch {
 		case problem.Is(err, problem.NotFound), err == nil && !isPrimary(row, p):
 			return errNotPrimary()
@@ -158,7 +159,7 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payload 
 				return nil
 			}
 		}
-		if err := sleep.For(ctx, delay); err != nil || s.ctx.Err() != nil {
+		if err := retry.Sleep(ctx); err != nil || s.ctx.Err() != nil {
 			return problem.Wrap(err, problem.Unknown, "the workspace's standby has not confirmed the change; try again")
 		}
 		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)

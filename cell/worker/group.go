@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -14,8 +15,9 @@ const maxJoinBackoff = 10 * time.Second
 // runAssigned consumes the partitions that the event log assigns to this worker, until ctx is done.
 func (w *Worker) runAssigned(ctx context.Context, ready func()) error {
 	ready()
-	for wait := minBackoff; ctx.Err() == nil; wait = min(2*wait, maxJoinBackoff) {
-		w.join(ctx, wait)
+	retry := backoff.New(minBackoff, maxJoinBackoff)
+	for ctx.Err() == nil {
+		w.join(ctx, retry.Next())
 	}
 	// Release any partitions that the event log did not revoke.
 	m := member{w, ctx}

@@ -56,12 +56,12 @@ func (p *partition) consume(ctx context.Context) {
 	if q := p.w.deps.Queue; q != nil {
 		defer q.Release(p.id)
 	}
-	retries := p.w.newBackoff("handling events")
+	retries := p.w.newRetrier("handling events")
 	for ctx.Err() == nil {
 		if err := p.poll(ctx); err != nil && ctx.Err() == nil {
 			retries.wait(ctx, err, "shard", p.id)
 		} else {
-			retries.reset()
+			retries.Reset()
 		}
 	}
 	if p.lost.Load() {

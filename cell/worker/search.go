@@ -120,12 +120,12 @@ func (s *searchIndexer) run(ctx context.Context, w *Worker) {
 	var both sync.WaitGroup
 	defer both.Wait()
 	for l := range numLanes {
-		both.Go(func() { s.runLane(ctx, l, w.newBackoff("indexing messages")) })
+		both.Go(func() { s.runLane(ctx, l, w.newRetrier("indexing messages")) })
 	}
 }
 
 // runLane indexes the spans of one lane until ctx is done.
-func (s *searchIndexer) runLane(ctx context.Context, l lane, p *backoff) {
+func (s *searchIndexer) runLane(ctx context.Context, l lane, p *retrier) {
 	var last time.Time // time of the last successful index write
 	var gap time.Duration
 	for {
@@ -147,7 +147,7 @@ func (s *searchIndexer) runLane(ctx context.Context, l lane, p *backoff) {
 			p.wait(ctx, err)
 			continue
 		}
-		p.reset()
+		p.Reset()
 		now := time.Now()
 		if gap = 0; l == liveLane && !more {
 			perS := float64(size) / now.Sub(last).Seconds()

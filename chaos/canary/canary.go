@@ -14,11 +14,11 @@ import (
 
 	"parley/chaos/swarm"
 	"parley/client"
+	"parley/internal/backoff"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/operator"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -225,7 +225,8 @@ const (
 // that ctx did not cause, if there is one.
 func Retry(ctx context.Context, retryable func(error) bool, try func() error) error {
 	var last error
-	for delay := firstRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+	retry := backoff.New(firstRetryDelay, maxRetryDelay)
+	for {
 		err := try()
 		if err == nil || ctx.Err() == nil && !retryable(err) {
 			return err
@@ -233,7 +234,7 @@ func Retry(ctx context.Context, retryable func(error) bool, try func() error) er
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if sleep.For(ctx, delay) != nil {
+		if retry.Sleep(ctx) != nil {
 			return last
 		}
 	}

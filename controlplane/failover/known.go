@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/controlplane/state"
+	"parley/internal/backoff"
 	"parley/internal/wire/cellapi"
 )
 
@@ -83,7 +84,7 @@ func (k *Known) Learn(a Action, res cellapi.AssignmentState, err error, now time
 	if a.Order.Version != k.Version {
 		return false
 	}
-	retry := Retry{Delay: min(max(2*k.Retries[a.Cell].Delay, minRetryDelay), maxRetryDelay)}
+	retry := Retry{Delay: backoff.Policy{First: minRetryDelay, Max: maxRetryDelay}.After(k.Retries[a.Cell].Delay)}
 	if retry.At = now.Add(retry.Delay); err != nil {
 		retry.Error = err.Error()
 	} else {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"parley/controlplane/state"
+	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/wire/cellapi"
 )
@@ -199,11 +200,10 @@ func (p *planner) attach() {
 
 // rejoinTime returns the earliest time at which a degraded standby may join.
 func rejoinTime(b state.Standby) time.Time {
-	const maxDoublings = 10
 	if b.Flaps < 2 {
 		return time.Time{}
 	}
-	return time.UnixMicro(b.Since).Add(min(minRejoinDelay<<min(b.Flaps-2, maxDoublings), maxRejoinDelay))
+	return time.UnixMicro(b.Since).Add(backoff.Policy{First: minRejoinDelay, Max: maxRejoinDelay}.Exact(b.Flaps - 2))
 }
 
 func (p *planner) standby() {

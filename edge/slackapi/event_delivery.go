@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/client"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/wire/cellapi"
@@ -84,7 +85,8 @@ func (d *delivery) dispatchLoop(ctx context.Context) {
 }
 
 func (d *delivery) readLoop(ctx context.Context) {
-	for delay := minReopenDelay; ; delay = min(2*delay, maxReopenDelay) {
+	retry := backoff.New(minReopenDelay, maxReopenDelay)
+	for {
 		opened := time.Now()
 		err := d.readSession(ctx)
 		switch {
@@ -94,10 +96,10 @@ func (d *delivery) readLoop(ctx context.Context) {
 			d.app.stop(reasonDisabled)
 			return
 		case time.Since(opened) > maxReopenDelay:
-			delay = minReopenDelay
+			retry.Reset()
 		}
 		d.app.log.Info("a bot's event session ended; resuming", "err", err)
-		if sleep.For(ctx, delay) != nil {
+		if retry.Sleep(ctx) != nil {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"parley/internal/listing"
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/migration/convoy"
 )
 
@@ -50,7 +51,7 @@ func (s *cell) evacuate(ctx context.Context, d *diag.Diagnostics, m cellModel) e
 	err := s.drain(ctx, d, m)
 	for before := int64(0); drainBlocked(err); err = s.drain(ctx, d, m) {
 		current, getErr := s.get(ctx, id)
-		if getErr != nil || before > 0 && current.GetWorkspaces() >= before || !sleep(ctx, drainRetryDelay) {
+		if getErr != nil || before > 0 && current.GetWorkspaces() >= before || sleep.For(ctx, drainRetryDelay) != nil {
 			return err
 		}
 		before = current.GetWorkspaces() // the same apply may be deleting the remaining workspaces

@@ -2,9 +2,9 @@ package provider
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
+	"parley/internal/backoff"
 	"parley/internal/operator"
 	"parley/internal/problem"
 )
@@ -28,7 +28,8 @@ func isTransient(err error) bool {
 // may have been applied, and the next attempt is rejected. applied checks for that case.
 func retry(ctx context.Context, change func() error, applied func() bool) error {
 	var since time.Time
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	delays := backoff.New(minBackoff, maxBackoff)
+	for {
 		err := change()
 		switch {
 		case err == nil:
@@ -43,7 +44,7 @@ func retry(ctx context.Context, change func() error, applied func() bool) error 
 		case time.Since(since) > retryTimeout:
 			return err
 		}
-		if !sleep(ctx, backoff/2+rand.N(backoff/2)) {
+		if delays.Sleep(ctx) != nil {
 			return err
 		}
 	}
@@ -52,25 +53,16 @@ func retry(ctx context.Context, change func() error, applied func() bool) error 
 // poll calls cond until it returns true or ctx is done. It ignores transient errors and returns any
 // other error.
 func poll(ctx context.Context, cond func() (bool, error)) error {
-	for interval := minBackoff; ; interval = min(interval*3/2, maxPollInterval) {
+	intervals := backoff.New(minBackoff, maxPollInterval)
+	intervals.Factor = 1.5
+	for {
 		ok, err := cond()
 		if ok || err != nil && !isTransient(err) && ctx.Err() == nil {
 			return err
 		}
-		if !sleep(ctx, interval) {
+		if intervals.Sleep(ctx) != nil {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
