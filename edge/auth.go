@@ -88,7 +88,7 @@ func (e *Edge) resolveWorkspace(r *http.Request) (topology.WorkspaceID, error) {
 	if known || ids.Valid(ids.Workspace, name) && !e.routes.Connected() {
 		return ws, e.admitLookup(r, ws)
 	}
-	if ws, fresh := e.signIns.slugs.get(slug); fresh && !e.routes.deleted(ws) {
+	if ws, fresh := e.slugs.get(slug); fresh && !e.routes.deleted(ws) {
 		return ws, e.admitLookup(r, ws)
 	}
 	if err := e.admitLookup(r, ""); err != nil {

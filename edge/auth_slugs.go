@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
+	"parley/internal/cache"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -31,9 +31,7 @@ const (
 // works while the control plane and etcd are down. The empty slug stands for the only workspace.
 type slugCache struct {
 	lookups singleflight.Group
-
-	mu         sync.Mutex
-	young, old map[string]cachedSlug
+	entries *cache.Cache[string, cachedSlug]
 }
 
 type cachedSlug struct {
@@ -43,27 +41,16 @@ type cachedSlug struct {
 
 // get returns the workspace that a slug last resolved to, if any, and whether that is recent.
 func (c *slugCache) get(slug string) (ws topology.WorkspaceID, fresh bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	entry, ok := c.young[slug]
-	if !ok {
-		entry = c.old[slug]
-	}
+	entry, _ := c.entries.Get(slug)
 	return entry.workspace, time.Now().Before(entry.expires)
 }
 
-// put stores a slug, and evicts the older half of the cache if it is full.
 func (c *slugCache) put(slug string, ws topology.WorkspaceID) {
 	ttl := slugTTL
 	if slug == "" {
 		ttl = onlyWorkspaceTTL
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.young == nil || len(c.young) >= slugCacheSize/2 {
-		c.young, c.old = map[string]cachedSlug{}, c.young
-	}
-	c.young[slug] = cachedSlug{ws, time.Now().Add(ttl)}
+	c.entries.Put(slug, cachedSlug{ws, time.Now().Add(ttl)})
 }
 
 // resolveSlug asks the cells for a slug. Concurrent calls share one lookup. If a cell does not respond,
@@ -72,16 +59,16 @@ func (e *Edge) resolveSlug(ctx context.Context, slug string) (topology.Workspace
 	if len(slug) > slugBytesMax {
 		return "", errNoSuchWorkspace(slug)
 	}
-	v, err, _ := e.signIns.slugs.lookups.Do(slug, func() (any, error) {
+	v, err, _ := e.slugs.lookups.Do(slug, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), slugTimeout)
 		defer cancel()
 		ws, err := e.findInCells(ctx, slug)
 		if err == nil {
-			e.signIns.slugs.put(slug, ws)
+			e.slugs.put(slug, ws)
 		}
 		return ws, err
 	})
-	if stale, _ := e.signIns.slugs.get(slug); stale != "" && problem.Is(err, problem.Unavailable) {
+	if stale, _ := e.slugs.get(slug); stale != "" && problem.Is(err, problem.Unavailable) {
 		return stale, nil
 	}
 	ws, _ := v.(topology.WorkspaceID)

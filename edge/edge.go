@@ -35,6 +35,7 @@ import (
 
 	"parley/edge/relay"
 	"parley/edge/slackapi"
+	"parley/internal/cache"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/throttle"
@@ -84,6 +85,7 @@ type Edge struct {
 	slack             *slackapi.Adapter
 	tickets           token.Tickets
 	signIns           signInCache
+	slugs             slugCache
 	edgeOrigins       sync.Map                           // origins of all edges that are or have been registered
 	authLimiter       *rateLimiter[string]               // authentication failures, per IP address
 	lookupLimiter     *rateLimiter[topology.WorkspaceID] // credential lookups from addresses over that limit
@@ -115,6 +117,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		cfg: cfg, routes: newRouteTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
 		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
 		lookupLimiter: newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS), warnLimiter: newRateLimiter[warning](warningsPerS, warningsBurst),
+		signIns: newSignInCache(), slugs: slugCache{entries: cache.New[string, cachedSlug](slugCacheSize)},
 		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}), local: newLocalListener(),
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)

@@ -8,11 +8,11 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/internal/cache"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
@@ -40,10 +40,11 @@ const (
 
 // signInCache caches validated sign-ins, keyed by a hash of the credential.
 type signInCache struct {
-	slugs slugCache
+	entries *cache.Cache[[sha256.Size]byte, cachedSignIn]
+}
 
-	mu         sync.Mutex
-	young, old map[[sha256.Size]byte]cachedSignIn
+func newSignInCache() signInCache {
+	return signInCache{cache.New[[sha256.Size]byte, cachedSignIn](signInCacheSize)}
 }
 
 type cachedSignIn struct {
@@ -56,41 +57,16 @@ func credentialKey(c cellapi.Credential) [sha256.Size]byte { return sha256.Sum25
 
 // get returns the cached sign-in for c unless it has expired or is older than signInStaleTTL.
 func (s *signInCache) get(c cellapi.Credential, now time.Time) (cachedSignIn, bool) {
-	k := credentialKey(c)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entry, ok := s.young[k]
-	if !ok {
-		if entry, ok = s.old[k]; ok {
-			s.putLocked(k, entry)
-		}
-	}
+	entry, ok := s.entries.Get(credentialKey(c))
 	return entry, ok && now.Before(entry.Until.Time()) && now.Sub(entry.fetchedAt) < signInStaleTTL
 }
 
 func (s *signInCache) put(c cellapi.Credential, signIn cellapi.SignIn, fetchedAt time.Time) {
 	signIn.Secret = ""
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.putLocked(credentialKey(c), cachedSignIn{signIn, fetchedAt})
+	s.entries.Put(credentialKey(c), cachedSignIn{signIn, fetchedAt})
 }
 
-// putLocked stores an entry, evicting the older half of the cache if it is full. The caller must
-// hold mu.
-func (s *signInCache) putLocked(k [sha256.Size]byte, entry cachedSignIn) {
-	if s.young == nil || len(s.young) >= signInCacheSize/2 {
-		s.young, s.old = map[[sha256.Size]byte]cachedSignIn{}, s.young
-	}
-	s.young[k] = entry
-}
-
-func (s *signInCache) evict(c cellapi.Credential) {
-	k := credentialKey(c)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.young, k)
-	delete(s.old, k)
-}
+func (s *signInCache) evict(c cellapi.Credential) { s.entries.Invalidate(credentialKey(c)) }
 
 // lookupSignIn resolves a credential to its sign-in, from the cache or from the workspace's cell.
 func (e *Edge) lookupSignIn(r *http.Request, c cellapi.Credential) (cellapi.SignIn, error) {

@@ -3,9 +3,9 @@ package channelnet
 import (
 	"context"
 	"net/http"
-	"sync"
 	"time"
 
+	"parley/internal/cache"
 	cellv1 "parley/internal/gen/parley/cell/v1"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -62,23 +62,18 @@ const (
 
 // workspaceCache briefly caches which workspace generations the cell hosts.
 type workspaceCache struct {
-	known func(context.Context, topology.Place) (bool, error)
-
-	mu        sync.Mutex
-	checkedAt map[topology.Place]time.Time // when each workspace last passed the check
+	known     func(context.Context, topology.Place) (bool, error)
+	checkedAt *cache.Cache[topology.Place, time.Time] // when each workspace last passed the check
 }
 
 func newWorkspaceCache(known func(context.Context, topology.Place) (bool, error)) *workspaceCache {
-	return &workspaceCache{known: known, checkedAt: map[topology.Place]time.Time{}}
+	return &workspaceCache{known: known, checkedAt: cache.New[topology.Place, time.Time](maxCachedWorkspaces)}
 }
 
 // check returns Moved if this cell does not host the workspace at the given generation. It allows
 // the request if the lookup fails.
 func (p *workspaceCache) check(ctx context.Context, place topology.Place) error {
-	p.mu.Lock()
-	at, ok := p.checkedAt[place]
-	p.mu.Unlock()
-	if ok && time.Since(at) < workspaceCacheTTL {
+	if at, ok := p.checkedAt.Get(place); ok && time.Since(at) < workspaceCacheTTL {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, workspaceLookupTimeout)
@@ -86,11 +81,6 @@ func (p *workspaceCache) check(ctx context.Context, place topology.Place) error 
 	if known, err := p.known(ctx, place); err == nil && !known {
 		return problem.New(problem.Moved, "the workspace is not open in this cell")
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.checkedAt) >= maxCachedWorkspaces {
-		clear(p.checkedAt)
-	}
-	p.checkedAt[place] = time.Now()
+	p.checkedAt.Put(place, time.Now())
 	return nil
 }

@@ -161,7 +161,7 @@ func (c *Cache) Assign(ctx context.Context, self topology.CellID, orders []cella
 	// Repeated orders leave the cache alone. A cached version is never newer than the stored one.
 	var ids []topology.WorkspaceID
 	for _, o := range orders {
-		if known, ok := c.workspaces.lookup(o.Workspace); !ok || known.value.Assigned != o.Version {
+		if known, ok := c.workspaces.Get(o.Workspace); !ok || known.value.Assigned != o.Version {
 			ids = append(ids, o.Workspace)
 		}
 	}

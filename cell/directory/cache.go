@@ -130,7 +130,7 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	c.members.tracked = func(m member) bool { // no invalidation is sent when a pending JoinedSeq is filled in
 		return m.JoinedSeq != pendingSeq && d.watcher.syncedWithin(cfg.TTL)
 	}
-	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
+	c.lists.Size = func(e cacheEntry[[]Membership]) int { return 1 + len(e.value) }
 	c.warmLists, c.warmChannels = make(chan userKey, warmQueueSize), make(chan channelKey, warmQueueSize)
 	d.watcher.listen(c.Invalidate)
 	d.caches.add(c.Invalidate)
@@ -201,7 +201,7 @@ func (c *Cache) beginWorkspaceWrite(ws topology.WorkspaceID) (done func()) {
 	if c.watcher != nil || failpoint.Mutant(failpoint.CachedFence) {
 		return func() {}
 	}
-	return c.workspaces.beginWrite(ws)
+	return c.workspaces.BeginWrite(ws)
 }
 
 // PutWorkspace stores a workspace's row.
@@ -269,8 +269,8 @@ func (c *Cache) memberFallback(k memberKey, callerTTL time.Duration) func(m memb
 		if err == nil || !isUnreachable(err) || !c.watcher.mayServeStale(callerTTL) {
 			return m.Membership, m.ok, err
 		}
-		last, _ := c.members.lookup(k)
-		list, listed := c.lists.lookup(userKey{k.Place, k.user})
+		last, _ := c.members.Get(k)
+		list, listed := c.lists.Get(userKey{k.Place, k.user})
 		if listed && !list.expires.Before(last.expires) {
 			i := slices.IndexFunc(list.value, func(m Membership) bool { return m.Channel == k.channel })
 			if last.value.ok = i >= 0; i >= 0 {
@@ -316,7 +316,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 // LatelyChannelsOf is like ChannelsOf, but may return a cached result up to one TTL old.
 func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
-	if got, ok := c.lists.lookup(k); ok && c.lists.now().Before(got.expires) {
+	if got, ok := c.lists.Get(k); ok && c.lists.now().Before(got.expires) {
 		return got.value, nil
 	}
 	return c.ChannelsOf(ctx, p, u)
@@ -325,11 +325,11 @@ func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topolo
 // URevs returns the urevs of the given users, omitting unknown users. While the database is
 // unavailable, it succeeds only if all of them are cached.
 func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
-	version := c.urevs.currentVersion()
+	version := c.urevs.Version()
 	out, err := c.loadURevs(ctx, p, us)
 	if err == nil {
 		for u, r := range out {
-			c.urevs.store(userKey{p, u}, cacheEntry[topology.URev]{value: r}, version)
+			c.urevs.PutIfCurrent(userKey{p, u}, cacheEntry[topology.URev]{value: r}, version)
 		}
 		return out, nil
 	}
@@ -356,9 +356,9 @@ func (c *Cache) loadURevs(ctx context.Context, p topology.Place, us []topology.U
 // ListOf returns a user's channel list, and a urev that is no newer than the list.
 func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID) (topology.URev, []Membership, error) {
 	k := userKey{p, u}
-	asOf, version := c.now().Add(c.lists.ttl), c.lists.currentVersion()
+	asOf, version := c.now().Add(c.lists.ttl), c.lists.Version()
 	if known, ok := c.prefetchedUser(ctx, k); ok {
-		c.lists.store(k, cacheEntry[[]Membership]{known.memberships, asOf}, version)
+		c.lists.PutIfCurrent(k, cacheEntry[[]Membership]{known.memberships, asOf}, version)
 		return known.urev, known.memberships, nil
 	}
 	urevs, err := c.URevs(ctx, p, []topology.UserID{u})
@@ -403,7 +403,7 @@ func (c *Cache) PutUsers(ctx context.Context, p topology.Place, us []User) ([]Us
 // match one of them.
 func (c *Cache) invalidateNames(err error) {
 	if mayHaveApplied(err) {
-		c.names.invalidateAll()
+		c.names.InvalidateAll()
 	}
 }
 
@@ -413,9 +413,9 @@ func (c *Cache) invalidateNames(err error) {
 func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
 	found := make(map[string]topology.UserID, len(names))
 	var unknown []string
-	began, version, serves := c.now(), c.names.currentVersion(), c.watcher.mayServeStale(0)
+	began, version, serves := c.now(), c.names.Version(), c.watcher.mayServeStale(0)
 	for _, name := range names {
-		if known, ok := c.names.lookup(nameKey{p, name}); ok && serves && (known.value.exact || began.Before(known.expires)) {
+		if known, ok := c.names.Get(nameKey{p, name}); ok && serves && (known.value.exact || began.Before(known.expires)) {
 			found[name] = known.value.id
 		} else {
 			unknown = append(unknown, name)
@@ -429,12 +429,12 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 		return nil, err
 	}
 	for name, n := range loaded {
-		c.names.store(nameKey{p, name}, cacheEntry[nameMatch]{n, began.Add(c.names.ttl)}, version)
+		c.names.PutIfCurrent(nameKey{p, name}, cacheEntry[nameMatch]{n, began.Add(c.names.ttl)}, version)
 		found[name] = n.id
 	}
 	if err != nil {
 		for _, name := range unknown {
-			if known, ok := c.names.lookup(nameKey{p, name}); ok {
+			if known, ok := c.names.Get(nameKey{p, name}); ok {
 				found[name] = known.value.id
 			}
 		}
@@ -527,7 +527,7 @@ func (f *Fresh) Member(ctx context.Context, p topology.Place, ch topology.Channe
 // ensureListCached loads the user's channel list unless it is cached. It only prepares for an
 // outage, so it ignores errors.
 func (f *Fresh) ensureListCached(ctx context.Context, p topology.Place, u topology.UserID) {
-	if _, known := f.lists.lookup(userKey{p, u}); f.watcher == nil || known {
+	if _, known := f.lists.Get(userKey{p, u}); f.watcher == nil || known {
 		return
 	}
 	_, _ = f.ChannelsOf(ctx, p, u)

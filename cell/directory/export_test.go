@@ -29,7 +29,7 @@ func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version in
 }
 
 // Kept returns the number of cached users.
-func (c *Cache) Kept() int { return c.users.count() }
+func (c *Cache) Kept() int { return c.users.Len() }
 
 // AskAhead prefetches the entries that the cache would lack in an outage.
 func (c *Cache) AskAhead(ctx context.Context) { c.warm(ctx) }

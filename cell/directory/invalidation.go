@@ -103,37 +103,37 @@ func mayHaveApplied(err error) bool { return !isUnreachable(err) || problem.Is(e
 
 func (c *Cache) evict(inv Invalidation) {
 	if inv.All {
-		c.workspaces.invalidateAll()
-		c.users.invalidateAll()
-		c.channels.invalidateAll()
-		c.members.invalidateAll()
-		c.lists.invalidateAll()
-		c.urevs.invalidateAll()
-		c.counts.invalidateAll()
+		c.workspaces.InvalidateAll()
+		c.users.InvalidateAll()
+		c.channels.InvalidateAll()
+		c.members.InvalidateAll()
+		c.lists.InvalidateAll()
+		c.urevs.InvalidateAll()
+		c.counts.InvalidateAll()
 	}
 	for _, ws := range inv.Workspaces {
-		c.workspaces.invalidate(ws)
+		c.workspaces.Invalidate(ws)
 		c.moveWaiters.changed(ws)
 	}
 	for _, u := range inv.Users {
 		c.prefetched.invalidate(userKey{u.Place, u.User})
-		c.users.invalidate(userKey{u.Place, u.User})
+		c.users.Invalidate(userKey{u.Place, u.User})
 	}
 	for _, ch := range inv.Channels {
 		k := channelKey{ch.Place, ch.Channel}
-		if c.channels.invalidate(k) {
+		if c.channels.Invalidate(k) {
 			tryEnqueue(c.warmChannels, k)
 		}
-		c.counts.invalidate(k)
+		c.counts.Invalidate(k)
 	}
 	for _, m := range inv.Members {
 		u := userKey{m.Place, m.User}
 		c.prefetched.invalidate(u) // first, because the other caches load from it
-		c.members.invalidate(memberKey{m.Place, m.Channel, m.User})
-		if c.lists.invalidate(u) {
+		c.members.Invalidate(memberKey{m.Place, m.Channel, m.User})
+		if c.lists.Invalidate(u) {
 			tryEnqueue(c.warmLists, u)
 		}
-		c.urevs.invalidate(u)
-		c.counts.invalidate(channelKey{m.Place, m.Channel})
+		c.urevs.Invalidate(u)
+		c.counts.Invalidate(channelKey{m.Place, m.Channel})
 	}
 }

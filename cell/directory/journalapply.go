@@ -211,5 +211,5 @@ func (c *Cache) MarkSeeded(ctx context.Context, p topology.Place, epoch topology
 // copyChanged evicts a copy's row and its prefetched data.
 func (c *Cache) copyChanged(p topology.Place) {
 	c.prefetched.drop(p)
-	c.workspaces.invalidate(p.Workspace)
+	c.workspaces.Invalidate(p.Workspace)
 }

@@ -3,11 +3,11 @@ package unread
 import (
 	"context"
 	"slices"
-	"sync"
 	"unique"
 
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/internal/cache"
 	"parley/internal/topology"
 )
 
@@ -15,20 +15,14 @@ import (
 // and every user with unread messages needs them, often at the same time: after a gateway fails,
 // all its sessions are sent new unread counts. It also caches which messages are deleted, until the
 // channel's head reports another deletion.
-//
-// The cache has two generations. When the young one is full, it replaces the old one. Entries that
-// are in use get promoted and so are not evicted.
 type authorCache struct {
 	channels Channels
-
-	mu         sync.Mutex
-	young, old map[topology.ChannelRef]*channelAuthors
+	entries  *cache.Cache[topology.ChannelRef, *channelAuthors]
 }
 
 const (
-	// generationSize is the number of channels per cache generation: 5 MB at 100 messages per
-	// channel.
-	generationSize = 5000
+	// authorCacheSize is the number of cached channels: 10 MB at 100 messages per channel.
+	authorCacheSize = 10_000
 	// authorPageSize is the number of messages fetched per request.
 	authorPageSize = 100
 	// deletedMax is the number of deleted messages that are subtracted from an unread count.
@@ -47,21 +41,12 @@ type channelAuthors struct {
 	deletions    uint64 // Head.Deleted when deleted was loaded
 }
 
+func newAuthorCache(channels Channels) authorCache {
+	return authorCache{channels: channels, entries: cache.New[topology.ChannelRef, *channelAuthors](authorCacheSize)}
+}
+
 func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	w := a.young[ch]
-	if w != nil {
-		return w
-	}
-	if w = a.old[ch]; w == nil {
-		w = &channelAuthors{lock: make(chan struct{}, 1)}
-	}
-	if len(a.young) >= generationSize || a.young == nil {
-		a.young, a.old = map[topology.ChannelRef]*channelAuthors{}, a.young
-	}
-	a.young[ch] = w
-	return w
+	return a.entries.GetOrCreate(ch, func() *channelAuthors { return &channelAuthors{lock: make(chan struct{}, 1)} })
 }
 
 // countExcludedCached is like countExcluded but uses only cached data. ok is false if it would have

@@ -56,7 +56,7 @@ type Counter struct {
 
 // New returns a Counter.
 func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
-	return &Counter{members: m, channels: c, store: s, bus: b, authors: authorCache{channels: c}}
+	return &Counter{members: m, channels: c, store: s, bus: b, authors: newAuthorCache(c)}
 }
 
 // MarkRead advances the user's read position in a channel to a message or reply, notifies all of
