@@ -48,11 +48,11 @@ func (a *accountChecker) onChange(p topology.Place, id topology.UserID) {
 	a.version.Add(1)
 	a.watcher.invalidate(userKey{p, id}, staleProfile)
 	if id == "" {
-		a.tasks.spawn(a.recheckAll)
+		a.tasks.Go(a.recheckAll)
 		return
 	}
 	if u := a.users.find(userKey{p, id}); u != nil {
-		a.tasks.spawn(func(ctx context.Context) {
+		a.tasks.Go(func(ctx context.Context) {
 			for {
 				account, err := a.loadAccount(ctx, u)
 				if err == nil {

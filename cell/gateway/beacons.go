@@ -42,7 +42,7 @@ func (d *gapDetector) handleBeacons(bs []router.Beacon) {
 		return
 	}
 	// The events may still be in flight, so wait before repairing.
-	d.tasks.spawn(func(ctx context.Context) {
+	d.tasks.Go(func(ctx context.Context) {
 		if sleep.For(ctx, d.cfg.BeaconGrace) == nil {
 			for f, rev := range behind {
 				f.repair(rev)

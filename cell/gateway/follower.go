@@ -300,7 +300,7 @@ func (f *follower) repair(target topology.Rev) {
 	f.mu.Unlock()
 	if run {
 		f.deps.metrics.repairs.Inc()
-		f.deps.tasks.spawn(f.runRepair)
+		f.deps.tasks.Go(f.runRepair)
 	}
 }
 
@@ -355,7 +355,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 		for s := range gr.sessions {
 			s.peer.send(f.lane, s.timeline, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 			f.remove(s, gr)
-			f.deps.tasks.spawn(func(context.Context) {
+			f.deps.tasks.Go(func(context.Context) {
 				joined, err := f.restart(s, "the gateway was too far behind", false)
 				s.finishSubscribe(f, joined, err)
 			})

@@ -214,7 +214,7 @@ func (g *Gateway) LinkAddr() string { return g.links.Addr() }
 
 // Run serves links until ctx is done, then closes them and waits for all goroutines.
 func (g *Gateway) Run(ctx context.Context, ready func()) error {
-	g.tasks.start(ctx)
+	g.tasks.Start(ctx)
 	g.topics.Attachment = g.deps.Bus.Attach(g.receiver)
 	g.topics.Follow(router.BeaconTopic)
 	g.topics.Follow(router.MovesTopic)
@@ -222,11 +222,11 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.topics.Follow(router.ArrivalsTopic)
 	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.accounts.onChange)()
-	g.tasks.spawn(g.maintenanceLoop)
-	g.tasks.spawn(g.presence.run)
-	g.tasks.spawn(g.presence.watcher.run)
+	g.tasks.Go(g.maintenanceLoop)
+	g.tasks.Go(g.presence.run)
+	g.tasks.Go(g.presence.watcher.run)
 	err := g.links.Run(ctx, ready)
-	g.tasks.stop()
+	g.tasks.Stop()
 	g.topics.Close()
 	if failpoint.Crashed(ctx) {
 		return err
@@ -275,7 +275,7 @@ func (g *Gateway) accept(h frame.Hello, id pki.Identity) (frame.Welcome, link.Ha
 	if id.Name != string(h.Edge) || id.Region != h.Region { // an impostor could otherwise close another edge's links
 		return frame.Welcome{}, nil, problem.New(problem.Denied, "the edge identifies as %s in region %s, but its certificate is for %s in region %s", h.Edge, h.Region, id.Name, id.Region)
 	}
-	if g.tasks.isStopped() {
+	if g.tasks.Stopped() {
 		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway is shutting down")
 	}
 	g.peers.closeSuperseded(h.Edge, h.Incarnation)
@@ -301,8 +301,8 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		g.users.runResyncs()
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now
-			g.tasks.spawn(g.urevs.compareAll)
-			g.tasks.spawn(g.moves.announceAll)
+			g.tasks.Go(g.urevs.compareAll)
+			g.tasks.Go(g.moves.announceAll)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (q *headQueue) refresh(fs ...*follower) {
 	}
 	q.mu.Unlock()
 	for _, s := range start {
-		q.tasks.spawn(func(ctx context.Context) { q.drain(ctx, s) })
+		q.tasks.Go(func(ctx context.Context) { q.drain(ctx, s) })
 	}
 }
 

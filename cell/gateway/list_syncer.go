@@ -86,12 +86,12 @@ func (l *listSyncer) reconcileSubscriptions(ctx context.Context, u *user, live [
 		case m.JoinedRev == 0: // the join has not reached the channel log yet
 			l.users.scheduleResync(u)
 		default:
-			l.tasks.spawn(func(ctx context.Context) { l.subscribeAfterJoin(ctx, u, missing, m) })
+			l.tasks.Go(func(ctx context.Context) { l.subscribeAfterJoin(ctx, u, missing, m) })
 		}
 	}
 	for _, s := range live {
 		for _, f := range s.followersExcept(in) {
-			l.tasks.spawn(func(ctx context.Context) { l.unsubscribeAfterLeave(ctx, u, s, f) })
+			l.tasks.Go(func(ctx context.Context) { l.unsubscribeAfterLeave(ctx, u, s, f) })
 		}
 	}
 	return nil

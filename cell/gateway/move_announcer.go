@@ -53,7 +53,7 @@ func (m *moveAnnouncer) announceAll(ctx context.Context) {
 
 // notifyMoved notifies the edge that this cell does not serve the workspace at the session's epoch.
 func (m *moveAnnouncer) notifyMoved(s *session) {
-	ctx, cancel := context.WithTimeout(m.tasks.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(m.tasks.Context(), requestTimeout)
 	defer cancel()
 	f := frame.Moved{Workspace: s.open.Workspace}
 	if w, err := m.dir.Settled(ctx, s.open.Workspace); err == nil && w.State != directory.StateDeleted {

@@ -48,7 +48,7 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 		pg = &page{done: make(chan struct{})}
 		p.entries[key] = pg
 		p.perChannel[ref]++
-		p.tasks.spawn(func(ctx context.Context) {
+		p.tasks.Go(func(ctx context.Context) {
 			pg.events, pg.err = p.logs.read(ctx, ref, after)
 			p.add(key, pg)
 			close(pg.done)

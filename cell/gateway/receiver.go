@@ -44,8 +44,8 @@ func (r *receiver) Lost() {
 	for i := range topology.Shards {
 		r.followers.refreshShard(topology.Shard(i))
 	}
-	r.tasks.spawn(r.urevs.compareAll)
-	r.tasks.spawn(r.moves.announceAll)
+	r.tasks.Go(r.urevs.compareAll)
+	r.tasks.Go(r.moves.announceAll)
 }
 
 const channelPrefix, userPrefix, typingSuffix, presencePrefix = "channel:", "user:", ":typing", "presence:"
@@ -64,13 +64,13 @@ func (r *receiver) handleMessage(m router.Message) error {
 		return r.handleMembersNotice(m.Payload)
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
-		r.tasks.spawn(func(ctx context.Context) { r.moves.announce(ctx, ws) })
+		r.tasks.Go(func(ctx context.Context) { r.moves.announce(ctx, ws) })
 	case m.Topic == router.ArrivalsTopic:
 		as, err := router.DecodeArrivals(m.Payload)
 		if err != nil {
 			return err
 		}
-		r.tasks.spawn(func(ctx context.Context) { r.prewarmer.prewarm(ctx, as) })
+		r.tasks.Go(func(ctx context.Context) { r.prewarmer.prewarm(ctx, as) })
 	case strings.HasPrefix(m.Topic, presencePrefix):
 		return r.presence.handleMessage(m.Payload)
 	case strings.HasPrefix(m.Topic, userPrefix):
@@ -112,7 +112,7 @@ func (r *receiver) handleMembersNotice(payload []byte) error {
 	if f == nil {
 		return nil
 	}
-	r.tasks.spawn(func(context.Context) { // a large channel must not delay the router's receiver
+	r.tasks.Go(func(context.Context) { // a large channel must not delay the router's receiver
 		for _, s := range f.sessions() {
 			if u := r.users.find(userKey{s.place, s.open.User}); u != nil {
 				u.handleNotice(n)

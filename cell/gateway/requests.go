@@ -62,7 +62,7 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	s.posts = append(s.posts, f)
 	s.mu.Unlock()
 	if !busy {
-		h.tasks.spawn(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
+		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
 	}
 }
 
@@ -145,7 +145,7 @@ func (h *requestHandler) markRead(s *session, f frame.MarkRead) {
 		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
 		return
 	}
-	h.tasks.spawn(func(ctx context.Context) {
+	h.tasks.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		_, err := h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)

@@ -40,12 +40,12 @@ func (l *sessionLifecycle) open(p *peer, f frame.Open) {
 	if !f.Rehomed { // users wait for a rehomed session, so it must not trigger a collection
 		gctune.ConnectionOpened()
 	}
-	s := newSession(l.tasks.ctx, l.sessionDeps, p, f)
+	s := newSession(l.tasks.Context(), l.sessionDeps, p, f)
 	if !p.add(s) {
 		s.close()
 		return
 	}
-	l.tasks.spawn(func(context.Context) { l.run(s) })
+	l.tasks.Go(func(context.Context) { l.run(s) })
 }
 
 // run opens the session and catches it up.

@@ -9,32 +9,12 @@ import (
 	"parley/internal/workerpool"
 )
 
-// taskGroup runs the gateway's background goroutines and ends them on shutdown.
+// taskGroup runs the gateway's background goroutines and logs their retries.
 type taskGroup struct {
-	log    *slog.Logger
-	ctx    context.Context //nolint:containedctx // set by start, for goroutines started by incoming frames
-	cancel context.CancelFunc
-	pool   workerpool.Pool
-}
+	workerpool.Group
 
-// start must precede spawn. Tasks inherit the values of ctx, but only stop cancels them.
-func (t *taskGroup) start(ctx context.Context) {
-	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	log *slog.Logger
 }
-
-// spawn runs do in the background. It does nothing once the group has stopped.
-func (t *taskGroup) spawn(do func(ctx context.Context)) {
-	t.pool.Go(func() { do(t.ctx) })
-}
-
-// stop cancels all tasks and waits for them.
-func (t *taskGroup) stop() {
-	t.pool.Close()
-	t.cancel()
-	t.pool.Wait()
-}
-
-func (t *taskGroup) isStopped() bool { return t.pool.Closed() }
 
 // retryDelay is the delay between attempts of operations that are retried indefinitely.
 const retryDelay = 250 * time.Millisecond

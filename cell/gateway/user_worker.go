@@ -13,7 +13,7 @@ type userWorker struct {
 }
 
 func (w *userWorker) start(u *user) {
-	w.tasks.spawn(func(ctx context.Context) { w.run(ctx, u) })
+	w.tasks.Go(func(ctx context.Context) { w.run(ctx, u) })
 }
 
 func (w *userWorker) run(ctx context.Context, u *user) {

@@ -64,7 +64,7 @@ func (e *engine) queuePushes(delay time.Duration, ds ...*delivery) {
 	if len(ds) == 0 {
 		return
 	}
-	e.tasks.after(delay, func() {
+	e.tasks.After(delay, func() {
 		for p, group := range groupBy(ds, func(d *delivery) provider { return d.provider }) {
 			e.lane(p).push(ds[0].place, ds[0].class, group...)
 		}
@@ -92,7 +92,7 @@ func (e *engine) lane(p provider) *queue[*delivery] {
 	if e.lanes[p] == nil {
 		rate := float64(e.cfg.PushRate)
 		size := min(max(1, int(rate*batchWindow.Seconds())), pushBatchMax)
-		e.lanes[p] = newQueue(queueLimits{rate: rate, batch: size, inFlight: pushesInFlight, perClass: pushesPerClass}, e.tasks, e.sendPushes)
+		e.lanes[p] = newQueue(queueLimits{rate: rate, batch: size, inFlight: pushesInFlight, perClass: pushesPerClass}, &e.tasks, e.sendPushes)
 	}
 	return e.lanes[p]
 }
@@ -153,7 +153,7 @@ func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
 		ID: string(d.job.ID), WorkspaceID: d.place.Workspace, UserID: d.user, ChannelID: d.job.channel.Channel,
 		MessageID: d.job.ID, ThreadRoot: d.job.Root, Title: c.content.Title, Body: c.contentFor(d.user).Body, Path: c.content.Path,
 	}}
-	e.tasks.start(func(ctx context.Context) {
+	e.tasks.Go(func(ctx context.Context) {
 		defer b.finish(1, false)
 		if failure := e.push(ctx, d.place, devices[i], m); failure == nil || ctx.Err() == nil {
 			e.afterPush(d, failure)

@@ -85,7 +85,7 @@ func (e *engine) scheduleDigest(user directory.UserRef, first digestItem) {
 }
 
 func (e *engine) queueDigest(delay time.Duration, d *digest) {
-	e.tasks.after(delay, func() { e.digests.queue.push(d.user.Place, d.class, d) })
+	e.tasks.After(delay, func() { e.digests.queue.push(d.user.Place, d.class, d) })
 }
 
 // sendDigest checks a digest's messages and sends those that the user still needs.

@@ -15,6 +15,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/workerpool"
 )
 
 // Group is the name of the worker's consumer group.
@@ -37,7 +38,7 @@ type engine struct {
 	*intake
 
 	started  time.Time
-	tasks    *tasks
+	tasks    workerpool.Group
 	backlog  *backlog
 	metrics  metrics
 	planner  *queue[*job]
@@ -52,12 +53,13 @@ type engine struct {
 // NewWorker returns the worker that sends notifications, and registers the metrics of its deliveries.
 func (s *Service) NewWorker(events eventlog.Log, reg prometheus.Registerer) (*worker.Worker, error) {
 	e := &engine{
-		Service: s, intake: &intake{}, started: time.Now(), tasks: newTasks(), backlog: newBacklog(), metrics: newMetrics(),
+		Service: s, intake: &intake{}, started: time.Now(), backlog: newBacklog(), metrics: newMetrics(),
 		recorder: recorder{wake: make(chan struct{}, 1)}, lanes: map[provider]*queue[*delivery]{},
 	}
-	e.planner = newQueue(queueLimits{batch: 1, inFlight: plansInFlight, perClass: plansPerClass}, e.tasks, e.plan)
+	e.tasks.Start(context.Background())
+	e.planner = newQueue(queueLimits{batch: 1, inFlight: plansInFlight, perClass: plansPerClass}, &e.tasks, e.plan)
 	e.digests = digests{users: map[directory.UserRef]*mailbox{}}
-	e.digests.queue = newQueue(queueLimits{rate: float64(s.cfg.EmailRate), batch: 1, inFlight: emailsInFlight, perClass: emailsPerClass}, e.tasks, e.sendDigest)
+	e.digests.queue = newQueue(queueLimits{rate: float64(s.cfg.EmailRate), batch: 1, inFlight: emailsInFlight, perClass: emailsPerClass}, &e.tasks, e.sendDigest)
 	if err := errors.Join(reg.Register(e.backlog), reg.Register(e.metrics.deliveries), reg.Register(e.metrics.latency)); err != nil {
 		return nil, err
 	}
@@ -66,16 +68,16 @@ func (s *Service) NewWorker(events eventlog.Log, reg prometheus.Registerer) (*wo
 
 // Run implements worker.Queue.
 func (e *engine) Run(ctx context.Context) {
-	e.tasks.start(e.runRecorder)
+	e.tasks.Go(e.runRecorder)
 	(&scanner{engine: e, workspaces: map[topology.Place]*workspace{}}).run(ctx)
-	e.tasks.stop()
+	e.tasks.Stop()
 	e.flushOnStop(ctx)
 }
 
 // warn logs a failure that the worker retries, unless it has just logged one.
 func (e *engine) warn(what string, p topology.Place, err error) {
 	now, last := time.Now().UnixNano(), e.warnedAt.Load()
-	if e.tasks.ctx.Err() == nil && now-last > int64(warnInterval) && e.warnedAt.CompareAndSwap(last, now) {
+	if !e.tasks.Stopped() && now-last > int64(warnInterval) && e.warnedAt.CompareAndSwap(last, now) {
 		e.deps.Log.Warn("notification step failed", "what", what, "workspace", p.Workspace, "err", err)
 	}
 }

@@ -111,7 +111,7 @@ func (e *engine) plan(ctx context.Context, b *batch[*job]) {
 	}
 	switch {
 	case err != nil && !errors.Is(err, errGone):
-		e.tasks.after(postponeDelay, func() { e.planner.push(b.place, b.class, j) })
+		e.tasks.After(postponeDelay, func() { e.planner.push(b.place, b.class, j) })
 	case more:
 		e.planner.push(b.place, j.class(), j)
 	default:

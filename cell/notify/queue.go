@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/internal/topology"
+	"parley/internal/workerpool"
 )
 
 // class is a priority within one workspace, highest first. The bulk classes hold everything after
@@ -34,7 +35,7 @@ type queueLimits struct {
 // workspaces, and a broadcast cannot block an incident. The caller bounds the queue's length.
 type queue[T any] struct {
 	limits queueLimits
-	tasks  *tasks
+	tasks  *workerpool.Group
 	handle func(context.Context, *batch[T])
 
 	mu       sync.Mutex
@@ -64,7 +65,7 @@ type batch[T any] struct {
 	flow  *flow[T]
 }
 
-func newQueue[T any](limits queueLimits, t *tasks, handle func(context.Context, *batch[T])) *queue[T] {
+func newQueue[T any](limits queueLimits, t *workerpool.Group, handle func(context.Context, *batch[T])) *queue[T] {
 	return &queue[T]{limits: limits, tasks: t, handle: handle, flows: map[topology.Place]*flow[T]{}}
 }
 
@@ -113,7 +114,7 @@ func (q *queue[T]) dispatch() {
 		q.turns = q.turns[1:]
 		if b := q.take(f); b != nil {
 			blocked = 0
-			q.tasks.start(func(ctx context.Context) { q.handle(ctx, b) })
+			q.tasks.Go(func(ctx context.Context) { q.handle(ctx, b) })
 		} else {
 			blocked++
 		}
@@ -156,7 +157,7 @@ func (q *queue[T]) hasTokens() bool {
 	}
 	if !q.sleeping {
 		q.sleeping = true
-		q.tasks.after(time.Duration((1-q.tokens)/q.limits.rate*float64(time.Second))+time.Microsecond, func() {
+		q.tasks.After(time.Duration((1-q.tokens)/q.limits.rate*float64(time.Second))+time.Microsecond, func() {
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			q.sleeping = false

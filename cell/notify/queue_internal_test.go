@@ -12,6 +12,7 @@ import (
 	"parley/cell/notify/push"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/workerpool"
 )
 
 // queueProbe records when a queue starts each item. An item named "hang" never finishes.
@@ -24,8 +25,9 @@ type queueProbe struct {
 
 func newQueueProbe(t *testing.T) *queueProbe {
 	t.Helper()
-	p, tasks := &queueProbe{started: map[string][]time.Time{}}, newTasks()
-	t.Cleanup(tasks.stop)
+	p, tasks := &queueProbe{started: map[string][]time.Time{}}, &workerpool.Group{}
+	tasks.Start(t.Context())
+	t.Cleanup(tasks.Stop)
 	p.queue = newQueue(queueLimits{rate: 1000, batch: 20, inFlight: 1024, perClass: 128}, tasks, func(_ context.Context, b *batch[string]) {
 		p.mu.Lock()
 		for _, item := range b.items {
@@ -116,7 +118,7 @@ func TestBacklog_Limits(t *testing.T) {
 }
 
 func TestRetriesAreBounded(t *testing.T) {
-	e := &engine{Service: New(Config{}, Deps{}), tasks: newTasks()}
+	e := &engine{Service: New(Config{}, Deps{})}
 	var total time.Duration
 	for attempts := 1; ; attempts++ {
 		o, delay := e.judge(ticket{}, attempts, &push.Error{Class: push.Retry, RetryAfter: 5 * time.Second})
