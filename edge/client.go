@@ -45,14 +45,15 @@ func (s *session) handleClientFrame(data []byte, now time.Time) {
 		}
 		return
 	}
-	if ok, wait := s.frameLimit.allow(now); !ok {
-		if s.frameLimit.refused > floodMax {
+	if !s.frameLimit.AllowN(now, 1) {
+		if s.framesRefused++; s.framesRefused > floodMax {
 			s.socket.close(closeMisuse, "too many frames")
 			return
 		}
-		s.sendError(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: wait + time.Millisecond})
+		s.sendError(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: untilNextToken(&s.frameLimit, now) + time.Millisecond})
 		return
 	}
+	s.framesRefused = 0
 	if err == nil {
 		err = s.dispatch(f, now)
 	}

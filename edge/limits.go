@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
+	"parley/internal/cache"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -34,14 +37,13 @@ const (
 
 // rateLimiter holds a token bucket per key, such as a user or an IP address.
 type rateLimiter[K comparable] struct {
-	perS, burst float64
-
-	mu         sync.Mutex
-	young, old map[K]*bucket
+	buckets   *cache.Cache[K, *rate.Limiter]
+	newBucket func() *rate.Limiter
+	queueing  sync.Mutex // makes the check against maxWait atomic with the reservation
 }
 
-func newRateLimiter[K comparable](perS, burst float64) *rateLimiter[K] {
-	return &rateLimiter[K]{perS: perS, burst: burst, young: map[K]*bucket{}, old: map[K]*bucket{}}
+func newRateLimiter[K comparable](perS rate.Limit, burst int) *rateLimiter[K] {
+	return &rateLimiter[K]{buckets: cache.New[K, *rate.Limiter](bucketsMax), newBucket: func() *rate.Limiter { return rate.NewLimiter(perS, burst) }}
 }
 
 // consume takes one token for key, or returns an Exhausted error with a retry delay.
@@ -53,41 +55,33 @@ func (l *rateLimiter[K]) consume(key K, now time.Time) error {
 // reserve takes one token for key that is available within maxWait, and returns the time until
 // then. Callers are served in order. If there is no such token, it returns an Exhausted error.
 func (l *rateLimiter[K]) reserve(key K, now time.Time, maxWait time.Duration) (time.Duration, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b, ok := l.young[key]
-	if !ok {
-		if b, ok = l.old[key]; !ok {
-			b = &bucket{perS: l.perS, burst: l.burst, tokens: l.burst, at: now}
-		}
-		if len(l.young) >= bucketsMax/2 {
-			l.young, l.old = map[K]*bucket{}, l.young
-		}
-		l.young[key] = b
-	}
-	switch ok, wait := b.allow(now); {
-	case ok:
+	b := l.buckets.GetOrCreate(key, l.newBucket)
+	if b.AllowN(now, 1) {
 		return 0, nil
-	case wait < maxWait:
-		b.tokens-- // a negative balance counts the callers that are waiting
-		return wait, nil
-	default:
-		return 0, &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: max(wait, time.Second)}
 	}
+	l.queueing.Lock()
+	defer l.queueing.Unlock()
+	if wait := untilNextToken(b, now); wait >= maxWait {
+		return 0, errTooManyRequests(wait)
+	}
+	return b.ReserveN(now, 1).DelayFrom(now), nil
 }
 
 // check returns an Exhausted error if key has no tokens left. It does not consume a token.
 func (l *rateLimiter[K]) check(key K, now time.Time) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b, ok := l.young[key]
-	if !ok {
-		b, ok = l.old[key]
+	if b, ok := l.buckets.Get(key); ok && b.TokensAt(now) < 1 {
+		return errTooManyRequests(0)
 	}
-	if !ok || b.tokens+now.Sub(b.at).Seconds()*b.perS >= 1 {
-		return nil
-	}
-	return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: time.Second}
+	return nil
+}
+
+func errTooManyRequests(wait time.Duration) error {
+	return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: max(wait, time.Second)}
+}
+
+// untilNextToken returns how long it takes until b has a token.
+func untilNextToken(b *rate.Limiter, now time.Time) time.Duration {
+	return time.Duration(max(1-b.TokensAt(now), 0) / float64(b.Limit()) * float64(time.Second))
 }
 
 // userKey identifies a user across workspaces. It shares its strings with the token claims.
@@ -172,25 +166,4 @@ func (e *Edge) admitLookup(r *http.Request, ws topology.WorkspaceID) error {
 	case <-r.Context().Done():
 		return r.Context().Err()
 	}
-}
-
-// bucket is a token bucket. It is not safe for concurrent use.
-type bucket struct {
-	perS, burst float64
-	tokens      float64
-	at          time.Time
-	refused     int // consecutive rejections
-}
-
-// allow consumes a token if one is available. Otherwise it returns the time until the next one.
-func (b *bucket) allow(now time.Time) (ok bool, wait time.Duration) {
-	b.tokens = min(b.burst, b.tokens+now.Sub(b.at).Seconds()*b.perS)
-	b.at = now
-	if b.tokens < 1 {
-		b.refused++
-		return false, time.Duration((1 - b.tokens) / b.perS * float64(time.Second))
-	}
-	b.tokens--
-	b.refused = 0
-	return true, 0
 }

@@ -57,3 +57,13 @@ func TestAdmitLookup_PacesAndBoundsSuspectLookups(t *testing.T) {
 		}
 	})
 }
+
+func BenchmarkRateLimiter(b *testing.B) {
+	l, now := newRateLimiter[userKey](requestsPerS, requestsBurst), time.Now()
+	for b.Loop() {
+		now = now.Add(time.Second / requestsPerS)
+		if err := l.consume(userKey{"W1", "U1"}, now); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

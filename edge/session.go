@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/wire/chat"
@@ -13,14 +15,15 @@ import (
 // session connects one client socket to a gateway, and outlives the gateways that serve it. Its
 // parts are stored inline, because an edge holds a session for every idle connection.
 type session struct {
-	number     uint64 // identifies the session in logs
-	owner      *sockets
-	credential credential
-	socket     clientSocket
-	frameLimit bucket // used only by the socket's reader
-	requests   requestQueue
-	presence   clientPresence
-	retries    attachRetries
+	number        uint64 // identifies the session in logs
+	owner         *sockets
+	credential    credential
+	socket        clientSocket
+	frameLimit    rate.Limiter
+	framesRefused int // consecutive frames over the limit; used only by the socket's reader
+	requests      requestQueue
+	presence      clientPresence
+	retries       attachRetries
 
 	// mu guards both fields, because only frames for the current attachment may advance the stream.
 	mu      sync.Mutex
@@ -31,10 +34,9 @@ type session struct {
 // newSession returns a session whose socket the caller must initialize. resume means that the
 // client announced a resume frame.
 func newSession(k *sockets, c token.Claims, resume bool, now time.Time) *session {
-	burst := float64(k.cfg.FramesBurst)
 	return &session{
 		number: k.next.Add(1), owner: k, credential: credentialOf(c),
-		frameLimit: bucket{perS: k.cfg.FramesPerS, burst: burst, tokens: burst, at: now},
+		frameLimit: *rate.NewLimiter(rate.Limit(k.cfg.FramesPerS), k.cfg.FramesBurst),
 		requests:   requestQueue{inFlight: &k.pool.inFlight},
 		binding:    gatewayBinding{detachedSince: now},
 		stream:     eventStream{resumeAnnounced: resume},

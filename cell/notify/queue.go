@@ -1,10 +1,13 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"parley/internal/topology"
 	"parley/internal/workerpool"
@@ -42,9 +45,8 @@ type queue[T any] struct {
 	flows    map[topology.Place]*flow[T] // workspaces with waiting or unfinished items
 	turns    []*flow[T]                  // workspaces with waiting items
 	inFlight int
-	tokens   float64 // negative after a batch that was larger than the balance
-	filledAt time.Time
-	sleeping bool // a timer is waiting for tokens
+	tokens   *rate.Limiter // holds two batches; negative after a batch that was larger than the balance
+	sleeping bool          // a timer is waiting for tokens
 }
 
 // flow holds one workspace's items in a queue.
@@ -66,7 +68,8 @@ type batch[T any] struct {
 }
 
 func newQueue[T any](limits queueLimits, t *workerpool.Group, handle func(context.Context, *batch[T])) *queue[T] {
-	return &queue[T]{limits: limits, tasks: t, handle: handle, flows: map[topology.Place]*flow[T]{}}
+	tokens := rate.NewLimiter(cmp.Or(rate.Limit(limits.rate), rate.Inf), 2*limits.batch)
+	return &queue[T]{limits: limits, tasks: t, handle: handle, flows: map[topology.Place]*flow[T]{}, tokens: tokens}
 }
 
 func (q *queue[T]) push(p topology.Place, c class, items ...T) {
@@ -93,7 +96,7 @@ func (b *batch[T]) finish(n int, refund bool) {
 	q.inFlight -= n
 	f.inFlight[b.class] -= n
 	if refund {
-		q.tokens += float64(n)
+		q.tokens.ReserveN(time.Now(), -n) // Reservation.Cancel cannot return part of a batch
 	}
 	if n > 0 && f.waiting == 0 && f.inFlight == [numClasses]int{} {
 		delete(q.flows, f.place)
@@ -137,27 +140,21 @@ func (q *queue[T]) take(f *flow[T]) *batch[T] {
 		f.waiting -= n
 		f.inFlight[c] += n
 		q.inFlight += n
-		q.tokens -= float64(n)
+		q.tokens.ReserveN(time.Now(), n)
 		return b
 	}
 	return nil
 }
 
-// hasTokens refills the bucket, which holds two batches. If it is empty, hasTokens schedules the
-// next dispatch.
+// hasTokens reports whether a batch may start. If not, it schedules the next dispatch.
 func (q *queue[T]) hasTokens() bool {
-	if q.limits.rate == 0 {
-		return true
-	}
-	now := time.Now()
-	q.tokens = min(float64(2*q.limits.batch), q.tokens+now.Sub(q.filledAt).Seconds()*q.limits.rate)
-	q.filledAt = now
-	if q.tokens >= 1 {
+	tokens := q.tokens.Tokens()
+	if tokens >= 1 {
 		return true
 	}
 	if !q.sleeping {
 		q.sleeping = true
-		q.tasks.After(time.Duration((1-q.tokens)/q.limits.rate*float64(time.Second))+time.Microsecond, func() {
+		q.tasks.After(time.Duration((1-tokens)/q.limits.rate*float64(time.Second))+time.Microsecond, func() {
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			q.sleeping = false

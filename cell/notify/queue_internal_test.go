@@ -15,7 +15,8 @@ import (
 	"parley/internal/workerpool"
 )
 
-// queueProbe records when a queue starts each item. An item named "hang" never finishes.
+// queueProbe records when a queue starts each item. An item named "hang" never finishes, and one
+// named "skip" returns its token.
 type queueProbe struct {
 	*queue[string]
 
@@ -35,7 +36,7 @@ func newQueueProbe(t *testing.T) *queueProbe {
 		}
 		p.mu.Unlock()
 		if b.items[0] != "hang" {
-			b.finish(len(b.items), false)
+			b.finish(len(b.items), b.items[0] == "skip")
 		}
 	})
 	return p
@@ -72,6 +73,20 @@ func TestQueue_RateFairnessAndPriority(t *testing.T) {
 		}
 		if n := q.countAfter(time.Minute, "broadcast"); n != 50_000 || !q.idle() {
 			t.Errorf("%d items started in the end; idle: %v", n, q.idle())
+		}
+	})
+}
+
+func TestQueue_RefundedItemsDoNotUseTheRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueProbe(t)
+		q.add("a", classNormal, "skip", 5000)
+		if n := q.countAfter(0, "skip"); n != 5000 {
+			t.Errorf("%d of 5000 items started immediately", n)
+		}
+		q.add("a", classNormal, "send", 5000)
+		if n := q.countAfter(0, "send"); n != 40 {
+			t.Errorf("%d items started immediately, want two batches", n)
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"parley/internal/wire/cellapi"
 )
 
@@ -12,6 +14,7 @@ import (
 type rateLimiter struct {
 	mu       sync.Mutex
 	rate     int64         // see cellapi.MoveOrder.Rate
+	bytes    *rate.Limiter // used while rate is positive
 	nextRead time.Time     // earliest time of the next read
 	changed  chan struct{} // closed when the rate changes; nil until a caller waits
 
@@ -21,13 +24,13 @@ type rateLimiter struct {
 }
 
 // setRate changes the rate and wakes all waiters.
-func (b *rateLimiter) setRate(rate int64) {
+func (b *rateLimiter) setRate(perS int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if rate == b.rate {
+	if perS == b.rate {
 		return
 	}
-	b.rate, b.nextRead = rate, time.Time{}
+	b.rate, b.bytes, b.nextRead = perS, rate.NewLimiter(rate.Limit(perS), 0), time.Time{}
 	if b.changed != nil {
 		close(b.changed)
 		b.changed = nil
@@ -48,10 +51,11 @@ func (b *rateLimiter) consume(bytes int) {
 	if b.rate <= 0 {
 		return
 	}
-	if now := time.Now(); b.nextRead.Before(now) {
-		b.nextRead = now
-	}
-	b.nextRead = b.nextRead.Add(time.Duration(float64(bytes) / float64(b.rate) * float64(time.Second)))
+	// The burst is zero, so that idle time earns no credit. A reservation must fit into it, though.
+	now := time.Now()
+	b.bytes.SetBurstAt(now, bytes)
+	b.nextRead = now.Add(b.bytes.ReserveN(now, bytes).DelayFrom(now))
+	b.bytes.SetBurstAt(now, 0)
 }
 
 // wait blocks until the next read is allowed or ctx is done.

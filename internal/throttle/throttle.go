@@ -6,8 +6,9 @@ import (
 	"context"
 	"io"
 	"runtime"
-	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"parley/internal/sleep"
 )
@@ -23,16 +24,15 @@ const (
 
 // Limiter limits the total rate of a process's transfers. A nil Limiter does not limit.
 type Limiter struct {
-	idle      func() bool
-	bytesPerS int
-
-	mu   sync.Mutex
-	next time.Time // when the bytes read so far are paid for
+	idle  func() bool
+	bytes *rate.Limiter
 }
 
 // New returns a Limiter that applies whenever idle returns false.
 func New(idle func() bool) *Limiter {
-	return &Limiter{idle: idle, bytesPerS: BytesPerCPU * runtime.GOMAXPROCS(0)}
+	perS := rate.Limit(BytesPerCPU * runtime.GOMAXPROCS(0))
+	lateWakeup := int(float64(perS) * minSleep.Seconds()) // any other unused time is lost
+	return &Limiter{idle: idle, bytes: rate.NewLimiter(perS, max(lateWakeup, burstBytes))}
 }
 
 // Reader returns a reader that reads from r within the limit. It fails once ctx is done.
@@ -45,23 +45,11 @@ func (l *Limiter) Reader(ctx context.Context, r io.Reader) io.Reader {
 			return r.Read(b)
 		}
 		n, err := r.Read(b[:min(len(b), burstBytes)])
-		if delay := l.reserve(n); delay >= minSleep && err == nil {
+		if delay := l.bytes.ReserveN(time.Now(), n).Delay(); delay >= minSleep && err == nil {
 			err = sleep.For(ctx, delay)
 		}
 		return n, err
 	})
-}
-
-// reserve accounts for n bytes and returns how long the caller must wait.
-func (l *Limiter) reserve(n int) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := time.Now()
-	if earliest := now.Add(-minSleep); l.next.Before(earliest) { // unused time is lost, except for a late wakeup
-		l.next = earliest
-	}
-	l.next = l.next.Add(time.Duration(n) * time.Second / time.Duration(l.bytesPerS))
-	return l.next.Sub(now)
 }
 
 type readerFunc func([]byte) (int, error)
