@@ -4,8 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -40,104 +39,70 @@ type invitationIn struct {
 	ID string `path:"invitation_id"`
 }
 
-func (a *API) registerAccountAdmin(doc huma.API) {
+func (a *API) registerAccountAdmin(r *route.Router) {
 	const (
 		base        = "/api/v1/admin"
 		invitations = base + "/invitations"
 	)
-	route(a, doc, http.MethodGet, base+"/accounts", "admin-list-accounts", "List which users have a password and a second factor", http.StatusOK, 0, a.listAccounts)
-	route(a, doc, http.MethodPost, base+"/users/{user_id}/password_reset", "admin-reset-password", "Create a password reset link for a user", http.StatusOK, authBodyBytesMax, a.createPasswordReset)
-	route(a, doc, http.MethodDelete, base+"/users/{user_id}/second_factor", "admin-reset-second-factor", "Remove a user's second factor, and end the user's sessions", http.StatusNoContent, 0, a.resetSecondFactor)
-	route(a, doc, http.MethodGet, base+"/sign_in_policy", "admin-get-sign-in-policy", "Get the sign-in policy", http.StatusOK, 0, a.getSignInPolicy)
-	route(a, doc, http.MethodPut, base+"/sign_in_policy", "admin-set-sign-in-policy", "Set the sign-in policy, and end the sessions that do not meet it", http.StatusOK, authBodyBytesMax, a.setSignInPolicy)
-	route(a, doc, http.MethodPost, invitations, "admin-create-invitations", "Invite email addresses, or create an invitation link", http.StatusCreated, chat.BodyBytesMax, a.createInvitations)
-	route(a, doc, http.MethodGet, invitations, "admin-list-invitations", "List invitations, newest first", http.StatusOK, 0, a.listInvitations)
-	route(a, doc, http.MethodPost, invitations+"/{invitation_id}/resend", "admin-resend-invitation", "Replace an invitation's link, and send its email again", http.StatusOK, 0, a.resendInvitation)
-	route(a, doc, http.MethodDelete, invitations+"/{invitation_id}", "admin-revoke-invitation", "Revoke an invitation", http.StatusNoContent, 0, a.revokeInvitation)
+	route.Add(r, route.Admins, http.MethodGet, base+"/accounts", "admin-list-accounts", "List which users have a password and a second factor", http.StatusOK, 0, a.listAccounts)
+	route.Add(r, route.Admins, http.MethodPost, base+"/users/{user_id}/password_reset", "admin-reset-password", "Create a password reset link for a user", http.StatusOK, authBodyBytesMax, a.createPasswordReset)
+	route.Add(r, route.Admins, http.MethodDelete, base+"/users/{user_id}/second_factor", "admin-reset-second-factor", "Remove a user's second factor, and end the user's sessions", http.StatusNoContent, 0, a.resetSecondFactor)
+	route.Add(r, route.Admins, http.MethodGet, base+"/sign_in_policy", "admin-get-sign-in-policy", "Get the sign-in policy", http.StatusOK, 0, a.getSignInPolicy)
+	route.Add(r, route.Owners, http.MethodPut, base+"/sign_in_policy", "admin-set-sign-in-policy", "Set the sign-in policy, and end the sessions that do not meet it", http.StatusOK, authBodyBytesMax, a.setSignInPolicy)
+	route.Add(r, route.Admins, http.MethodPost, invitations, "admin-create-invitations", "Invite email addresses, or create an invitation link", http.StatusCreated, chat.BodyBytesMax, a.createInvitations)
+	route.Add(r, route.Admins, http.MethodGet, invitations, "admin-list-invitations", "List invitations, newest first", http.StatusOK, 0, a.listInvitations)
+	route.Add(r, route.Admins, http.MethodPost, invitations+"/{invitation_id}/resend", "admin-resend-invitation", "Replace an invitation's link, and send its email again", http.StatusOK, 0, a.resendInvitation)
+	route.Add(r, route.Admins, http.MethodDelete, invitations+"/{invitation_id}", "admin-revoke-invitation", "Revoke an invitation", http.StatusNoContent, 0, a.revokeInvitation)
 }
 
-func (a *API) listAccounts(ctx context.Context, in *accountsIn) (*body[chat.AccountPage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) listAccounts(ctx context.Context, in *accountsIn) (*route.Body[chat.AccountPage], error) {
+	c := route.CallerOf(ctx)
 	if len(in.IDs) > 0 {
 		out, err := a.accounts.AccountsByID(ctx, c.Place, in.IDs)
-		return respond(out), err
+		return route.Respond(out), err
 	}
 	out, err := a.accounts.Accounts(ctx, c.Place, in.After, in.Limit)
-	return respond(out), err
+	return route.Respond(out), err
 }
 
-func (a *API) createPasswordReset(ctx context.Context, in *passwordResetIn) (*body[chat.ResetLink], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out, err := a.accounts.CreateReset(ctx, c.account(), in.User, in.Body.SendEmail)
-	return respond(out), err
+func (a *API) createPasswordReset(ctx context.Context, in *passwordResetIn) (*route.Body[chat.ResetLink], error) {
+	out, err := a.accounts.CreateReset(ctx, accountCaller(route.CallerOf(ctx)), in.User, in.Body.SendEmail)
+	return route.Respond(out), err
 }
 
 func (a *API) resetSecondFactor(ctx context.Context, in *secondFactorIn) (*struct{}, error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return nil, a.accounts.ResetSecondFactor(ctx, c.account(), in.User)
+	return nil, a.accounts.ResetSecondFactor(ctx, accountCaller(route.CallerOf(ctx)), in.User)
 }
 
-func (a *API) getSignInPolicy(ctx context.Context, _ *struct{}) (*body[chat.SignInPolicy], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out, err := a.accounts.Policy(ctx, c.Place)
-	return respond(out), err
+func (a *API) getSignInPolicy(ctx context.Context, _ *struct{}) (*route.Body[chat.SignInPolicy], error) {
+	out, err := a.accounts.Policy(ctx, route.CallerOf(ctx).Place)
+	return route.Respond(out), err
 }
 
-func (a *API) setSignInPolicy(ctx context.Context, in *signInPolicyIn) (*body[chat.PolicyResult], error) {
-	c, err := requireOwner(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out, err := a.accounts.SetPolicy(ctx, c.account(), in.Body, in.DryRun)
-	return respond(out), err
+func (a *API) setSignInPolicy(ctx context.Context, in *signInPolicyIn) (*route.Body[chat.PolicyResult], error) {
+	out, err := a.accounts.SetPolicy(ctx, accountCaller(route.CallerOf(ctx)), in.Body, in.DryRun)
+	return route.Respond(out), err
 }
 
-func (a *API) createInvitations(ctx context.Context, in *body[chat.InvitationRequest]) (*body[chat.CreatedInvitations], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) createInvitations(ctx context.Context, in *route.Body[chat.InvitationRequest]) (*route.Body[chat.CreatedInvitations], error) {
+	c := route.CallerOf(ctx)
 	if err := a.checkRoleEnforced(in.Body.Role); err != nil {
 		return nil, err
 	}
-	out, err := a.accounts.Invite(ctx, c.account(), in.Body)
-	return respond(out), err
+	out, err := a.accounts.Invite(ctx, accountCaller(c), in.Body)
+	return route.Respond(out), err
 }
 
-func (a *API) listInvitations(ctx context.Context, in *invitationsIn) (*body[chat.InvitationPage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out, err := a.accounts.Invitations(ctx, c.Place, in.All, in.After, in.Limit)
-	return respond(out), err
+func (a *API) listInvitations(ctx context.Context, in *invitationsIn) (*route.Body[chat.InvitationPage], error) {
+	out, err := a.accounts.Invitations(ctx, route.CallerOf(ctx).Place, in.All, in.After, in.Limit)
+	return route.Respond(out), err
 }
 
-func (a *API) resendInvitation(ctx context.Context, in *invitationIn) (*body[chat.Invitation], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out, err := a.accounts.Resend(ctx, c.account(), in.ID)
-	return respond(out), err
+func (a *API) resendInvitation(ctx context.Context, in *invitationIn) (*route.Body[chat.Invitation], error) {
+	out, err := a.accounts.Resend(ctx, accountCaller(route.CallerOf(ctx)), in.ID)
+	return route.Respond(out), err
 }
 
 func (a *API) revokeInvitation(ctx context.Context, in *invitationIn) (*struct{}, error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return nil, a.accounts.Revoke(ctx, c.account(), in.ID)
+	return nil, a.accounts.Revoke(ctx, accountCaller(route.CallerOf(ctx)), in.ID)
 }

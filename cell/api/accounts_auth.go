@@ -6,10 +6,9 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"parley/cell/accounts"
-	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -17,8 +16,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// authBodyBytesMax limits the body of a request that needs no credential.
-const authBodyBytesMax = 16 << 10
+const (
+	// authPath is the prefix of the operations that an edge forwards without a credential.
+	authPath = chat.AuthPrefix + "/{workspace}"
+	// authBodyBytesMax limits the body of a request that needs no credential.
+	authBodyBytesMax = 16 << 10
+)
 
 // authIn is the input of an operation that needs no credential. The edge has resolved Workspace, so
 // handlers take the workspace from the caller.
@@ -32,80 +35,42 @@ type authWorkspaceIn struct {
 	Workspace string `path:"workspace" doc:"slug or ID"`
 }
 
-// authRoute is like route, for an operation under /api/v1/auth/{workspace} that needs no credential. Its
-// caller has only Place and Address. It gets its own mux, so that such a caller cannot reach any other
-// operation.
-func authRoute[I, O any](a *API, doc huma.API, root *http.ServeMux, method, path, id, summary string, status int, handle func(context.Context, *I) (*O, error)) {
-	path = chat.AuthPrefix + "/{workspace}" + path
-	mux := http.NewServeMux()
-	api := humago.New(mux, huma.Config{OpenAPI: doc.OpenAPI(), Formats: jsonOnly()})
-	route(a, api, method, path, id, summary, status, authBodyBytesMax, func(ctx context.Context, in *I) (*O, error) {
-		if !worksWhileLocked(id) {
-			if err := a.checkUnlocked(ctx, callerOf(ctx).Place, problem.Denied); err != nil {
-				return nil, err
-			}
-		}
-		return handle(ctx, in)
-	})
-	item := doc.OpenAPI().Paths[path]
-	for _, op := range []*huma.Operation{item.Get, item.Post} {
-		if op != nil {
-			op.Security = []map[string][]string{}
-		}
-	}
-	root.Handle(method+" "+path, a.anonymous(mux))
-}
-
-// anonymous is like identify, for a request without a credential.
-func (a *API) anonymous(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		row, epoch, err := a.servedWorkspace(w, r)
-		if err != nil {
-			problem.Write(w, err)
-			return
-		}
-		c := caller{Place: row.Place(), Address: r.Header.Get(cellapi.HeaderAddress)}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
-		next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
-	})
-}
-
 // withBody adapts a service method to an operation that needs no credential.
-func withBody[I, O any](handle func(context.Context, accounts.Caller, I) (O, error)) func(context.Context, *authIn[I]) (*body[O], error) {
-	return func(ctx context.Context, in *authIn[I]) (*body[O], error) {
-		out, err := handle(ctx, callerOf(ctx).account(), in.Body)
-		return respond(out), err
+func withBody[I, O any](handle func(context.Context, accounts.Caller, I) (O, error)) func(context.Context, *authIn[I]) (*route.Body[O], error) {
+	return func(ctx context.Context, in *authIn[I]) (*route.Body[O], error) {
+		out, err := handle(ctx, accountCaller(route.CallerOf(ctx)), in.Body)
+		return route.Respond(out), err
 	}
 }
 
-func (a *API) registerAuth(doc huma.API, root *http.ServeMux) {
+func (a *API) registerAuth(r *route.Router, root *http.ServeMux) {
 	const post, ok = http.MethodPost, http.StatusOK
-	authRoute(a, doc, root, http.MethodGet, "", "get-auth-info", "Get a workspace's sign-in methods", ok, a.authInfo)
-	authRoute(a, doc, root, post, "/password", "sign-in-with-password", "Sign in with a password", ok, withBody(a.accounts.SignIn))
-	authRoute(a, doc, root, post, "/second_factor", "sign-in-with-second-factor", "Complete a sign-in with a TOTP code or a recovery code", ok, withBody(a.accounts.SecondFactor))
-	authRoute(a, doc, root, post, "/invitation/preview", "preview-invitation", "Preview an invitation without using it", ok, withBody(a.previewInvitation))
-	authRoute(a, doc, root, post, "/invitation/accept", "accept-invitation", "Join the workspace with an invitation and a password", ok, withBody(a.accounts.Accept))
-	authRoute(a, doc, root, post, "/reset/request", "request-password-reset", "Request a password reset email", http.StatusNoContent, a.requestReset)
-	authRoute(a, doc, root, post, "/reset/preview", "preview-password-reset", "Preview a password reset link without using it", ok, withBody(a.previewReset))
-	authRoute(a, doc, root, post, "/reset/complete", "complete-password-reset", "Set a password with a reset link", ok, withBody(a.accounts.CompleteReset))
+	route.Add(r, route.AnonymousWhileLocked, http.MethodGet, authPath, "get-auth-info", "Get a workspace's sign-in methods", ok, authBodyBytesMax, a.authInfo)
+	route.Add(r, route.Anonymous, post, authPath+"/password", "sign-in-with-password", "Sign in with a password", ok, authBodyBytesMax, withBody(a.accounts.SignIn))
+	route.Add(r, route.Anonymous, post, authPath+"/second_factor", "sign-in-with-second-factor", "Complete a sign-in with a TOTP code or a recovery code", ok, authBodyBytesMax, withBody(a.accounts.SecondFactor))
+	route.Add(r, route.Anonymous, post, authPath+"/invitation/preview", "preview-invitation", "Preview an invitation without using it", ok, authBodyBytesMax, withBody(a.previewInvitation))
+	route.Add(r, route.Anonymous, post, authPath+"/invitation/accept", "accept-invitation", "Join the workspace with an invitation and a password", ok, authBodyBytesMax, withBody(a.accounts.Accept))
+	route.Add(r, route.Anonymous, post, authPath+"/reset/request", "request-password-reset", "Request a password reset email", http.StatusNoContent, authBodyBytesMax, a.requestReset)
+	route.Add(r, route.Anonymous, post, authPath+"/reset/preview", "preview-password-reset", "Preview a password reset link without using it", ok, authBodyBytesMax, withBody(a.previewReset))
+	route.Add(r, route.Anonymous, post, authPath+"/reset/complete", "complete-password-reset", "Set a password with a reset link", ok, authBodyBytesMax, withBody(a.accounts.CompleteReset))
 	root.HandleFunc("GET "+cellapi.PathFindWorkspaces, a.findWorkspaces)
-	root.HandleFunc(chat.AuthPrefix+"/{workspace}/", func(w http.ResponseWriter, r *http.Request) {
+	root.HandleFunc(authPath+"/", func(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, problem.New(problem.NotFound, "no such operation: %s %s", r.Method, r.URL.Path))
 	})
 
 	const summary = "Get the sign-in methods of the only workspace; 404 unless there is exactly one" // the edge handles it
-	doc.OpenAPI().AddOperation(&huma.Operation{
+	r.OpenAPI().AddOperation(&huma.Operation{
 		OperationID: "get-only-auth-info", Method: http.MethodGet, Path: chat.AuthPrefix, Summary: summary, Security: []map[string][]string{},
-		Responses: doc.OpenAPI().Paths[chat.AuthPrefix+"/{workspace}"].Get.Responses,
+		Responses: r.OpenAPI().Paths[authPath].Get.Responses,
 	})
 }
 
-func (a *API) authInfo(ctx context.Context, _ *authWorkspaceIn) (*body[chat.AuthInfo], error) {
-	out, err := a.accounts.Info(ctx, callerOf(ctx).Place)
+func (a *API) authInfo(ctx context.Context, _ *authWorkspaceIn) (*route.Body[chat.AuthInfo], error) {
+	out, err := a.accounts.Info(ctx, route.CallerOf(ctx).Place)
 	if err == nil {
-		out.Locked, err = a.isLocked(ctx, callerOf(ctx).Place)
+		out.Locked, err = a.router.IsLocked(ctx, route.CallerOf(ctx).Place)
 	}
-	return respond(out), err
+	return route.Respond(out), err
 }
 
 func (a *API) previewInvitation(ctx context.Context, c accounts.Caller, in chat.TokenRequest) (chat.InvitationPreview, error) {
@@ -117,12 +82,12 @@ func (a *API) previewReset(ctx context.Context, c accounts.Caller, in chat.Token
 }
 
 func (a *API) requestReset(ctx context.Context, in *authIn[chat.ResetMailRequest]) (*struct{}, error) {
-	return nil, a.accounts.RequestReset(ctx, callerOf(ctx).account(), in.Body.Email)
+	return nil, a.accounts.RequestReset(ctx, accountCaller(route.CallerOf(ctx)), in.Body.Email)
 }
 
 func (a *API) findWorkspaces(w http.ResponseWriter, r *http.Request) {
 	var found []topology.WorkspaceID
-	err := requireRole(r, pki.RoleEdge)
+	err := route.RequireRole(r, pki.RoleEdge)
 	if err == nil {
 		found, err = a.accounts.FindWorkspaces(r.Context(), r.URL.Query().Get("slug"))
 	}

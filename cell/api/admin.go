@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/sync/errgroup"
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -35,39 +35,19 @@ type importIn struct {
 	Body    chat.ImportRequest
 }
 
-func (a *API) registerAdmin(doc huma.API) {
+func (a *API) registerAdmin(r *route.Router) {
 	const base = "/api/v1/admin"
-	route(a, doc, http.MethodPost, base+"/users", "admin-put-users", "Add users, or return existing users with the same names", http.StatusOK, chat.BodyBytesMax, a.putUsers)
-	route(a, doc, http.MethodPost, base+"/channels", "admin-create-channel", "Create a channel for other users or for an import", http.StatusCreated, chat.BodyBytesMax, a.adminCreate)
-	route(a, doc, http.MethodGet, base+"/channels", "admin-find-channel", "Find a channel by name, including channels that are being imported", http.StatusOK, 0, a.adminFind)
-	route(a, doc, http.MethodGet, base+"/imports", "admin-list-imports", "List channels with finished or ongoing imports, sorted by name", http.StatusOK, 0, a.listImports)
-	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import", "admin-import", "Import the next batch of messages into a channel", http.StatusOK, chat.ImportBodyBytesMax, a.importBatch)
-	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish", "admin-finish-import", "Finish an import: make the channel visible and mark imported messages as read", http.StatusOK, chat.BodyBytesMax, a.finishImport)
-	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish_dm", "admin-finish-dm-import", "Finish an import by turning the hidden private channel into a direct conversation", http.StatusNoContent, chat.BodyBytesMax, a.finishDirectImport)
+	route.Add(r, route.Admins, http.MethodPost, base+"/users", "admin-put-users", "Add users, or return existing users with the same names", http.StatusOK, chat.BodyBytesMax, a.putUsers)
+	route.Add(r, route.Admins, http.MethodPost, base+"/channels", "admin-create-channel", "Create a channel for other users or for an import", http.StatusCreated, chat.BodyBytesMax, a.adminCreate)
+	route.Add(r, route.Admins, http.MethodGet, base+"/channels", "admin-find-channel", "Find a channel by name, including channels that are being imported", http.StatusOK, 0, a.adminFind)
+	route.Add(r, route.Admins, http.MethodGet, base+"/imports", "admin-list-imports", "List channels with finished or ongoing imports, sorted by name", http.StatusOK, 0, a.listImports)
+	route.Add(r, route.Admins, http.MethodPost, base+"/channels/{channel_id}/import", "admin-import", "Import the next batch of messages into a channel", http.StatusOK, chat.ImportBodyBytesMax, a.importBatch)
+	route.Add(r, route.Admins, http.MethodPost, base+"/channels/{channel_id}/import/finish", "admin-finish-import", "Finish an import: make the channel visible and mark imported messages as read", http.StatusOK, chat.BodyBytesMax, a.finishImport)
+	route.Add(r, route.Admins, http.MethodPost, base+"/channels/{channel_id}/import/finish_dm", "admin-finish-dm-import", "Finish an import by turning the hidden private channel into a direct conversation", http.StatusNoContent, chat.BodyBytesMax, a.finishDirectImport)
 }
 
-func requireAdmin(ctx context.Context) (caller, error) {
-	c := callerOf(ctx)
-	if !c.Admin {
-		return c, problem.New(problem.Denied, "this operation requires a workspace admin")
-	}
-	return c, nil
-}
-
-// requireOwner admits owners and service tokens.
-func requireOwner(ctx context.Context) (caller, error) {
-	c := callerOf(ctx)
-	if !c.Owner {
-		return c, problem.New(problem.Denied, "this operation requires a workspace owner")
-	}
-	return c, nil
-}
-
-func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsersResponse], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.PutUsersResponse], error) {
+	c := route.CallerOf(ctx)
 	if n := len(in.Body.Users); n < 1 || n > chat.BulkMax {
 		return nil, problem.Field("users", "must contain 1 to %d users", chat.BulkMax)
 	}
@@ -93,16 +73,16 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 	for i, u := range placed {
 		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 // checkMayPut authorizes the parts of a new user that need an owner.
-func (a *API) checkMayPut(ctx context.Context, c caller, u chat.NewUser) error {
+func (a *API) checkMayPut(ctx context.Context, c route.Caller, u chat.NewUser) error {
 	switch {
 	case u.Owner && !c.Owner:
 		return problem.New(problem.Denied, "only an owner can create an owner")
 	case u.UserID != "" && u.Email != "": // adds the address to an existing user
-		return a.checkMayChangeEmail(ctx, c, u.UserID)
+		return a.router.CheckMayChangeEmail(ctx, c, u.UserID)
 	}
 	return nil
 }
@@ -115,11 +95,8 @@ func prefixField(path string, err error) error {
 	return err
 }
 
-func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.AdminChannel], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*route.Body[chat.AdminChannel], error) {
+	c := route.CallerOf(ctx)
 	r := in.Body
 	importing := r.ImportDigest != ""
 	switch {
@@ -165,11 +142,8 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	return a.adminChannelResponse(ctx, c, row)
 }
 
-func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*body[chat.AdminChannel], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*route.Body[chat.AdminChannel], error) {
+	c := route.CallerOf(ctx)
 	row, err := a.directory.ChannelByName(ctx, c.Place, in.Name)
 	if err == nil && row.IsDirect() {
 		err = problem.New(problem.NotFound, "no such channel")
@@ -180,11 +154,8 @@ func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*body[chat.Ad
 	return a.adminChannelResponse(ctx, c, row)
 }
 
-func (a *API) listImports(ctx context.Context, in *pageIn) (*body[chat.ImportsPage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) listImports(ctx context.Context, in *pageIn) (*route.Body[chat.ImportsPage], error) {
+	c := route.CallerOf(ctx)
 	rows, err := a.directory.Imports(ctx, c.Place, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
@@ -197,22 +168,22 @@ func (a *API) listImports(ctx context.Context, in *pageIn) (*body[chat.ImportsPa
 	if out.Channels, err = a.adminChannels(ctx, c, rows); err != nil {
 		return nil, err
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
-func (a *API) adminChannelResponse(ctx context.Context, c caller, row directory.Channel) (*body[chat.AdminChannel], error) {
+func (a *API) adminChannelResponse(ctx context.Context, c route.Caller, row directory.Channel) (*route.Body[chat.AdminChannel], error) {
 	out, err := a.adminChannels(ctx, c, []directory.Channel{row})
 	if err != nil {
 		return nil, err
 	}
-	return respond(out[0]), nil
+	return route.Respond(out[0]), nil
 }
 
 // channelConcurrency limits the concurrent channel lookups for one page.
 const channelConcurrency = 16
 
 // adminChannels converts directory rows to channels with their import status.
-func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Channel) ([]chat.AdminChannel, error) {
+func (a *API) adminChannels(ctx context.Context, c route.Caller, rows []directory.Channel) ([]chat.AdminChannel, error) {
 	refs := make([]topology.ChannelRef, len(rows))
 	for i, row := range rows {
 		refs[i] = topology.ChannelRef{Place: c.Place, Channel: row.ID}
@@ -252,12 +223,9 @@ func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Chan
 	return out, g.Wait()
 }
 
-func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.AdminChannel], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := a.adminVisibleChannel(ctx, c, in.Channel); err != nil {
+func (a *API) finishImport(ctx context.Context, in *channelIn) (*route.Body[chat.AdminChannel], error) {
+	c := route.CallerOf(ctx)
+	if _, err := a.router.AdminVisibleChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	if err := a.directory.FinishImport(ctx, c.Place, in.Channel); err != nil {
@@ -269,7 +237,7 @@ func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.Admin
 	}
 	a.log.Info("import finished", "workspace", c.Place.Workspace, "channel", row.ID, "file", row.ImportDigest, "origin", row.Origin, "by", c.User)
 	if row.ImportDigest != "" {
-		if err := a.audit(ctx, "import.finish", string(row.ID), "#"+row.Name); err != nil {
+		if err := a.router.Audit(ctx, "import.finish", string(row.ID), "#"+row.Name); err != nil {
 			return nil, err
 		}
 		if err := a.markImportedRead(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}); err != nil {

@@ -7,12 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"reflect"
-	"strconv"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"parley/cell/accounts"
 	"parley/cell/botevents"
@@ -23,6 +18,9 @@ import (
 	"parley/cell/export"
 	"parley/cell/files"
 	"parley/cell/inbox"
+	"parley/cell/internal/botsapi"
+	"parley/cell/internal/notifyapi"
+	"parley/cell/internal/route"
 	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
@@ -32,7 +30,6 @@ import (
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/cellapi"
-	"parley/internal/wire/revs"
 )
 
 // Directory is the subset of the directory store that the API uses.
@@ -108,8 +105,10 @@ type Deps struct {
 	Tracer    *tracing.Tracer // nil disables tracing
 }
 
-// API serves the chat API of a cell.
+// API serves the chat API of a cell, except for the features that have their own package under
+// cell/internal. A new feature gets such a package.
 type API struct {
+	router    *route.Router
 	cell      topology.CellID
 	directory Directory
 	roster    Roster
@@ -117,12 +116,10 @@ type API struct {
 	unread    Unread
 	inbox     *inbox.Service
 	files     *files.Service
-	notify    *notify.Service
 	retention Retention
 	roles     *directory.Cache
 	accounts  *accounts.Service
 	sso       *sso.Service
-	bots      *bots.Service
 	botEvents *botevents.Service
 	exports   *export.Service
 	marks     readstate.Store
@@ -140,52 +137,43 @@ type API struct {
 
 // Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
-	configureHuma()
+	root := http.NewServeMux()
+	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log})
 	a := &API{
-		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
-		files: d.Files, notify: d.Notify, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, bots: d.Bots, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
+		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
+		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
 	if a.keys == nil {
 		a.keys = func() []token.Key { return nil }
 	}
-	public := http.NewServeMux()
-	cfg := huma.DefaultConfig("Parley", "1")
-	cfg.OpenAPIPath, cfg.DocsPath, cfg.SchemasPath = "", "", ""
-	cfg.Formats = jsonOnly()
-	cfg.CreateHooks = nil // keep undocumented fields such as $schema out of bodies
-	cfg.Transformers = []huma.Transformer{revTransformer()}
-	doc := humago.New(public, cfg)
-	doc.UseMiddleware(a.restrictGuests)
-	doc.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
-	a.registerMessages(doc)
-	a.registerReadState(doc)
-	a.registerChannels(doc)
-	a.registerMembers(doc)
-	a.registerUsers(doc)
-	a.registerAdmin(doc)
-	a.registerAccountStatus(doc)
-	a.registerAdminAccess(doc)
-	a.registerDeletion(doc)
-	a.registerSearch(doc)
-	a.registerRetention(doc)
-	a.registerLock(doc)
-	root := http.NewServeMux()
-	a.registerFiles(doc, root)
-	a.registerNotifications(doc, root)
-	a.registerSignIns(doc, root)
-	a.registerRoles(doc, root)
-	a.registerAccounts(doc, root)
-	a.registerSSO(doc, root)
-	a.registerBots(doc, root)
-	a.registerBotEvents(doc, root)
-	a.registerExport(doc)
-	documentEdge(doc)
+	r.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
+	a.registerMessages(r)
+	a.registerReadState(r)
+	a.registerChannels(r)
+	a.registerMembers(r)
+	a.registerUsers(r)
+	a.registerAdmin(r)
+	a.registerAccountStatus(r)
+	a.registerAdminAccess(r)
+	a.registerDeletion(r)
+	a.registerSearch(r)
+	a.registerRetention(r)
+	a.registerLock(r)
+	a.registerFiles(r)
+	a.registerSignIns(r)
+	a.registerRoles(r)
+	a.registerAccounts(r, root)
+	a.registerSSO(r)
+	a.registerBotEvents(r)
+	a.registerExport(r)
+	botsapi.Register(r, d.Bots)
+	notifyapi.Register(r, d.Notify)
+	documentEdge(r)
 
-	root.Handle("/api/v1/", a.identify(withProblemErrors(public)))
 	root.HandleFunc("GET /api/v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		b, err := doc.OpenAPI().MarshalJSON()
+		b, err := r.OpenAPI().MarshalJSON()
 		if err != nil {
 			problem.Write(w, problem.Wrap(err, problem.Internal, "failed to generate the OpenAPI document"))
 			return
@@ -193,7 +181,7 @@ func Handler(d Deps) http.Handler {
 		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
 	a.registerForProcesses(root, d)
-	return a.withTimeoutAndRecovery(withProblemErrors(root))
+	return a.withTimeoutAndRecovery(r)
 }
 
 // registerForProcesses registers the routes that only Parley's own processes call.
@@ -219,44 +207,6 @@ func (a *API) registerForProcesses(root *http.ServeMux, d Deps) {
 	}
 }
 
-// withProblemErrors replaces the mux's 404 and 405 responses with problem documents. It also treats
-// every body as JSON regardless of Content-Type, because curl defaults to form encoding; a body
-// that is not JSON gets a parse error.
-func withProblemErrors(mux *http.ServeMux) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Set("Content-Type", "application/json")
-		h, pattern := mux.Handler(r)
-		if pattern != "" {
-			mux.ServeHTTP(w, r)
-			return
-		}
-		rec := statusRecorder{header: http.Header{}}
-		h.ServeHTTP(&rec, r)
-		if rec.status == http.StatusMethodNotAllowed {
-			allow := rec.header.Get("Allow")
-			w.Header().Set("Allow", allow)
-			problem.Write(w, problem.New(problem.Method, "%s supports %s, not %s", r.URL.Path, allow, r.Method))
-			return
-		}
-		problem.Write(w, problem.New(problem.NotFound, "no such path: %s", r.URL.Path))
-	})
-}
-
-// statusRecorder captures the status and headers of the mux's default error response.
-type statusRecorder struct {
-	header http.Header
-	status int
-}
-
-// Header implements http.ResponseWriter.
-func (s *statusRecorder) Header() http.Header { return s.header }
-
-// WriteHeader implements http.ResponseWriter.
-func (s *statusRecorder) WriteHeader(status int) { s.status = status }
-
-// Write implements http.ResponseWriter.
-func (s *statusRecorder) Write(b []byte) (int, error) { return len(b), nil }
-
 // withTimeoutAndRecovery sets a deadline on every request and converts a panic to a 500 response.
 func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -271,39 +221,3 @@ func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
 }
-
-// route registers one operation. Handler errors are returned as problem documents, and internal
-// errors are also logged.
-func route[I, O any](a *API, doc huma.API, method, path, id, summary string, status int, bodyMax int64, handle func(context.Context, *I) (*O, error)) {
-	op := huma.Operation{
-		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status, MaxBodyBytes: bodyMax,
-		Responses: map[string]*huma.Response{},
-		Errors: []int{
-			http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict,
-			http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests,
-			http.StatusServiceUnavailable, http.StatusInsufficientStorage,
-		},
-	}
-	takesRevs := revs.PathsOf(reflect.TypeFor[I]()) != nil
-	huma.Register(doc, op, func(ctx context.Context, in *I) (*O, error) {
-		if takesRevs {
-			if err := toStoredRevs(ctx, in); err != nil {
-				return nil, humaError(err)
-			}
-		}
-		out, err := handle(ctx, in)
-		if err == nil {
-			return out, nil
-		}
-		if k := problem.KindOf(err); k.Status() == http.StatusInternalServerError {
-			a.log.Error("request failed", "operation", id, "err", err)
-		}
-		return nil, humaError(err)
-	})
-	delete(op.Responses, strconv.Itoa(http.StatusUnprocessableEntity)) // huma adds 422, but documentOf maps it to 400
-}
-
-// body wraps a response body for huma.
-type body[T any] struct{ Body T }
-
-func respond[T any](v T) *body[T] { return &body[T]{Body: v} }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -20,16 +21,8 @@ type auditIn struct {
 	Limit  int             `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 }
 
-// audit adds an entry to the audit log on behalf of the request's caller.
-func (a *API) audit(ctx context.Context, action, target, detail string) error {
-	return a.roles.Audit(ctx, callerOf(ctx).Place, directory.AuditEntry{Action: action, Target: target, Detail: detail})
-}
-
-func (a *API) listAudit(ctx context.Context, in *auditIn) (*body[chat.AuditPage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) listAudit(ctx context.Context, in *auditIn) (*route.Body[chat.AuditPage], error) {
+	c := route.CallerOf(ctx)
 	filter := directory.AuditFilter{Actor: in.Actor, Action: in.Action, Target: in.Target, Since: in.Since, Until: in.Until}
 	rows, err := a.roles.AuditLog(ctx, c.Place, filter, in.After, in.Limit+1)
 	if err != nil {
@@ -50,5 +43,5 @@ func (a *API) listAudit(ctx context.Context, in *auditIn) (*body[chat.AuditPage]
 			Target: e.Target, TargetName: names[e.Target], Detail: e.Detail, Address: e.Address,
 		})
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }

@@ -7,10 +7,9 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/botevents"
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -39,90 +38,69 @@ type ephemeralIn struct {
 	Body    chat.EphemeralRequest
 }
 
-func (a *API) registerBotEvents(doc huma.API, root *http.ServeMux) {
+func (a *API) registerBotEvents(r *route.Router) {
 	s := a.botEvents
 	if s == nil {
 		return
 	}
 	const command, channel = "/api/v1/admin/commands/{name}", "/api/v1/channels/{channel_id}"
-	route(a, doc, http.MethodGet, "/api/v1/commands", "list-commands", "List the workspace's slash commands", http.StatusOK, 0, a.listCommands)
-	route(a, doc, http.MethodPut, command, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
-	route(a, doc, http.MethodDelete, command, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
-	route(a, doc, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
-	route(a, doc, http.MethodPost, channel+"/ephemeral", "post-ephemeral", "Show a bot's message to one member without storing it",
+	route.Add(r, route.Members, http.MethodGet, "/api/v1/commands", "list-commands", "List the workspace's slash commands", http.StatusOK, 0, a.listCommands)
+	route.Add(r, route.Admins, http.MethodPut, command, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
+	route.Add(r, route.Admins, http.MethodDelete, command, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
+	route.Add(r, route.Members, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
+	route.Add(r, route.Members, http.MethodPost, channel+"/ephemeral", "post-ephemeral", "Show a bot's message to one member without storing it",
 		http.StatusOK, chat.BodyBytesMax, a.postEphemeral)
 
-	root.Handle("POST "+cellapi.PathSocketTicket, botEventsHandler(a, emptyResponse(s.PutTicket)))
-	root.Handle("POST "+cellapi.PathSocketOpen, botEventsHandler(a, s.Open))
-	root.Handle("POST "+cellapi.PathSocketSync, botEventsHandler(a, s.Sync))
-	root.Handle("POST "+cellapi.PathCommandClaim, botEventsHandler(a, emptyResponse(s.Claim)))
-	root.Handle("POST "+cellapi.PathCommandAck, botEventsHandler(a, emptyResponse(s.Acknowledge)))
-	root.Handle("POST "+cellapi.PathCommandRespond, botEventsHandler(a, s.Respond))
+	route.AddInternal(r, botEventsRoute(cellapi.PathSocketTicket), emptyResponse(s.PutTicket))
+	route.AddInternal(r, botEventsRoute(cellapi.PathSocketOpen), s.Open)
+	route.AddInternal(r, botEventsRoute(cellapi.PathSocketSync), s.Sync)
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandClaim), emptyResponse(s.Claim))
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandAck), emptyResponse(s.Acknowledge))
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandRespond), s.Respond)
 }
 
 // botEventsBodyBytesMax allows for a checkpoint, and for a message whose text is escaped as JSON.
 const botEventsBodyBytesMax = 2 << 20
 
-// botEventsHandler is like workspaceHandler, but it accepts large bodies, ignores the fields that a
-// newer edge adds, and does not respond from a copy of the workspace that has just moved away.
-func botEventsHandler[I, O any](a *API, handle func(context.Context, topology.Place, I) (O, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		row, epoch, err := a.servedWorkspace(w, r)
-		if err != nil {
-			problem.Write(w, err)
-			return
+// botEventsRoute returns a route that accepts large bodies, ignores the fields that a newer edge adds,
+// and does not respond from a copy of the workspace that has just moved away.
+func botEventsRoute(path string) route.Internal {
+	return route.Internal{Path: path, Recheck: true, Decode: func(w http.ResponseWriter, r *http.Request, in any) error {
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, botEventsBodyBytesMax)).Decode(in); err != nil {
+			return problem.Wrap(err, problem.Invalid, "invalid request body: %v", err)
 		}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: row.Place(), epoch: epoch, recheck: true}
-		var in I
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, botEventsBodyBytesMax)).Decode(&in); err != nil {
-			problem.Write(g, problem.Wrap(err, problem.Invalid, "invalid request body: %v", err))
-			return
-		}
-		out, err := handle(r.Context(), row.Place(), in)
-		if err != nil {
-			problem.Write(g, err)
-			return
-		}
-		g.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
-	}
+		return nil
+	}}
 }
 
 func emptyResponse[I any](do func(context.Context, topology.Place, I) error) func(context.Context, topology.Place, I) (struct{}, error) {
 	return func(ctx context.Context, p topology.Place, in I) (struct{}, error) { return struct{}{}, do(ctx, p, in) }
 }
 
-func (a *API) listCommands(ctx context.Context, _ *struct{}) (*body[chat.CommandList], error) {
-	commands, err := a.botEvents.Directory.Commands(ctx, callerOf(ctx).Place)
-	return respond(chat.CommandList{Commands: append([]chat.Command{}, commands...)}), err
+func (a *API) listCommands(ctx context.Context, _ *struct{}) (*route.Body[chat.CommandList], error) {
+	commands, err := a.botEvents.Directory.Commands(ctx, route.CallerOf(ctx).Place)
+	return route.Respond(chat.CommandList{Commands: append([]chat.Command{}, commands...)}), err
 }
 
-func (a *API) putCommand(ctx context.Context, in *putCommandIn) (*body[chat.Command], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	command := chat.Command{BotUserID: in.Body.BotUserID, Description: in.Body.Description, UsageHint: in.Body.UsageHint}
-	if command.Name, err = botevents.CommandName("name", in.Name); err != nil {
-		return nil, err
-	}
-	return respond(command), a.botEvents.Register(ctx, c.Place, command)
-}
-
-func (a *API) deleteCommand(ctx context.Context, in *commandIn) (*struct{}, error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) putCommand(ctx context.Context, in *putCommandIn) (*route.Body[chat.Command], error) {
 	name, err := botevents.CommandName("name", in.Name)
 	if err != nil {
 		return nil, err
 	}
-	return &struct{}{}, a.botEvents.Directory.DeleteCommand(ctx, c.Place, name)
+	command := chat.Command{Name: name, BotUserID: in.Body.BotUserID, Description: in.Body.Description, UsageHint: in.Body.UsageHint}
+	return route.Respond(command), a.botEvents.Register(ctx, route.CallerOf(ctx).Place, command)
 }
 
-func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*body[chat.CommandRun], error) {
-	c := callerOf(ctx)
+func (a *API) deleteCommand(ctx context.Context, in *commandIn) (*struct{}, error) {
+	name, err := botevents.CommandName("name", in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &struct{}{}, a.botEvents.Directory.DeleteCommand(ctx, route.CallerOf(ctx).Place, name)
+}
+
+func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*route.Body[chat.CommandRun], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot run a command with a service token; use a user's token")
 	}
@@ -152,11 +130,11 @@ func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*body[chat.Comm
 		e.ChannelName = "privategroup"
 	}
 	run, err := a.botEvents.Run(ctx, c.Place, cmp.Or(in.Body.ClientMsgID, in.Key, in.RequestID, rand.Text()), e)
-	return respond(run), err
+	return route.Respond(run), err
 }
 
-func (a *API) postEphemeral(ctx context.Context, in *ephemeralIn) (*body[chat.EphemeralEvent], error) {
-	c := callerOf(ctx)
+func (a *API) postEphemeral(ctx context.Context, in *ephemeralIn) (*route.Body[chat.EphemeralEvent], error) {
+	c := route.CallerOf(ctx)
 	if !c.Bot {
 		return nil, problem.New(problem.Denied, "only bots can post ephemeral messages")
 	}
@@ -167,13 +145,13 @@ func (a *API) postEphemeral(ctx context.Context, in *ephemeralIn) (*body[chat.Ep
 	e, err := a.botEvents.SendEphemeral(ctx, c.Place, in.Body.UserID, chat.EphemeralEvent{
 		EphemeralID: rand.Text(), ChannelID: in.Channel, ThreadRoot: root, UserID: c.User, Text: in.Body.Text, Rich: in.Body.Rich,
 	})
-	return respond(e), err
+	return route.Respond(e), err
 }
 
 // transientTarget returns the channel and the thread of a command or an ephemeral message, after the
 // checks that a channel server would apply to a post.
-func (a *API) transientTarget(ctx context.Context, c caller, ch topology.ChannelID, root *topology.MessageID) (directory.Channel, topology.MessageID, error) {
-	row, err := a.readableChannel(ctx, c, ch)
+func (a *API) transientTarget(ctx context.Context, c route.Caller, ch topology.ChannelID, root *topology.MessageID) (directory.Channel, topology.MessageID, error) {
+	row, err := a.router.ReadableChannel(ctx, c, ch)
 	switch {
 	case err != nil:
 		return row, "", err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -15,8 +16,8 @@ type updateChannelIn struct {
 	Body    chat.UpdateChannelRequest
 }
 
-func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*body[chat.Channel], error) {
-	c := callerOf(ctx)
+func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Body[chat.Channel], error) {
+	c := route.CallerOf(ctx)
 	if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*body[cha
 	if err != nil {
 		return nil, err
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 // applySettings returns row with the settings that r contains.
@@ -66,7 +67,7 @@ func setIfGiven[T any](field, value *T) {
 }
 
 // checkMayUpdate authorizes a change of settings by an admin or a member of the channel.
-func checkMayUpdate(c caller, old, row directory.Channel) error {
+func checkMayUpdate(c route.Caller, old, row directory.Channel) error {
 	const managers = "only an admin or the channel's creator can "
 	switch {
 	case c.Admin:

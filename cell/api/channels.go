@@ -4,9 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -64,16 +63,16 @@ type createChannelIn struct {
 	Body chat.CreateChannelRequest
 }
 
-func (a *API) registerChannels(doc huma.API) {
-	route(a, doc, http.MethodGet, "/api/v1/channels", "list-channels", "List the channels visible to the caller", http.StatusOK, 0, a.listChannels)
-	route(a, doc, http.MethodPost, "/api/v1/channels", "create-channel", "Create a channel and join it", http.StatusCreated, chat.BodyBytesMax, a.createChannel)
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}", "get-channel", "Get a channel", http.StatusOK, 0, a.getChannel)
-	route(a, doc, http.MethodPatch, "/api/v1/channels/{channel_id}", "update-channel", "Change a channel's name, topic or other settings", http.StatusOK, chat.BodyBytesMax, a.updateChannel)
-	a.registerConversations(doc)
+func (a *API) registerChannels(r *route.Router) {
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels", "list-channels", "List the channels visible to the caller", http.StatusOK, 0, a.listChannels)
+	route.Add(r, route.Members, http.MethodPost, "/api/v1/channels", "create-channel", "Create a channel and join it", http.StatusCreated, chat.BodyBytesMax, a.createChannel)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}", "get-channel", "Get a channel", http.StatusOK, 0, a.getChannel)
+	route.Add(r, route.Members, http.MethodPatch, "/api/v1/channels/{channel_id}", "update-channel", "Change a channel's name, topic or other settings", http.StatusOK, chat.BodyBytesMax, a.updateChannel)
+	a.registerConversations(r)
 }
 
-func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.ChannelPage], error) {
-	c := callerOf(ctx)
+func (a *API) listChannels(ctx context.Context, in *channelsIn) (*route.Body[chat.ChannelPage], error) {
+	c := route.CallerOf(ctx)
 	rows, err := a.directory.FindChannels(ctx, c.Place, c.User, directory.ChannelFilter{All: c.Reads || c.Admin && in.All, Mine: in.Mine || c.Guest, Name: in.Query}, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
@@ -90,12 +89,12 @@ func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.Chan
 		}
 		out.Channels = append(out.Channels, ch)
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
-func (a *API) getChannel(ctx context.Context, in *channelIn) (*body[chat.Channel], error) {
-	c := callerOf(ctx)
-	row, err := a.readableChannel(ctx, c, in.Channel)
+func (a *API) getChannel(ctx context.Context, in *channelIn) (*route.Body[chat.Channel], error) {
+	c := route.CallerOf(ctx)
+	row, err := a.router.ReadableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -103,11 +102,11 @@ func (a *API) getChannel(ctx context.Context, in *channelIn) (*body[chat.Channel
 	if err != nil {
 		return nil, err
 	}
-	return respond(ch), nil
+	return route.Respond(ch), nil
 }
 
-func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[chat.Channel], error) {
-	c := callerOf(ctx)
+func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*route.Body[chat.Channel], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot create a channel with a service token; use a user's token")
 	}
@@ -123,7 +122,7 @@ func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[cha
 	if err != nil {
 		return nil, err
 	}
-	return respond(ch), nil
+	return route.Respond(ch), nil
 }
 
 // newChannel validates and returns the row for a new channel. The directory assigns the channel
@@ -140,16 +139,7 @@ func newChannel(name, topic string, private bool, by topology.UserID, ts int64) 
 	}, nil
 }
 
-// readableChannel returns the channel if the caller is authorized to read it.
-func (a *API) readableChannel(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
-	row, err := directory.Readable(ctx, a.directory, c.Place, c.User, false, ch)
-	if !c.Admin || !problem.Is(err, problem.NotFound) {
-		return row, err
-	}
-	return a.checkAdminAccess(ctx, c, ch)
-}
-
-func (a *API) describeChannel(ctx context.Context, c caller, row directory.Channel) (chat.Channel, error) {
+func (a *API) describeChannel(ctx context.Context, c route.Caller, row directory.Channel) (chat.Channel, error) {
 	n, err := a.directory.MemberCount(ctx, c.Place, row.ID)
 	if err != nil {
 		return chat.Channel{}, err

@@ -4,9 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -22,18 +21,18 @@ type listDMsIn struct {
 	Open  bool               `query:"open" doc:"omit closed conversations"`
 }
 
-func (a *API) registerConversations(doc huma.API) {
-	route(a, doc, http.MethodPost, "/api/v1/dms", "open-dm", "Find or create a direct conversation and open it", http.StatusOK, chat.BodyBytesMax, a.openDM)
-	route(a, doc, http.MethodGet, "/api/v1/dms", "list-dms", "List the caller's direct conversations", http.StatusOK, 0, a.listDMs)
-	route(a, doc, http.MethodPost, "/api/v1/channels/{channel_id}/close", "close-dm", "Close a direct conversation until its next message", http.StatusOK, chat.BodyBytesMax, a.closeDM)
+func (a *API) registerConversations(r *route.Router) {
+	route.Add(r, route.Guests, http.MethodPost, "/api/v1/dms", "open-dm", "Find or create a direct conversation and open it", http.StatusOK, chat.BodyBytesMax, a.openDM)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/dms", "list-dms", "List the caller's direct conversations", http.StatusOK, 0, a.listDMs)
+	route.Add(r, route.Guests, http.MethodPost, "/api/v1/channels/{channel_id}/close", "close-dm", "Close a direct conversation until its next message", http.StatusOK, chat.BodyBytesMax, a.closeDM)
 }
 
 func errServiceTokenDM() error {
 	return problem.New(problem.Denied, "cannot use direct conversations with a service token; use a user's token")
 }
 
-func (a *API) openDM(ctx context.Context, in *openDMIn) (*body[chat.Channel], error) {
-	c := callerOf(ctx)
+func (a *API) openDM(ctx context.Context, in *openDMIn) (*route.Body[chat.Channel], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, errServiceTokenDM()
 	}
@@ -41,11 +40,11 @@ func (a *API) openDM(ctx context.Context, in *openDMIn) (*body[chat.Channel], er
 	if err != nil {
 		return nil, err
 	}
-	return respond(describeConversation(row, false)), nil
+	return route.Respond(describeConversation(row, false)), nil
 }
 
-func (a *API) listDMs(ctx context.Context, in *listDMsIn) (*body[chat.ChannelPage], error) {
-	c := callerOf(ctx)
+func (a *API) listDMs(ctx context.Context, in *listDMsIn) (*route.Body[chat.ChannelPage], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, errServiceTokenDM()
 	}
@@ -68,11 +67,11 @@ func (a *API) listDMs(ctx context.Context, in *listDMsIn) (*body[chat.ChannelPag
 		}
 		out.Channels = append(out.Channels, describeConversation(row, conversation.Closed))
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
-func (a *API) closeDM(ctx context.Context, in *channelIn) (*body[chat.Channel], error) {
-	c := callerOf(ctx)
+func (a *API) closeDM(ctx context.Context, in *channelIn) (*route.Body[chat.Channel], error) {
+	c := route.CallerOf(ctx)
 	row, err := directory.Readable(ctx, a.directory, c.Place, c.User, false, in.Channel)
 	if err != nil {
 		return nil, err

@@ -8,14 +8,15 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"parley/cell/internal/route"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 )
 
 // documentEdge adds the endpoints that the edge handles itself to the OpenAPI document, so that one
 // document covers the whole API.
-func documentEdge(doc huma.API) {
-	spec := doc.OpenAPI()
+func documentEdge(r *route.Router) {
+	spec := r.OpenAPI()
 	add := func(method, path, id, summary string, status string, in, body any) *huma.Operation {
 		schema := spec.Components.Schemas.Schema(reflect.TypeOf(body), true, "")
 		op := &huma.Operation{

@@ -6,12 +6,11 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/files"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -27,97 +26,93 @@ type channelFilesIn struct {
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
-func (a *API) registerFiles(doc huma.API, root *http.ServeMux) {
+func (a *API) registerFiles(r *route.Router) {
 	if a.files == nil {
 		return
 	}
 	const file, avatar = "/api/v1/files/{file_id}", "/api/v1/users/me/avatar"
-	route(a, doc, http.MethodGet, file, "get-file", "Describe a file", http.StatusOK, 0, a.getFile)
-	route(a, doc, http.MethodDelete, file, "delete-file", "Delete a file that has not been posted", http.StatusNoContent, 0, a.deleteFile)
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/files", "list-files", "List a channel's files, newest first", http.StatusOK, 0, a.listFiles)
-	route(a, doc, http.MethodGet, "/api/v1/storage", "get-storage", "Get the workspace's storage limits and usage", http.StatusOK, 0, a.getStorage)
-	route(a, doc, http.MethodPatch, "/api/v1/admin/storage", "set-quota", "Set the workspace's storage quota", http.StatusOK, chat.BodyBytesMax, a.setQuota)
-	route(a, doc, http.MethodPut, avatar, "set-avatar", "Set the user's profile picture", http.StatusOK, chat.BodyBytesMax, a.setAvatar)
-	route(a, doc, http.MethodDelete, avatar, "delete-avatar", "Remove the user's profile picture", http.StatusOK, 0, a.deleteAvatar)
-	a.registerUploads(root)
-	a.registerDownloads(root)
-	documentTransfers(doc.OpenAPI())
+	route.Add(r, route.Guests, http.MethodGet, file, "get-file", "Describe a file", http.StatusOK, 0, a.getFile)
+	route.Add(r, route.Guests, http.MethodDelete, file, "delete-file", "Delete a file that has not been posted", http.StatusNoContent, 0, a.deleteFile)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/files", "list-files", "List a channel's files, newest first", http.StatusOK, 0, a.listFiles)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/storage", "get-storage", "Get the workspace's storage limits and usage", http.StatusOK, 0, a.getStorage)
+	route.Add(r, route.Admins, http.MethodPatch, "/api/v1/admin/storage", "set-quota", "Set the workspace's storage quota", http.StatusOK, chat.BodyBytesMax, a.setQuota)
+	route.Add(r, route.Guests, http.MethodPut, avatar, "set-avatar", "Set the user's profile picture", http.StatusOK, chat.BodyBytesMax, a.setAvatar)
+	route.Add(r, route.Guests, http.MethodDelete, avatar, "delete-avatar", "Remove the user's profile picture", http.StatusOK, 0, a.deleteAvatar)
+	a.registerUploads(r)
+	a.registerDownloads(r)
+	documentTransfers(r.OpenAPI())
 }
 
-func (c caller) file(id topology.FileID) files.Ref {
+func fileRef(c route.Caller, id topology.FileID) files.Ref {
 	return files.Ref{Place: c.Place, User: c.User, ID: id}
 }
 
 // readableFile returns a file if the caller may read it.
-func (a *API) readableFile(ctx context.Context, c caller, id topology.FileID) (directory.File, error) {
-	f, err := a.files.Find(ctx, c.file(id), func(ch topology.ChannelID) error {
-		_, err := a.readableChannel(ctx, c, ch)
+func (a *API) readableFile(ctx context.Context, c route.Caller, id topology.FileID) (directory.File, error) {
+	f, err := a.files.Find(ctx, fileRef(c, id), func(ch topology.ChannelID) error {
+		_, err := a.router.ReadableChannel(ctx, c, ch)
 		return err
 	})
 	if err != nil || f.State != directory.FileAvatar {
 		return f, err
 	}
-	visible, err := a.visibleIDs(ctx, c, []topology.UserID{f.Owner}, 1)
+	visible, err := a.router.VisibleIDs(ctx, c, []topology.UserID{f.Owner}, 1)
 	if err == nil && len(visible) == 0 {
 		err = problem.New(problem.NotFound, "no such file")
 	}
 	return f, err
 }
 
-func (a *API) getFile(ctx context.Context, in *fileIn) (*body[chat.FileInfo], error) {
-	f, err := a.readableFile(ctx, callerOf(ctx), in.File)
-	return respond(f.Wire()), err
+func (a *API) getFile(ctx context.Context, in *fileIn) (*route.Body[chat.FileInfo], error) {
+	f, err := a.readableFile(ctx, route.CallerOf(ctx), in.File)
+	return route.Respond(f.Wire()), err
 }
 
 func (a *API) deleteFile(ctx context.Context, in *fileIn) (*struct{}, error) {
-	return nil, a.files.Delete(ctx, callerOf(ctx).file(in.File))
+	return nil, a.files.Delete(ctx, fileRef(route.CallerOf(ctx), in.File))
 }
 
-func (a *API) listFiles(ctx context.Context, in *channelFilesIn) (*body[chat.FilePage], error) {
-	c := callerOf(ctx)
-	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+func (a *API) listFiles(ctx context.Context, in *channelFilesIn) (*route.Body[chat.FilePage], error) {
+	c := route.CallerOf(ctx)
+	if _, err := a.router.ReadableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	page, err := a.files.List(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.After, in.Limit)
-	return respond(page), err
+	return route.Respond(page), err
 }
 
-func (a *API) getStorage(ctx context.Context, _ *struct{}) (*body[chat.Storage], error) {
-	out, err := a.files.Storage(ctx, callerOf(ctx).Place)
-	return respond(out), err
+func (a *API) getStorage(ctx context.Context, _ *struct{}) (*route.Body[chat.Storage], error) {
+	out, err := a.files.Storage(ctx, route.CallerOf(ctx).Place)
+	return route.Respond(out), err
 }
 
-func (a *API) setQuota(ctx context.Context, in *body[chat.StorageRequest]) (*body[chat.Storage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
+func (a *API) setQuota(ctx context.Context, in *route.Body[chat.StorageRequest]) (*route.Body[chat.Storage], error) {
+	if err := a.files.SetQuota(ctx, route.CallerOf(ctx).Place, in.Body.QuotaBytes); err != nil {
 		return nil, err
 	}
-	if err := a.files.SetQuota(ctx, c.Place, in.Body.QuotaBytes); err != nil {
-		return nil, err
-	}
-	if err := a.audit(ctx, "storage.set_quota", "", fmt.Sprintf("%d bytes", in.Body.QuotaBytes)); err != nil {
+	if err := a.router.Audit(ctx, "storage.set_quota", "", fmt.Sprintf("%d bytes", in.Body.QuotaBytes)); err != nil {
 		return nil, err
 	}
 	return a.getStorage(ctx, nil)
 }
 
-func (a *API) setAvatar(ctx context.Context, in *body[chat.AvatarRequest]) (*body[chat.User], error) {
+func (a *API) setAvatar(ctx context.Context, in *route.Body[chat.AvatarRequest]) (*route.Body[chat.User], error) {
 	if in.Body.FileID == "" {
 		return nil, problem.Field("file_id", "must not be empty; use DELETE to remove the picture")
 	}
 	return a.replaceAvatar(ctx, in.Body.FileID)
 }
 
-func (a *API) deleteAvatar(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
+func (a *API) deleteAvatar(ctx context.Context, _ *struct{}) (*route.Body[chat.User], error) {
 	return a.replaceAvatar(ctx, "")
 }
 
-func (a *API) replaceAvatar(ctx context.Context, id topology.FileID) (*body[chat.User], error) {
-	c := callerOf(ctx)
+func (a *API) replaceAvatar(ctx context.Context, id topology.FileID) (*route.Body[chat.User], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, errNoProfile()
 	}
-	u, err := a.files.SetAvatar(ctx, c.file(id))
+	u, err := a.files.SetAvatar(ctx, fileRef(c, id))
 	return a.respondOwnUser(c, u), err
 }
 
@@ -151,7 +146,7 @@ func (a *API) commitAmendment(ctx context.Context, req channel.Amendment) (chann
 // commitImport commits a batch with the files that its messages list.
 func (a *API) commitImport(ctx context.Context, im channel.Import, by topology.UserID, messages []chat.ImportMessage) (uint64, error) {
 	if im.AtRev != 0 { // the channel is visible, so the messages appear without import.finish
-		if err := a.audit(ctx, "import.append", string(im.Channel.Channel), fmt.Sprintf("%d messages after revision %d", len(messages), im.AtRev)); err != nil {
+		if err := a.router.Audit(ctx, "import.append", string(im.Channel.Channel), fmt.Sprintf("%d messages after revision %d", len(messages), im.AtRev)); err != nil {
 			return 0, err
 		}
 	}

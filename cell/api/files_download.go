@@ -13,6 +13,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/files"
 	"parley/cell/files/media"
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 )
 
@@ -23,19 +24,19 @@ const (
 	downloadBufferBytes  = 128 << 10
 )
 
-func (a *API) registerDownloads(root *http.ServeMux) {
+func (a *API) registerDownloads(router *route.Router) {
 	for _, part := range []string{"content", "thumbnail"} {
-		root.Handle("GET /api/v1/files/{file_id}/"+part, a.identify(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		router.Handle(route.Guests, "GET /api/v1/files/{file_id}/"+part, func(w http.ResponseWriter, r *http.Request) {
 			if err := a.download(w, r, part == "thumbnail"); err != nil {
 				a.failTransfer(w, r, err)
 			}
-		})))
+		})
 	}
 }
 
 // download serves a file's content or thumbnail. It returns an error only if it has sent nothing.
 func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) error {
-	ctx, c := r.Context(), callerOf(r.Context())
+	ctx, c := r.Context(), route.CallerOf(r.Context())
 	lookup, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	f, err := a.downloadableFile(lookup, c, topology.FileID(r.PathValue("file_id")), r.URL.Query().Get("export"))

@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/files"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -15,19 +16,19 @@ import (
 )
 
 // registerUploads adds the internal routes to which edges translate both raw and tus uploads.
-func (a *API) registerUploads(root *http.ServeMux) {
+func (a *API) registerUploads(router *route.Router) {
 	handle := func(pattern string, do func(r *http.Request, ref files.Ref) (directory.File, error)) {
-		root.Handle(pattern, a.identify(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		router.Handle(route.Guests, pattern, func(w http.ResponseWriter, r *http.Request) {
 			// The context does not interrupt a read. If deadlines are unsupported, the peer's timeout does.
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cellapi.ChunkTimeout))
-			f, err := do(r, callerOf(r.Context()).file(topology.FileID(r.PathValue("file_id"))))
+			f, err := do(r, fileRef(route.CallerOf(r.Context()), topology.FileID(r.PathValue("file_id"))))
 			if err != nil {
 				a.failTransfer(w, r, err)
 				return
 			}
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(toUpload(&f)) // fails only if the edge has disconnected
-		})))
+		})
 	}
 	handle("PUT "+cellapi.PathUpload("{file_id}"), a.createUpload)
 	handle("PUT "+cellapi.PathChunk("{file_id}"), a.appendChunk)

@@ -57,9 +57,9 @@ func (s subject) fill(text string) string {
 		"{user_id}", s.user, "{user_name}", s.userName, "{name}", "tada", "{n}", "1", "Udan", s.user).Replace(text)
 }
 
-// guestWorld is a workspace in which the guest Ugus shares a channel with ann, and must not discover
+// guestFixture is a workspace in which the guest Ugus shares a channel with ann, and must not discover
 // anything else. Before becoming a guest, Ugus left personal state in a channel that is now hidden.
-type guestWorld struct {
+type guestFixture struct {
 	*cell
 
 	t       *testing.T
@@ -69,9 +69,9 @@ type guestWorld struct {
 	secrets []string
 }
 
-func newGuestWorld(t *testing.T) *guestWorld {
+func newGuestFixture(t *testing.T) *guestFixture {
 	t.Helper()
-	w := &guestWorld{cell: newCell(t), t: t}
+	w := &guestFixture{cell: newCell(t), t: t}
 	_, err := w.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Ugus", Name: "gus"}, {ID: "Uzq7x", Name: "annika-hidden", DisplayName: "Ann Concealed"}})
 	w.check(err)
 	w.secrets = []string{"Uzq7x", "annika-hidden", "Concealed", "Ubob", "Ucid", "classified"}
@@ -123,7 +123,7 @@ func (c *cell) addMembers(ch topology.ChannelID, us ...topology.UserID) {
 }
 
 // postAs posts a message with an image.
-func (w *guestWorld) postAs(user string, ch chat.Channel, text string) subject {
+func (w *guestFixture) postAs(user string, ch chat.Channel, text string) subject {
 	w.t.Helper()
 	file := w.upload(user, "image.png", testImage(w.t, 8, 8))
 	var m chat.Posted
@@ -133,7 +133,7 @@ func (w *guestWorld) postAs(user string, ch chat.Channel, text string) subject {
 
 // call sends a request about s as the guest, and checks that the response reveals no secret that the
 // request did not contain.
-func (w *guestWorld) call(s subject, method, path, text string) answered {
+func (w *guestFixture) call(s subject, method, path, text string) answered {
 	w.t.Helper()
 	path, text = s.fill(path), s.fill(text)
 	var body any
@@ -152,7 +152,7 @@ func (w *guestWorld) call(s subject, method, path, text string) answered {
 
 // checkIndistinguishable checks that a request gets the same response for hidden objects as for
 // nonexistent ones.
-func (w *guestWorld) checkIndistinguishable(method, path, text string) {
+func (w *guestFixture) checkIndistinguishable(method, path, text string) {
 	w.t.Helper()
 	if w.absent.fill(path+text) == w.hidden[0].fill(path+text) {
 		return
@@ -171,15 +171,10 @@ func (w *guestWorld) checkIndistinguishable(method, path, text string) {
 }
 
 // TestGuest_EveryOperation calls every documented operation as a guest. A new operation needs a rule
-// in guestRules and, if guests may call it, an entry in guestMayCall.
+// in guestRules, which states the expected status independently of the operation's route.Access.
 func TestGuest_EveryOperation(t *testing.T) {
 	t.Parallel()
-	w, rules, bodies := newGuestWorld(t), guestRules(), rights{}
-	for _, area := range []rights{
-		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), accountsRights(),
-	} {
-		maps.Copy(bodies, area)
-	}
+	w, rules, bodies := newGuestFixture(t), guestRules(), allRights()
 	var doc struct {
 		Paths map[string]map[string]struct {
 			OperationID string
@@ -217,7 +212,7 @@ func TestGuest_EveryOperation(t *testing.T) {
 	}
 }
 
-func (w *guestWorld) checkOperation(method, path, text string, want int) {
+func (w *guestFixture) checkOperation(method, path, text string, want int) {
 	w.t.Helper()
 	w.checkIndistinguishable(method, path, text)
 	own := subject{channel: string(w.shared.ID), channelName: w.shared.Name, user: "Uann"}
@@ -235,7 +230,7 @@ func (w *guestWorld) checkOperation(method, path, text string, want int) {
 // TestGuest_Lookups covers the parameters that name users, channels, messages or files.
 func TestGuest_Lookups(t *testing.T) {
 	t.Parallel()
-	w := newGuestWorld(t)
+	w := newGuestFixture(t)
 	shared := "/api/v1/channels/" + string(w.shared.ID)
 	w.post(w.shared.ID, "an ID that the guest can read: <@UZQ7X>")
 	for _, path := range []string{
@@ -287,8 +282,8 @@ func TestGuest_Lookups(t *testing.T) {
 	}
 }
 
-// TestGuest_OthersCannotIntroduce checks that only admins can widen what a guest sees.
-func TestGuest_OthersCannotIntroduce(t *testing.T) {
+// TestGuest_OnlyAdminsExtendVisibility checks that only admins can widen what a guest sees.
+func TestGuest_OnlyAdminsExtendVisibility(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	general, project := c.channel("general", false), c.channel("project", false)
@@ -315,7 +310,7 @@ func TestGuest_OthersCannotIntroduce(t *testing.T) {
 }
 
 // A process of an earlier release would treat a guest as a member.
-func TestGuest_WaitsForUpgrade(t *testing.T) {
+func TestGuest_RoleRefusedUntilUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	requests := [][3]string{

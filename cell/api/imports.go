@@ -8,6 +8,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -24,16 +25,13 @@ type finishDirectIn struct {
 	Body    chat.FinishDMImportRequest
 }
 
-func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportResponse], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) importBatch(ctx context.Context, in *importIn) (*route.Body[chat.ImportResponse], error) {
+	c := route.CallerOf(ctx)
 	if n := len(in.Body.Messages); n < 1 || n > chat.ImportBatchMax {
 		return nil, problem.Field("messages", "must contain 1 to %d messages", chat.ImportBatchMax)
 	}
 	im := channel.Import{Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, From: in.Body.From, AtRev: in.Body.AtRev}
-	switch row, err := a.adminVisibleChannel(ctx, c, in.Channel); {
+	switch row, err := a.router.AdminVisibleChannel(ctx, c, in.Channel); {
 	case err != nil:
 		return nil, err
 	case im.AtRev != 0 && row.ImportDigest == "":
@@ -49,10 +47,11 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 		}
 		im.Messages = append(im.Messages, toImported(m))
 	}
-	out := chat.ImportResponse{Imported: uint64(len(im.Messages))}
-	if out.SkippedPins, err = a.dropExcessPins(ctx, im); err != nil {
+	skipped, err := a.dropExcessPins(ctx, im)
+	if err != nil {
 		return nil, err
 	}
+	out := chat.ImportResponse{Imported: uint64(len(im.Messages)), SkippedPins: skipped}
 	changes, err := a.commitImport(ctx, im, c.User, in.Body.Messages)
 	if err != nil {
 		return nil, err
@@ -60,7 +59,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 	if out.Rev = topology.Rev(changes) + 1; im.AtRev == 0 {
 		out.Imported += im.From
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 func toImported(m *chat.ImportMessage) channel.Imported {
@@ -129,10 +128,7 @@ func (a *API) dropExcessPins(ctx context.Context, im channel.Import) (dropped in
 // finishDirectImport turns a hidden channel into a direct conversation. From then on, admins can
 // neither read it nor import into it.
 func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*struct{}, error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+	c := route.CallerOf(ctx)
 	if n := len(in.Body.UserIDs); n < 1 || n > chat.DMUsersMax {
 		return nil, problem.Field("user_ids", "must contain 1 to %d users", chat.DMUsersMax)
 	}
@@ -172,7 +168,7 @@ func importedConversation(row *directory.Channel) chat.AdminChannel {
 
 // dropConversation deletes an imported direct conversation in which no user has posted. Admins cannot
 // delete any other conversation.
-func (a *API) dropConversation(ctx context.Context, c caller, row *directory.Channel) error {
+func (a *API) dropConversation(ctx context.Context, c route.Caller, row *directory.Channel) error {
 	if row.ImportDigest == "" {
 		return problem.New(problem.NotFound, "no such channel")
 	}

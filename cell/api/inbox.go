@@ -4,10 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
 	"parley/cell/inbox"
+	"parley/cell/internal/route"
 	"parley/cell/readstate"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -47,33 +46,33 @@ type savedPageIn struct {
 
 // registerInbox registers the routes for per-user state. Those that write must be listed in
 // needsRecheck.
-func (a *API) registerInbox(doc huma.API) {
+func (a *API) registerInbox(r *route.Router) {
 	const (
 		base    = "/api/v1/channels/{channel_id}"
 		message = base + "/messages/{message_id}"
 	)
-	route(a, doc, http.MethodGet, "/api/v1/inbox", "get-inbox", "Get the caller's unread threads, muted channels, saved message IDs and preferences", http.StatusOK, 0, a.getInbox)
-	route(a, doc, http.MethodGet, "/api/v1/threads", "list-threads", "List the caller's threads, latest reply first", http.StatusOK, 0, a.listThreads)
-	route(a, doc, http.MethodGet, "/api/v1/mentions", "list-mentions", "List the messages that mention the caller, newest first", http.StatusOK, 0, a.listMentions)
-	route(a, doc, http.MethodGet, "/api/v1/saved", "list-saved", "List the caller's saved messages", http.StatusOK, 0, a.listSaved)
-	route(a, doc, http.MethodGet, "/api/v1/preferences", "get-preferences", "Get the caller's preferences", http.StatusOK, 0, a.getPreferences)
-	route(a, doc, http.MethodPatch, "/api/v1/preferences", "set-preferences", "Set or remove preferences", http.StatusOK, chat.BodyBytesMax, a.setPreferences)
-	route(a, doc, http.MethodPost, "/api/v1/mark_all_read", "mark-all-read", "Mark all channels and threads as read", http.StatusNoContent, 0, a.markEverythingRead)
-	route(a, doc, http.MethodPost, base+"/mark_unread", "mark-unread", "Mark a channel or thread as unread from a message on", http.StatusOK, chat.BodyBytesMax, a.markUnread)
-	route(a, doc, http.MethodPut, base+"/mute", "mute-channel", "Mute a channel", http.StatusNoContent, 0, a.setMuted(true))
-	route(a, doc, http.MethodDelete, base+"/mute", "unmute-channel", "Unmute a channel", http.StatusNoContent, 0, a.setMuted(false))
-	route(a, doc, http.MethodGet, message+"/follow", "get-thread-state", "Get the caller's state in a thread", http.StatusOK, 0, a.getFollowing)
-	route(a, doc, http.MethodPut, message+"/follow", "follow-thread", "Follow a thread", http.StatusOK, 0, a.setFollowing(true))
-	route(a, doc, http.MethodDelete, message+"/follow", "unfollow-thread", "Unfollow a thread and mark it as read", http.StatusOK, 0, a.setFollowing(false))
-	route(a, doc, http.MethodPost, message+"/mark_read", "mark-thread-read", "Advance the caller's read position in a thread", http.StatusOK, chat.BodyBytesMax, a.markThreadRead)
-	route(a, doc, http.MethodPut, message+"/save", "save-message", "Save a message or reply", http.StatusNoContent, 0, a.setSaved(true))
-	route(a, doc, http.MethodDelete, message+"/save", "unsave-message", "Remove a saved message", http.StatusNoContent, 0, a.setSaved(false))
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/inbox", "get-inbox", "Get the caller's unread threads, muted channels, saved message IDs and preferences", http.StatusOK, 0, a.getInbox)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/threads", "list-threads", "List the caller's threads, latest reply first", http.StatusOK, 0, a.listThreads)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/mentions", "list-mentions", "List the messages that mention the caller, newest first", http.StatusOK, 0, a.listMentions)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/saved", "list-saved", "List the caller's saved messages", http.StatusOK, 0, a.listSaved)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/preferences", "get-preferences", "Get the caller's preferences", http.StatusOK, 0, a.getPreferences)
+	route.Add(r, route.Guests, http.MethodPatch, "/api/v1/preferences", "set-preferences", "Set or remove preferences", http.StatusOK, chat.BodyBytesMax, a.setPreferences)
+	route.Add(r, route.Guests, http.MethodPost, "/api/v1/mark_all_read", "mark-all-read", "Mark all channels and threads as read", http.StatusNoContent, 0, a.markEverythingRead)
+	route.Add(r, route.Guests, http.MethodPost, base+"/mark_unread", "mark-unread", "Mark a channel or thread as unread from a message on", http.StatusOK, chat.BodyBytesMax, a.markUnread)
+	route.Add(r, route.Guests, http.MethodPut, base+"/mute", "mute-channel", "Mute a channel", http.StatusNoContent, 0, a.setMuted(true))
+	route.Add(r, route.Guests, http.MethodDelete, base+"/mute", "unmute-channel", "Unmute a channel", http.StatusNoContent, 0, a.setMuted(false))
+	route.Add(r, route.Guests, http.MethodGet, message+"/follow", "get-thread-state", "Get the caller's state in a thread", http.StatusOK, 0, a.getFollowing)
+	route.Add(r, route.Guests, http.MethodPut, message+"/follow", "follow-thread", "Follow a thread", http.StatusOK, 0, a.setFollowing(true))
+	route.Add(r, route.Guests, http.MethodDelete, message+"/follow", "unfollow-thread", "Unfollow a thread and mark it as read", http.StatusOK, 0, a.setFollowing(false))
+	route.Add(r, route.Guests, http.MethodPost, message+"/mark_read", "mark-thread-read", "Advance the caller's read position in a thread", http.StatusOK, chat.BodyBytesMax, a.markThreadRead)
+	route.Add(r, route.Guests, http.MethodPut, message+"/save", "save-message", "Save a message or reply", http.StatusNoContent, 0, a.setSaved(true))
+	route.Add(r, route.Guests, http.MethodDelete, message+"/save", "unsave-message", "Remove a saved message", http.StatusNoContent, 0, a.setSaved(false))
 }
 
 // inboxUser returns the calling user after checking that they can read the given channels. Admin
 // access does not apply to personal state.
 func (a *API) inboxUser(ctx context.Context, chs ...topology.ChannelID) (readstate.User, error) {
-	c := callerOf(ctx)
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return readstate.User{}, problem.New(problem.Denied, "a service token has no personal state; use a user's token")
 	}
@@ -85,9 +84,9 @@ func (a *API) inboxUser(ctx context.Context, chs ...topology.ChannelID) (readsta
 	return readstate.User{Place: c.Place, ID: c.User}, nil
 }
 
-func respondOrFail[T any](v T, err error) (*body[T], error) { return respond(v), err }
+func respondOrFail[T any](v T, err error) (*route.Body[T], error) { return route.Respond(v), err }
 
-func (a *API) getInbox(ctx context.Context, _ *struct{}) (*body[chat.Inbox], error) {
+func (a *API) getInbox(ctx context.Context, _ *struct{}) (*route.Body[chat.Inbox], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
@@ -95,7 +94,7 @@ func (a *API) getInbox(ctx context.Context, _ *struct{}) (*body[chat.Inbox], err
 	return respondOrFail(a.inbox.Inbox(ctx, u))
 }
 
-func (a *API) listThreads(ctx context.Context, in *inboxPageIn) (*body[chat.ThreadPage], error) {
+func (a *API) listThreads(ctx context.Context, in *inboxPageIn) (*route.Body[chat.ThreadPage], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
@@ -103,7 +102,7 @@ func (a *API) listThreads(ctx context.Context, in *inboxPageIn) (*body[chat.Thre
 	return respondOrFail(a.inbox.Threads(ctx, u, inbox.PageQuery(*in)))
 }
 
-func (a *API) listMentions(ctx context.Context, in *inboxPageIn) (*body[chat.MentionPage], error) {
+func (a *API) listMentions(ctx context.Context, in *inboxPageIn) (*route.Body[chat.MentionPage], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
@@ -111,7 +110,7 @@ func (a *API) listMentions(ctx context.Context, in *inboxPageIn) (*body[chat.Men
 	return respondOrFail(a.inbox.Mentions(ctx, u, inbox.PageQuery(*in)))
 }
 
-func (a *API) listSaved(ctx context.Context, in *savedPageIn) (*body[chat.SavedPage], error) {
+func (a *API) listSaved(ctx context.Context, in *savedPageIn) (*route.Body[chat.SavedPage], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
@@ -119,16 +118,16 @@ func (a *API) listSaved(ctx context.Context, in *savedPageIn) (*body[chat.SavedP
 	return respondOrFail(a.inbox.Saved(ctx, u, inbox.PageQuery{After: in.After, Limit: in.Limit}))
 }
 
-func (a *API) getPreferences(ctx context.Context, _ *struct{}) (*body[chat.Preferences], error) {
+func (a *API) getPreferences(ctx context.Context, _ *struct{}) (*route.Body[chat.Preferences], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
 	}
 	values, err := a.inbox.Preferences(ctx, u)
-	return respond(chat.Preferences{Preferences: values}), err
+	return route.Respond(chat.Preferences{Preferences: values}), err
 }
 
-func (a *API) setPreferences(ctx context.Context, in *struct{ Body chat.Preferences }) (*body[chat.Preferences], error) {
+func (a *API) setPreferences(ctx context.Context, in *struct{ Body chat.Preferences }) (*route.Body[chat.Preferences], error) {
 	u, err := a.inboxUser(ctx)
 	if err != nil {
 		return nil, err
@@ -147,7 +146,7 @@ func (a *API) markEverythingRead(ctx context.Context, _ *struct{}) (*struct{}, e
 	return &struct{}{}, a.inbox.MarkAllRead(ctx, u)
 }
 
-func (a *API) markUnread(ctx context.Context, in *markUnreadIn) (*body[chat.ReadState], error) {
+func (a *API) markUnread(ctx context.Context, in *markUnreadIn) (*route.Body[chat.ReadState], error) {
 	u, err := a.inboxUser(ctx, in.Channel)
 	if err != nil {
 		return nil, err
@@ -155,7 +154,7 @@ func (a *API) markUnread(ctx context.Context, in *markUnreadIn) (*body[chat.Read
 	return respondOrFail(a.inbox.MarkUnread(ctx, u, in.Channel, in.Body.MessageID))
 }
 
-func (a *API) getFollowing(ctx context.Context, in *inboxMessageIn) (*body[chat.ThreadState], error) {
+func (a *API) getFollowing(ctx context.Context, in *inboxMessageIn) (*route.Body[chat.ThreadState], error) {
 	u, err := a.inboxUser(ctx, in.Channel)
 	if err != nil {
 		return nil, err
@@ -163,7 +162,7 @@ func (a *API) getFollowing(ctx context.Context, in *inboxMessageIn) (*body[chat.
 	return respondOrFail(a.inbox.Following(ctx, u, in.Channel, in.Message))
 }
 
-func (a *API) markThreadRead(ctx context.Context, in *threadReadIn) (*body[chat.ThreadState], error) {
+func (a *API) markThreadRead(ctx context.Context, in *threadReadIn) (*route.Body[chat.ThreadState], error) {
 	u, err := a.inboxUser(ctx, in.Channel)
 	if err != nil {
 		return nil, err
@@ -171,8 +170,8 @@ func (a *API) markThreadRead(ctx context.Context, in *threadReadIn) (*body[chat.
 	return respondOrFail(a.inbox.MarkThreadRead(ctx, u, in.Channel, in.Message, in.Body.LastReadMessageID))
 }
 
-func (a *API) setFollowing(on bool) func(context.Context, *inboxMessageIn) (*body[chat.ThreadState], error) {
-	return func(ctx context.Context, in *inboxMessageIn) (*body[chat.ThreadState], error) {
+func (a *API) setFollowing(on bool) func(context.Context, *inboxMessageIn) (*route.Body[chat.ThreadState], error) {
+	return func(ctx context.Context, in *inboxMessageIn) (*route.Body[chat.ThreadState], error) {
 		u, err := a.inboxUser(ctx, in.Channel)
 		if err != nil {
 			return nil, err

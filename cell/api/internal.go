@@ -2,21 +2,17 @@ package api
 
 import (
 	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"strconv"
 
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/cellapi"
 )
-
-// internalBodyBytesMax limits the body of an internal request, which holds only a few short names.
-const internalBodyBytesMax = 16 << 10
 
 // registerInternal registers the endpoints that only Parley's own processes may call.
 func (a *API) registerInternal(mux *http.ServeMux) {
@@ -27,7 +23,7 @@ func (a *API) registerInternal(mux *http.ServeMux) {
 }
 
 func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {
-	if err := requireRole(r, pki.RoleEdge); err != nil {
+	if err := route.RequireRole(r, pki.RoleEdge); err != nil {
 		problem.Write(w, err)
 		return
 	}
@@ -40,12 +36,12 @@ func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *API) putWorkspace(w http.ResponseWriter, r *http.Request) {
-	if err := requireRole(r, pki.RoleControl); err != nil {
+	if err := route.RequireRole(r, pki.RoleControl); err != nil {
 		problem.Write(w, err)
 		return
 	}
 	var o cellapi.Order
-	if err := decodeStrict(w, r, &o); err != nil {
+	if err := route.DecodeStrict(w, r, &o); err != nil {
 		problem.Write(w, err)
 		return
 	}
@@ -65,28 +61,11 @@ func (a *API) putWorkspace(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// decodeStrict decodes the JSON body of an internal request, rejecting unknown fields and trailing
-// data.
-func decodeStrict(w http.ResponseWriter, r *http.Request, o any) error {
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, internalBodyBytesMax))
-	d.DisallowUnknownFields()
-	err := d.Decode(o)
-	if err == nil {
-		if _, more := d.Token(); !errors.Is(more, io.EOF) {
-			err = errors.New("unexpected data after the JSON value")
-		}
-	}
-	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "invalid request body: %v", err)
-	}
-	return nil
-}
-
 func (a *API) applyMoveStep(w http.ResponseWriter, r *http.Request, moves Moves) {
-	err := requireRole(r, pki.RoleControl)
+	err := route.RequireRole(r, pki.RoleControl)
 	var o cellapi.MoveOrder
 	if err == nil {
-		err = decodeStrict(w, r, &o)
+		err = route.DecodeStrict(w, r, &o)
 	}
 	var state cellapi.MoveState
 	if err == nil {
@@ -103,7 +82,7 @@ func (a *API) applyMoveStep(w http.ResponseWriter, r *http.Request, moves Moves)
 }
 
 func (a *API) listWorkspaces(w http.ResponseWriter, r *http.Request) {
-	if err := requireRole(r, pki.RoleEdge, pki.RoleControl); err != nil {
+	if err := route.RequireRole(r, pki.RoleEdge, pki.RoleControl); err != nil {
 		problem.Write(w, err)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -13,7 +14,7 @@ import (
 // listInventory serves cellapi.PathInventory. It reads the database, not the cache, because the
 // control plane decides ownership from the result.
 func (a *API) listInventory(w http.ResponseWriter, r *http.Request) {
-	if err := requireRole(r, pki.RoleControl); err != nil {
+	if err := route.RequireRole(r, pki.RoleControl); err != nil {
 		problem.Write(w, err)
 		return
 	}

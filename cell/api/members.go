@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -31,17 +30,17 @@ type removeMemberIn struct {
 	User    topology.UserID    `path:"user_id"`
 }
 
-func (a *API) registerMembers(doc huma.API) {
+func (a *API) registerMembers(r *route.Router) {
 	const base = "/api/v1/channels/{channel_id}"
-	route(a, doc, http.MethodPost, base+"/join", "join-channel", "Join a public channel", http.StatusOK, chat.BodyBytesMax, a.join)
-	route(a, doc, http.MethodPost, base+"/leave", "leave-channel", "Leave a channel", http.StatusOK, chat.BodyBytesMax, a.leave)
-	route(a, doc, http.MethodGet, base+"/members", "list-members", "List a channel's members", http.StatusOK, 0, a.listMembers)
-	route(a, doc, http.MethodPost, base+"/members", "add-members", "Add users to a channel", http.StatusOK, chat.BodyBytesMax, a.addMembers)
-	route(a, doc, http.MethodDelete, base+"/members/{user_id}", "remove-member", "Remove a user from a channel", http.StatusOK, 0, a.removeMember)
+	route.Add(r, route.Members, http.MethodPost, base+"/join", "join-channel", "Join a public channel", http.StatusOK, chat.BodyBytesMax, a.join)
+	route.Add(r, route.Guests, http.MethodPost, base+"/leave", "leave-channel", "Leave a channel", http.StatusOK, chat.BodyBytesMax, a.leave)
+	route.Add(r, route.Guests, http.MethodGet, base+"/members", "list-members", "List a channel's members", http.StatusOK, 0, a.listMembers)
+	route.Add(r, route.Members, http.MethodPost, base+"/members", "add-members", "Add users to a channel", http.StatusOK, chat.BodyBytesMax, a.addMembers)
+	route.Add(r, route.Members, http.MethodDelete, base+"/members/{user_id}", "remove-member", "Remove a user from a channel", http.StatusOK, 0, a.removeMember)
 }
 
-func (a *API) join(ctx context.Context, in *channelIn) (*body[chat.MembershipResponse], error) {
-	c := callerOf(ctx)
+func (a *API) join(ctx context.Context, in *channelIn) (*route.Body[chat.MembershipResponse], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot join a channel with a service token; use a user's token")
 	}
@@ -60,8 +59,8 @@ type leaveIn struct {
 	Last    bool               `query:"last" doc:"leave even if the caller is the last member of a private channel; only an admin can then restore access"`
 }
 
-func (a *API) leave(ctx context.Context, in *leaveIn) (*body[chat.MembershipResponse], error) {
-	c := callerOf(ctx)
+func (a *API) leave(ctx context.Context, in *leaveIn) (*route.Body[chat.MembershipResponse], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot leave a channel with a service token; use a user's token")
 	}
@@ -73,8 +72,8 @@ func (a *API) leave(ctx context.Context, in *leaveIn) (*body[chat.MembershipResp
 	return a.remove(ctx, c, in.Channel, c.User)
 }
 
-func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.MembershipResponse], error) {
-	c := callerOf(ctx)
+func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*route.Body[chat.MembershipResponse], error) {
+	c := route.CallerOf(ctx)
 	if n := len(in.Body.UserIDs); n < 1 || n > chat.BulkMax {
 		return nil, problem.Field("user_ids", "must contain 1 to %d users", chat.BulkMax)
 	}
@@ -89,8 +88,8 @@ func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.Memb
 	return a.add(ctx, c, in.Channel, in.Body.UserIDs)
 }
 
-func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.MembershipResponse], error) {
-	c := callerOf(ctx)
+func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*route.Body[chat.MembershipResponse], error) {
+	c := route.CallerOf(ctx)
 	if in.User != c.User {
 		if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 			return nil, err
@@ -104,12 +103,12 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.
 
 // channelForMembership returns the channel if the caller may see its members. Admins can manage the
 // members of any private channel, since every change is announced in the channel.
-func (a *API) channelForMembership(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
+func (a *API) channelForMembership(ctx context.Context, c route.Caller, ch topology.ChannelID) (directory.Channel, error) {
 	return directory.Readable(ctx, a.directory, c.Place, c.User, c.Admin, ch)
 }
 
 // checkNotLastMember returns an error if the caller is the only member of a private channel.
-func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.ChannelID) error {
+func (a *API) checkNotLastMember(ctx context.Context, c route.Caller, ch topology.ChannelID) error {
 	row, err := a.channelForMembership(ctx, c, ch)
 	if err != nil || !row.Private || row.IsDirect() {
 		return err
@@ -123,7 +122,7 @@ func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.Chan
 
 // checkCanManage allows channel members and admins to add and remove other users, as Slack does by
 // default.
-func (a *API) checkCanManage(ctx context.Context, c caller, ch topology.ChannelID) error {
+func (a *API) checkCanManage(ctx context.Context, c route.Caller, ch topology.ChannelID) error {
 	if _, err := a.channelForMembership(ctx, c, ch); err != nil || c.Admin {
 		return err
 	}
@@ -137,7 +136,7 @@ func (a *API) checkCanManage(ctx context.Context, c caller, ch topology.ChannelI
 	return nil
 }
 
-func (a *API) add(ctx context.Context, c caller, ch topology.ChannelID, us []topology.UserID) (*body[chat.MembershipResponse], error) {
+func (a *API) add(ctx context.Context, c route.Caller, ch topology.ChannelID, us []topology.UserID) (*route.Body[chat.MembershipResponse], error) {
 	if err := a.auditPrivateAdd(ctx, c, ch, us); err != nil {
 		return nil, err
 	}
@@ -145,12 +144,12 @@ func (a *API) add(ctx context.Context, c caller, ch topology.ChannelID, us []top
 	if err != nil {
 		return nil, err
 	}
-	return respond(chat.MembershipResponse{Rev: rev}), nil
+	return route.Respond(chat.MembershipResponse{Rev: rev}), nil
 }
 
 // auditPrivateAdd audits an admin who is about to add users to a private channel without being a
 // member of it.
-func (a *API) auditPrivateAdd(ctx context.Context, c caller, ch topology.ChannelID, us []topology.UserID) error {
+func (a *API) auditPrivateAdd(ctx context.Context, c route.Caller, ch topology.ChannelID, us []topology.UserID) error {
 	if !c.Admin {
 		return nil
 	}
@@ -171,10 +170,10 @@ func (a *API) auditPrivateAdd(ctx context.Context, c caller, ch topology.Channel
 			return nil // the roster rejects the request
 		}
 	}
-	return a.audit(ctx, "channel.add_members", string(ch), strings.Join(names, ", "))
+	return a.router.Audit(ctx, "channel.add_members", string(ch), strings.Join(names, ", "))
 }
 
-func (a *API) remove(ctx context.Context, c caller, ch topology.ChannelID, u topology.UserID) (*body[chat.MembershipResponse], error) {
+func (a *API) remove(ctx context.Context, c route.Caller, ch topology.ChannelID, u topology.UserID) (*route.Body[chat.MembershipResponse], error) {
 	if _, err := a.channelForMembership(ctx, c, ch); err != nil {
 		return nil, err
 	}
@@ -182,11 +181,11 @@ func (a *API) remove(ctx context.Context, c caller, ch topology.ChannelID, u top
 	if err != nil {
 		return nil, err
 	}
-	return respond(chat.MembershipResponse{Rev: rev}), nil
+	return route.Respond(chat.MembershipResponse{Rev: rev}), nil
 }
 
-func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.MemberPage], error) {
-	c := callerOf(ctx)
+func (a *API) listMembers(ctx context.Context, in *membersIn) (*route.Body[chat.MemberPage], error) {
+	c := route.CallerOf(ctx)
 	if _, err := a.channelForMembership(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
@@ -205,14 +204,14 @@ func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.Member
 	if out.UserIDs == nil {
 		out.UserIDs = []topology.UserID{}
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 // memberIDsMax limits the users in one membership lookup.
 const memberIDsMax = 200
 
 // filterMembers returns the given users who are members of a channel.
-func (a *API) filterMembers(ctx context.Context, c caller, ch topology.ChannelID, ids []string) (*body[chat.MemberPage], error) {
+func (a *API) filterMembers(ctx context.Context, c route.Caller, ch topology.ChannelID, ids []string) (*route.Body[chat.MemberPage], error) {
 	if len(ids) > memberIDsMax {
 		return nil, problem.Field("ids", "must contain at most %d users", memberIDsMax)
 	}
@@ -227,5 +226,5 @@ func (a *API) filterMembers(ctx context.Context, c caller, ch topology.ChannelID
 			out.UserIDs = append(out.UserIDs, topology.UserID(id))
 		}
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -35,18 +34,18 @@ type repliesIn struct {
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
-func (a *API) registerMessages(doc huma.API) {
+func (a *API) registerMessages(r *route.Router) {
 	const base = "/api/v1/channels/{channel_id}"
-	route(a, doc, http.MethodPost, base+"/messages", "post-message", "Post a message or a reply", http.StatusCreated, chat.BodyBytesMax, a.post)
-	route(a, doc, http.MethodGet, base+"/messages", "list-messages", "List a channel's top-level messages", http.StatusOK, 0, a.history)
-	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a message or a reply", http.StatusOK, 0, a.message)
-	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
-	a.registerAmendments(doc)
-	documentRich(doc.OpenAPI().Components.Schemas)
+	route.Add(r, route.Guests, http.MethodPost, base+"/messages", "post-message", "Post a message or a reply", http.StatusCreated, chat.BodyBytesMax, a.post)
+	route.Add(r, route.Guests, http.MethodGet, base+"/messages", "list-messages", "List a channel's top-level messages", http.StatusOK, 0, a.history)
+	route.Add(r, route.Guests, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a message or a reply", http.StatusOK, 0, a.message)
+	route.Add(r, route.Guests, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
+	a.registerAmendments(r)
+	documentRich(r.OpenAPI().Components.Schemas)
 }
 
-func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) {
-	c := callerOf(ctx)
+func (a *API) post(ctx context.Context, in *postIn) (*route.Body[chat.Posted], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot post with a service token; use a user's token")
 	}
@@ -73,15 +72,15 @@ func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) 
 	if err != nil {
 		return nil, err
 	}
-	return respond(chat.Posted{MessageID: done.ID, TS: chat.Timestamp(done.TS), Seq: done.Seq, Rev: done.Rev}), nil
+	return route.Respond(chat.Posted{MessageID: done.ID, TS: chat.Timestamp(done.TS), Seq: done.Seq, Rev: done.Rev}), nil
 }
 
-func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePage], error) {
+func (a *API) history(ctx context.Context, in *historyIn) (*route.Body[chat.MessagePage], error) {
 	if in.Before != "" && in.After != "" {
 		return nil, problem.Field("after", "can't be used together with before")
 	}
-	c := callerOf(ctx)
-	row, err := a.readableChannel(ctx, c, in.Channel)
+	c := route.CallerOf(ctx)
+	row, err := a.router.ReadableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -100,13 +99,13 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 		return nil, err
 	}
 	if q.Before == 1 { // nothing precedes the first message, and 0 would select the newest
-		return respond(chat.MessagePage{Messages: []chat.Message{}}), nil
+		return route.Respond(chat.MessagePage{Messages: []chat.Message{}}), nil
 	}
 	ms, err := a.channels.Page(ctx, ref, q)
 	if err != nil {
 		return nil, err
 	}
-	return respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
+	return route.Respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
 }
 
 // resolveCursor converts a before or after parameter (a top-level message ID, date or time) to a
@@ -136,7 +135,7 @@ func (a *API) hasMessage(ctx context.Context, ref topology.ChannelRef, id topolo
 	switch {
 	case err != nil || seq > heads[0].Seq:
 		return false, err
-	case callerOf(ctx).Timeline == 0: // no seq has been reused
+	case route.CallerOf(ctx).Timeline == 0: // no seq has been reused
 		return true, nil
 	case seq <= heads[0].Expired.Seq: // any expired message selects the same page
 		return true, nil
@@ -149,21 +148,21 @@ func (a *API) message(ctx context.Context, in *struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	Message topology.MessageID `path:"message_id" doc:"a message ID, or the exact ts of a message or reply"`
 },
-) (*body[chat.Message], error) {
-	c := callerOf(ctx)
-	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+) (*route.Body[chat.Message], error) {
+	c := route.CallerOf(ctx)
+	if _, err := a.router.ReadableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	m, err := a.findMessage(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.Message)
 	if err != nil {
 		return nil, err
 	}
-	return respond(history.ToWireFor(in.Channel, &m, c.User)), nil
+	return route.Respond(history.ToWireFor(in.Channel, &m, c.User)), nil
 }
 
-func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePage], error) {
-	c := callerOf(ctx)
-	row, err := a.readableChannel(ctx, c, in.Channel)
+func (a *API) replies(ctx context.Context, in *repliesIn) (*route.Body[chat.MessagePage], error) {
+	c := route.CallerOf(ctx)
+	row, err := a.router.ReadableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +181,7 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePag
 	if err != nil {
 		return nil, err
 	}
-	return respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
+	return route.Respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
 }
 
 // replyCursor returns the seq of a reply within its thread. A reply's ID encodes its rev, not its

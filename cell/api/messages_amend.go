@@ -4,10 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -32,44 +31,44 @@ type reactionIn struct {
 	Key     string             `header:"Idempotency-Key" maxLength:"128" doc:"makes the request safe to retry for 24 h"`
 }
 
-func (a *API) registerAmendments(doc huma.API) {
+func (a *API) registerAmendments(r *route.Router) {
 	const base = "/api/v1/channels/{channel_id}/messages/{message_id}"
-	route(a, doc, http.MethodPatch, base, "edit-message", "Edit a message or a reply", http.StatusOK, chat.BodyBytesMax, a.editMessage)
-	route(a, doc, http.MethodDelete, base, "delete-message", "Delete a message or a reply", http.StatusOK, 0, a.amendHandler(change.MessageDeleted))
-	route(a, doc, http.MethodPut, base+"/reactions/{name}", "add-reaction", "Add the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Reacted))
-	route(a, doc, http.MethodDelete, base+"/reactions/{name}", "remove-reaction", "Remove the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Unreacted))
-	route(a, doc, http.MethodPut, base+"/pin", "pin-message", "Pin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Pinned))
-	route(a, doc, http.MethodDelete, base+"/pin", "unpin-message", "Unpin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Unpinned))
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/pins", "list-pins", "List a channel's pinned messages", http.StatusOK, 0, a.listPins)
+	route.Add(r, route.Guests, http.MethodPatch, base, "edit-message", "Edit a message or a reply", http.StatusOK, chat.BodyBytesMax, a.editMessage)
+	route.Add(r, route.Guests, http.MethodDelete, base, "delete-message", "Delete a message or a reply", http.StatusOK, 0, a.amendHandler(change.MessageDeleted))
+	route.Add(r, route.Guests, http.MethodPut, base+"/reactions/{name}", "add-reaction", "Add the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Reacted))
+	route.Add(r, route.Guests, http.MethodDelete, base+"/reactions/{name}", "remove-reaction", "Remove the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Unreacted))
+	route.Add(r, route.Guests, http.MethodPut, base+"/pin", "pin-message", "Pin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Pinned))
+	route.Add(r, route.Guests, http.MethodDelete, base+"/pin", "unpin-message", "Unpin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Unpinned))
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/pins", "list-pins", "List a channel's pinned messages", http.StatusOK, 0, a.listPins)
 }
 
-func (a *API) editMessage(ctx context.Context, in *editIn) (*body[chat.Amended], error) {
-	text, rich, err := postedContent(callerOf(ctx), in.Body.Text, in.Body.Rich)
+func (a *API) editMessage(ctx context.Context, in *editIn) (*route.Body[chat.Amended], error) {
+	text, rich, err := postedContent(route.CallerOf(ctx), in.Body.Text, in.Body.Rich)
 	if err != nil {
 		return nil, err
 	}
 	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: text, Rich: rich, Version: in.Body.Version})
 }
 
-func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*body[chat.Amended], error) {
-	return func(ctx context.Context, in *amendIn) (*body[chat.Amended], error) {
+func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*route.Body[chat.Amended], error) {
+	return func(ctx context.Context, in *amendIn) (*route.Body[chat.Amended], error) {
 		return a.amend(ctx, in.Channel, channel.Amendment{Kind: kind, Message: in.Message, Key: in.Key})
 	}
 }
 
-func (a *API) reactionHandler(kind change.Kind) func(context.Context, *reactionIn) (*body[chat.Amended], error) {
-	return func(ctx context.Context, in *reactionIn) (*body[chat.Amended], error) {
+func (a *API) reactionHandler(kind change.Kind) func(context.Context, *reactionIn) (*route.Body[chat.Amended], error) {
+	return func(ctx context.Context, in *reactionIn) (*route.Body[chat.Amended], error) {
 		return a.amend(ctx, in.Channel, channel.Amendment{Kind: kind, Message: in.Message, Key: in.Key, Emoji: in.Name})
 	}
 }
 
 // amend sends an amendment on behalf of the caller. The channel server checks membership and
 // authorship.
-func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amendment) (*body[chat.Amended], error) {
-	c := callerOf(ctx)
+func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amendment) (*route.Body[chat.Amended], error) {
+	c := route.CallerOf(ctx)
 	req.Channel, req.User = topology.ChannelRef{Place: c.Place, Channel: ch}, c.User
 	if req.Admin = c.Admin && req.Kind == change.MessageDeleted; req.Admin {
-		if _, err := a.readableChannel(ctx, c, ch); err != nil {
+		if _, err := a.router.ReadableChannel(ctx, c, ch); err != nil {
 			return nil, err
 		}
 	}
@@ -77,20 +76,20 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 	if err != nil {
 		return nil, err
 	}
-	return respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
+	return route.Respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
 }
 
 func (a *API) listPins(ctx context.Context, in *struct {
 	Channel topology.ChannelID `path:"channel_id"`
 },
-) (*body[chat.MessagePage], error) {
-	c := callerOf(ctx)
-	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+) (*route.Body[chat.MessagePage], error) {
+	c := route.CallerOf(ctx)
+	if _, err := a.router.ReadableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	ms, err := a.channels.Pins(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel})
 	if err != nil {
 		return nil, err
 	}
-	return respond(messagePage(in.Channel, ms, len(ms), c.User)), nil
+	return route.Respond(messagePage(in.Channel, ms, len(ms), c.User)), nil
 }

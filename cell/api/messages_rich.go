@@ -5,6 +5,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"parley/cell/internal/route"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
@@ -13,7 +14,7 @@ import (
 
 // postedContent returns the text and the encoded rich content to store for a post or an edit. It
 // derives the text from the rich content, so that search and mentions cover all that readers see.
-func postedContent(c caller, text string, rich *chat.Rich) (plain, encoded string, err error) {
+func postedContent(c route.Caller, text string, rich *chat.Rich) (plain, encoded string, err error) {
 	if rich == nil {
 		return text, "", nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -14,11 +15,11 @@ type presenceIn struct {
 	Limit int             `query:"limit" minimum:"1" maximum:"1000" default:"1000"`
 }
 
-func (a *API) listPresence(ctx context.Context, in *presenceIn) (*body[chat.PresencePage], error) {
+func (a *API) listPresence(ctx context.Context, in *presenceIn) (*route.Body[chat.PresencePage], error) {
 	if a.presence == nil {
 		return nil, problem.New(problem.Unsupported, "this cell has no presence store")
 	}
-	c := callerOf(ctx)
+	c := route.CallerOf(ctx)
 	p, now := c.Place, a.now()
 	snapshot, err := a.snapshots.get(ctx, a.presence, p, now)
 	if err != nil {
@@ -28,7 +29,7 @@ func (a *API) listPresence(ctx context.Context, in *presenceIn) (*body[chat.Pres
 	if found {
 		start++
 	}
-	ids, err := a.visibleIDs(ctx, c, snapshot.ids[start:], in.Limit+1)
+	ids, err := a.router.VisibleIDs(ctx, c, snapshot.ids[start:], in.Limit+1)
 	if err != nil {
 		return nil, err
 	}
@@ -47,5 +48,5 @@ func (a *API) listPresence(ctx context.Context, in *presenceIn) (*body[chat.Pres
 			UserID: id, Status: snapshot.statuses[id].Display(profile.Away, active), DND: active, ProfileVersion: profile.Version,
 		})
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }

@@ -8,29 +8,28 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
 	"parley/cell/dnd"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/emoji"
 )
 
-func (a *API) registerProfiles(doc huma.API) {
+func (a *API) registerProfiles(r *route.Router) {
 	const me = "/api/v1/users/me"
-	route(a, doc, http.MethodGet, me, "get-me", "Get the authenticated user", http.StatusOK, 0, a.me)
-	route(a, doc, http.MethodPatch, me, "update-profile", "Change the user's profile or status text", http.StatusOK, chat.BodyBytesMax, a.updateProfile)
-	route(a, doc, http.MethodGet, me+"/presence", "get-away", "Get the user's away setting", http.StatusOK, 0, a.getAway)
-	route(a, doc, http.MethodPut, me+"/presence", "set-away", "Turn the user's away setting on or off", http.StatusOK, chat.BodyBytesMax, a.setAway)
-	route(a, doc, http.MethodGet, me+"/dnd", "get-dnd", "Get the user's do not disturb settings", http.StatusOK, 0, a.getDND)
-	route(a, doc, http.MethodPut, me+"/dnd", "set-dnd", "Replace the user's do not disturb settings", http.StatusOK, chat.BodyBytesMax, a.setDND)
+	route.Add(r, route.Guests, http.MethodGet, me, "get-me", "Get the authenticated user", http.StatusOK, 0, a.me)
+	route.Add(r, route.Guests, http.MethodPatch, me, "update-profile", "Change the user's profile or status text", http.StatusOK, chat.BodyBytesMax, a.updateProfile)
+	route.Add(r, route.Guests, http.MethodGet, me+"/presence", "get-away", "Get the user's away setting", http.StatusOK, 0, a.getAway)
+	route.Add(r, route.Guests, http.MethodPut, me+"/presence", "set-away", "Turn the user's away setting on or off", http.StatusOK, chat.BodyBytesMax, a.setAway)
+	route.Add(r, route.Guests, http.MethodGet, me+"/dnd", "get-dnd", "Get the user's do not disturb settings", http.StatusOK, 0, a.getDND)
+	route.Add(r, route.Guests, http.MethodPut, me+"/dnd", "set-dnd", "Replace the user's do not disturb settings", http.StatusOK, chat.BodyBytesMax, a.setDND)
 }
 
 func errNoProfile() error { return problem.New(problem.NotFound, "a service token has no user") }
 
 func (a *API) ownUser(ctx context.Context) (directory.User, error) {
-	c := callerOf(ctx)
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return directory.User{}, errNoProfile()
 	}
@@ -38,28 +37,28 @@ func (a *API) ownUser(ctx context.Context) (directory.User, error) {
 }
 
 func (a *API) editOwnUser(ctx context.Context, edit func(*directory.User)) (directory.User, error) {
-	c := callerOf(ctx)
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return directory.User{}, errNoProfile()
 	}
 	return a.directory.UpdateProfile(ctx, c.Place, c.User, edit)
 }
 
-func (a *API) me(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
+func (a *API) me(ctx context.Context, _ *struct{}) (*route.Body[chat.User], error) {
 	u, err := a.ownUser(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return a.respondOwnUser(callerOf(ctx), u), nil
+	return a.respondOwnUser(route.CallerOf(ctx), u), nil
 }
 
-func (a *API) respondOwnUser(c caller, u directory.User) *body[chat.User] {
+func (a *API) respondOwnUser(c route.Caller, u directory.User) *route.Body[chat.User] {
 	out := u.Wire(c.Place.Workspace, a.now())
 	out.Admin, out.Owner = c.Admin, c.Owner // permissions come from the token, not the user record
-	return respond(out)
+	return route.Respond(out)
 }
 
-func (a *API) updateProfile(ctx context.Context, in *body[chat.ProfileRequest]) (*body[chat.User], error) {
+func (a *API) updateProfile(ctx context.Context, in *route.Body[chat.ProfileRequest]) (*route.Body[chat.User], error) {
 	r, now := in.Body, a.now()
 	if err := a.normalizeProfile(&r); err != nil {
 		return nil, err
@@ -80,7 +79,7 @@ func (a *API) updateProfile(ctx context.Context, in *body[chat.ProfileRequest]) 
 	if err != nil {
 		return nil, err
 	}
-	return a.respondOwnUser(callerOf(ctx), u), nil
+	return a.respondOwnUser(route.CallerOf(ctx), u), nil
 }
 
 // normalizeProfile validates r, trims its text and replaces an emoji alias with the canonical name.
@@ -125,22 +124,22 @@ func parseExpiry(field string, ts *chat.Timestamp, now time.Time) (int64, error)
 	return max(int64(*ts), 1), nil
 }
 
-func (a *API) getAway(ctx context.Context, _ *struct{}) (*body[chat.AwaySetting], error) {
+func (a *API) getAway(ctx context.Context, _ *struct{}) (*route.Body[chat.AwaySetting], error) {
 	u, err := a.ownUser(ctx)
-	return respond(chat.AwaySetting{Away: u.Profile.Away}), err
+	return route.Respond(chat.AwaySetting{Away: u.Profile.Away}), err
 }
 
-func (a *API) setAway(ctx context.Context, in *body[chat.AwaySetting]) (*body[chat.AwaySetting], error) {
+func (a *API) setAway(ctx context.Context, in *route.Body[chat.AwaySetting]) (*route.Body[chat.AwaySetting], error) {
 	u, err := a.editOwnUser(ctx, func(u *directory.User) { u.Profile.Away = in.Body.Away })
-	return respond(chat.AwaySetting{Away: u.Profile.Away}), err
+	return route.Respond(chat.AwaySetting{Away: u.Profile.Away}), err
 }
 
-func (a *API) getDND(ctx context.Context, _ *struct{}) (*body[chat.DND], error) {
+func (a *API) getDND(ctx context.Context, _ *struct{}) (*route.Body[chat.DND], error) {
 	u, err := a.ownUser(ctx)
 	return a.respondDND(u.Profile), err
 }
 
-func (a *API) setDND(ctx context.Context, in *body[chat.DNDRequest]) (*body[chat.DND], error) {
+func (a *API) setDND(ctx context.Context, in *route.Body[chat.DNDRequest]) (*route.Body[chat.DND], error) {
 	snooze, err := parseExpiry("snooze_until_ts", in.Body.SnoozeUntilTS, a.now())
 	if err != nil {
 		return nil, err
@@ -153,7 +152,7 @@ func (a *API) setDND(ctx context.Context, in *body[chat.DNDRequest]) (*body[chat
 	return a.respondDND(u.Profile), err
 }
 
-func (a *API) respondDND(p directory.Profile) *body[chat.DND] {
+func (a *API) respondDND(p directory.Profile) *route.Body[chat.DND] {
 	now := a.now()
-	return respond(p.DND.Wire(a.dnd.At(p.DND, p.TimeZone, now), now))
+	return route.Respond(p.DND.Wire(a.dnd.At(p.DND, p.TimeZone, now), now))
 }

@@ -5,8 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/danielgtaylor/huma/v2"
-
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -28,27 +27,27 @@ type markReadIn struct {
 	Body    chat.MarkReadRequest
 }
 
-func (a *API) registerReadState(doc huma.API) {
+func (a *API) registerReadState(r *route.Router) {
 	const base = "/api/v1/channels/{channel_id}"
-	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
-	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
-	a.registerInbox(doc)
+	route.Add(r, route.Guests, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
+	a.registerInbox(r)
 }
 
-func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadState], error) {
-	c := callerOf(ctx)
-	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+func (a *API) markRead(ctx context.Context, in *markReadIn) (*route.Body[chat.ReadState], error) {
+	c := route.CallerOf(ctx)
+	if _, err := a.router.ReadableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	s, err := a.unread.MarkRead(ctx, c.Place, c.User, in.Channel, in.Body.LastReadMessageID)
 	if err != nil {
 		return nil, err
 	}
-	return respond(s), nil
+	return route.Respond(s), nil
 }
 
-func (a *API) listUnread(ctx context.Context, in *unreadIn) (_ *body[chat.UnreadResponse], err error) {
-	c, states := callerOf(ctx), []chat.ReadState{}
+func (a *API) listUnread(ctx context.Context, in *unreadIn) (_ *route.Body[chat.UnreadResponse], err error) {
+	c, states := route.CallerOf(ctx), []chat.ReadState{}
 	if in.Closed != "true" {
 		if states, err = a.unread.All(ctx, c.Place, c.User); err != nil {
 			return nil, err
@@ -65,5 +64,5 @@ func (a *API) listUnread(ctx context.Context, in *unreadIn) (_ *body[chat.Unread
 		}
 		states = append(states, slices.DeleteFunc(closed, func(s chat.ReadState) bool { return listed[s.ChannelID] })...)
 	}
-	return respond(chat.UnreadResponse{Channels: states}), nil
+	return route.Respond(chat.UnreadResponse{Channels: states}), nil
 }

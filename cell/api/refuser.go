@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 
+	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -19,7 +20,7 @@ func Refuser(cell topology.CellID, dir Directory, forUsers, forOperators string)
 	a := &API{cell: cell, directory: dir}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case requireRole(r, pki.RoleControl) != nil:
+		case route.RequireRole(r, pki.RoleControl) != nil:
 			problem.Write(w, problem.New(problem.Unavailable, "%s", forUsers))
 		case r.Method == http.MethodGet && r.URL.Path == cellapi.PathWorkspaces:
 			a.listWorkspaces(w, r)

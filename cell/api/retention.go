@@ -5,8 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/danielgtaylor/huma/v2"
-
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -28,47 +27,41 @@ type setChannelRetentionIn struct {
 	Body    chat.RetentionRequest
 }
 
-func (a *API) registerRetention(doc huma.API) {
+func (a *API) registerRetention(r *route.Router) {
 	if a.retention == nil {
 		return
 	}
-	route(a, doc, http.MethodGet, "/api/v1/retention", "get-retention", "Get the workspace's retention period",
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/retention", "get-retention", "Get the workspace's retention period",
 		http.StatusOK, 0, a.workspaceRetention)
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/retention", "get-channel-retention", "Get a channel's retention period",
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/retention", "get-channel-retention", "Get a channel's retention period",
 		http.StatusOK, 0, a.channelRetention)
-	route(a, doc, http.MethodPut, "/api/v1/admin/retention", "admin-set-retention", "Set or preview the workspace's retention period",
+	route.Add(r, route.Admins, http.MethodPut, "/api/v1/admin/retention", "admin-set-retention", "Set or preview the workspace's retention period",
 		http.StatusOK, chat.BodyBytesMax, a.setWorkspaceRetention)
-	route(a, doc, http.MethodPut, "/api/v1/admin/channels/{channel_id}/retention", "admin-set-channel-retention", "Set or preview a channel's retention period",
+	route.Add(r, route.Admins, http.MethodPut, "/api/v1/admin/channels/{channel_id}/retention", "admin-set-channel-retention", "Set or preview a channel's retention period",
 		http.StatusOK, chat.BodyBytesMax, a.setChannelRetention)
 }
 
-func (a *API) workspaceRetention(ctx context.Context, _ *struct{}) (*body[chat.Retention], error) {
-	r, err := a.retention.Period(ctx, callerOf(ctx).Place, "")
-	return respond(r), err
+func (a *API) workspaceRetention(ctx context.Context, _ *struct{}) (*route.Body[chat.Retention], error) {
+	r, err := a.retention.Period(ctx, route.CallerOf(ctx).Place, "")
+	return route.Respond(r), err
 }
 
-func (a *API) channelRetention(ctx context.Context, in *channelRetentionIn) (*body[chat.Retention], error) {
-	c := callerOf(ctx)
+func (a *API) channelRetention(ctx context.Context, in *channelRetentionIn) (*route.Body[chat.Retention], error) {
+	c := route.CallerOf(ctx)
 	if _, err := a.channelForMembership(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	r, err := a.retention.Period(ctx, c.Place, in.Channel)
-	return respond(r), err
+	return route.Respond(r), err
 }
 
-func (a *API) setWorkspaceRetention(ctx context.Context, in *body[chat.RetentionRequest]) (*body[chat.RetentionResult], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) setWorkspaceRetention(ctx context.Context, in *route.Body[chat.RetentionRequest]) (*route.Body[chat.RetentionResult], error) {
+	c := route.CallerOf(ctx)
 	return a.setRetention(ctx, c, "", in.Body)
 }
 
-func (a *API) setChannelRetention(ctx context.Context, in *setChannelRetentionIn) (*body[chat.RetentionResult], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) setChannelRetention(ctx context.Context, in *setChannelRetentionIn) (*route.Body[chat.RetentionResult], error) {
+	c := route.CallerOf(ctx)
 	row, err := a.channelForMembership(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
@@ -79,10 +72,10 @@ func (a *API) setChannelRetention(ctx context.Context, in *setChannelRetentionIn
 	return a.setRetention(ctx, c, in.Channel, in.Body)
 }
 
-func (a *API) setRetention(ctx context.Context, c caller, ch topology.ChannelID, r chat.RetentionRequest) (*body[chat.RetentionResult], error) {
+func (a *API) setRetention(ctx context.Context, c route.Caller, ch topology.ChannelID, r chat.RetentionRequest) (*route.Body[chat.RetentionResult], error) {
 	if r.DryRun {
 		counts, err := a.retention.Preview(ctx, c.Place, ch, r.Days, topology.ChannelID(r.After))
-		return respond(counts), err
+		return route.Respond(counts), err
 	}
 	period, err := a.retention.Set(ctx, c.Place, ch, r.Days)
 	if err != nil {
@@ -97,5 +90,5 @@ func (a *API) setRetention(ctx context.Context, c caller, ch topology.ChannelID,
 	default:
 		detail = strconv.Itoa(*r.Days) + " days"
 	}
-	return respond(chat.RetentionResult{Retention: period}), a.audit(ctx, "retention.set", string(ch), detail)
+	return route.Respond(chat.RetentionResult{Retention: period}), a.router.Audit(ctx, "retention.set", string(ch), detail)
 }

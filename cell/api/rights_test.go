@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -23,10 +25,8 @@ type rights map[string]struct {
 // edges stands for the status of an operation that the edge handles.
 const edges = -1
 
-// TestRights_OfEachCall calls every documented operation on a private channel as a member, a
-// non-member, an admin, a service token and a deactivated member. Every new operation needs a row
-// with its permissions.
-func TestRights_OfEachCall(t *testing.T) {
+// allRights returns a row for every operation, including those of feature packages.
+func allRights() rights {
 	rows := rights{
 		"DELETE /api/v1/admin/channels/{channel_id}":                {nil, [5]int{403, 403, 204, 204, 401}},
 		"GET /api/v1/admin/channels":                                {nil, [5]int{403, 403, 200, 200, 401}},
@@ -57,7 +57,14 @@ func TestRights_OfEachCall(t *testing.T) {
 	} {
 		maps.Copy(rows, area)
 	}
-	c := newCell(t)
+	return rows
+}
+
+// TestRights_EveryOperation calls every documented operation on a private channel as a member, a
+// non-member, an admin, a service token and a deactivated member.
+func TestRights_EveryOperation(t *testing.T) {
+	t.Parallel()
+	c, rows := newCell(t), allRights()
 	c.assign(1, cellapi.Standby{}) // so that every operation's revs are checked
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Udan", Name: "dan"}})
 	c.check(err)
@@ -128,5 +135,23 @@ func queryOf(name, channel string) string {
 		return "?q=hush"
 	default:
 		return ""
+	}
+}
+
+// TestAPI_MethodLimit keeps new features out of package api. Lower the limit when a feature moves out.
+func TestAPI_MethodLimit(t *testing.T) {
+	t.Parallel()
+	const limit = 204
+	names, _ := filepath.Glob("*.go") // fails only for a malformed pattern
+	n := 0
+	for _, name := range names {
+		source, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n += strings.Count(string(source), "\nfunc (a *API) ")
+	}
+	if n == 0 || n > limit {
+		t.Errorf("API has %d methods, want 1 to %d; put a new feature in its own package, like cell/internal/notifyapi", n, limit)
 	}
 }

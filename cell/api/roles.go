@@ -4,10 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
-	"parley/internal/problem"
+	"parley/cell/internal/route"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -34,13 +32,13 @@ type setGuestChannelsIn struct {
 	Body chat.GuestChannelsRequest
 }
 
-func (a *API) registerRoles(doc huma.API, _ *http.ServeMux) {
+func (a *API) registerRoles(r *route.Router) {
 	const users, user = "/api/v1/admin/users", "/api/v1/admin/users/{user_id}"
-	route(a, doc, http.MethodGet, users, "admin-list-users", "List users with their email address, role and status, sorted by name", http.StatusOK, 0, a.listAdminUsers)
-	route(a, doc, http.MethodPut, user+"/role", "admin-set-role", "Change a user's role", http.StatusOK, chat.BodyBytesMax, a.setRole)
-	route(a, doc, http.MethodGet, user+"/channels", "admin-list-user-channels", "List a user's channels", http.StatusOK, 0, a.listUserChannels)
-	route(a, doc, http.MethodPut, user+"/channels", "admin-set-guest-channels", "Replace a guest's channels", http.StatusOK, chat.BodyBytesMax, a.setGuestChannels)
-	route(a, doc, http.MethodGet, "/api/v1/admin/audit", "admin-list-audit", "List the workspace's audit log, newest first", http.StatusOK, 0, a.listAudit)
+	route.Add(r, route.Admins, http.MethodGet, users, "admin-list-users", "List users with their email address, role and status, sorted by name", http.StatusOK, 0, a.listAdminUsers)
+	route.Add(r, route.Admins, http.MethodPut, user+"/role", "admin-set-role", "Change a user's role", http.StatusOK, chat.BodyBytesMax, a.setRole)
+	route.Add(r, route.Admins, http.MethodGet, user+"/channels", "admin-list-user-channels", "List a user's channels", http.StatusOK, 0, a.listUserChannels)
+	route.Add(r, route.Admins, http.MethodPut, user+"/channels", "admin-set-guest-channels", "Replace a guest's channels", http.StatusOK, chat.BodyBytesMax, a.setGuestChannels)
+	route.Add(r, route.Admins, http.MethodGet, "/api/v1/admin/audit", "admin-list-audit", "List the workspace's audit log, newest first", http.StatusOK, 0, a.listAudit)
 }
 
 // sessionUser returns a user as a sign-in link or session describes it.
@@ -63,11 +61,8 @@ func (a *API) applyOutboxes(ctx context.Context, p topology.Place, channels []to
 	}
 }
 
-func (a *API) setRole(ctx context.Context, in *setRoleIn) (*body[chat.User], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) setRole(ctx context.Context, in *setRoleIn) (*route.Body[chat.User], error) {
+	c := route.CallerOf(ctx)
 	if err := a.checkRoleEnforced(in.Body.Role); err != nil {
 		return nil, err
 	}
@@ -78,14 +73,11 @@ func (a *API) setRole(ctx context.Context, in *setRoleIn) (*body[chat.User], err
 		return nil, err
 	}
 	a.applyOutboxes(ctx, c.Place, changed)
-	return respond(u.Wire(c.Place.Workspace, a.now())), nil
+	return route.Respond(u.Wire(c.Place.Workspace, a.now())), nil
 }
 
-func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*body[chat.GuestChannels], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*route.Body[chat.GuestChannels], error) {
+	c := route.CallerOf(ctx)
 	if _, err := a.directory.User(ctx, c.Place, in.User); err != nil {
 		return nil, err
 	}
@@ -94,14 +86,11 @@ func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*body[c
 	for i, row := range rows {
 		out.Channels[i] = chat.GuestChannel{ID: row.ID, Name: row.Name, Private: row.Private, Archived: row.Archived}
 	}
-	return respond(out), err
+	return route.Respond(out), err
 }
 
-func (a *API) setGuestChannels(ctx context.Context, in *setGuestChannelsIn) (*body[chat.GuestChannels], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) setGuestChannels(ctx context.Context, in *setGuestChannelsIn) (*route.Body[chat.GuestChannels], error) {
+	c := route.CallerOf(ctx)
 	changed, err := a.roles.SetGuestChannels(ctx, c.Place, in.User, in.Body.ChannelIDs, c.User)
 	if err != nil {
 		return nil, err
@@ -110,11 +99,8 @@ func (a *API) setGuestChannels(ctx context.Context, in *setGuestChannelsIn) (*bo
 	return a.listUserChannels(ctx, &userChannelsIn{User: in.User})
 }
 
-func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.AdminUserPage], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*route.Body[chat.AdminUserPage], error) {
+	c := route.CallerOf(ctx)
 	rows, err := a.roles.FilterUsers(ctx, c.Place, directory.UserFilter{Text: in.Query, Role: in.Role, Status: in.Status}, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
@@ -136,21 +122,5 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*body[chat.
 		}
 		out.Users = append(out.Users, row)
 	}
-	return respond(out), err
-}
-
-// checkMayChangeEmail protects other admins and owners from an admin, because an email address can
-// be used to sign in.
-func (a *API) checkMayChangeEmail(ctx context.Context, c caller, u topology.UserID) error {
-	if u == c.User && c.Session != "" { // a stolen session could then reset the password
-		return problem.New(problem.Denied, "you cannot change your own email address; ask another owner, or an operator to run `parley user email NAME --set ADDRESS`")
-	}
-	if c.Owner || u == c.User {
-		return nil
-	}
-	users, err := a.directory.UsersByID(ctx, c.Place, []topology.UserID{u}) // not cached
-	if target := users[u]; target.Admin {
-		return problem.New(problem.Denied, "only an owner can change the email address of %s, who is an %s", target.Name, target.Role())
-	}
-	return err
+	return route.Respond(out), err
 }

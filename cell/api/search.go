@@ -4,13 +4,11 @@ import (
 	"context"
 	"net/http"
 	"time"
-	_ "time/tzdata" // hosts may lack the time zone database
 	"unicode/utf8"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"parley/cell/finder"
 	"parley/cell/history"
+	"parley/cell/internal/route"
 	"parley/cell/search"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -41,16 +39,16 @@ type rebuildIn struct {
 	Body chat.RebuildRequest
 }
 
-func (a *API) registerSearch(doc huma.API) {
+func (a *API) registerSearch(r *route.Router) {
 	if a.search == nil {
 		return
 	}
-	route(a, doc, http.MethodGet, "/api/v1/search", "search", "Search messages in the channels that the caller can read", http.StatusOK, 0, a.searchMessages)
-	route(a, doc, http.MethodPost, "/api/v1/admin/search/rebuild", "admin-rebuild-search", "Run the next step of a search index rebuild", http.StatusOK, chat.BodyBytesMax, a.rebuildSearch)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/search", "search", "Search messages in the channels that the caller can read", http.StatusOK, 0, a.searchMessages)
+	route.Add(r, route.Admins, http.MethodPost, "/api/v1/admin/search/rebuild", "admin-rebuild-search", "Run the next step of a search index rebuild", http.StatusOK, chat.BodyBytesMax, a.rebuildSearch)
 }
 
-func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.SearchPage], error) {
-	c := callerOf(ctx)
+func (a *API) searchMessages(ctx context.Context, in *searchIn) (*route.Body[chat.SearchPage], error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" && !c.Reads {
 		return nil, problem.New(problem.Denied, "cannot search with a service token; use a user's token")
 	}
@@ -77,7 +75,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 		ts := chat.Timestamp(found.CoveredFrom)
 		out.CoveredFrom = &ts
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 // highlights converts match spans from byte offsets to character offsets.
@@ -96,17 +94,13 @@ func highlights(text string, spans []search.Span) []chat.Highlight {
 	return out
 }
 
-func (a *API) rebuildSearch(ctx context.Context, in *rebuildIn) (*body[chat.RebuildResponse], error) {
-	c, err := requireAdmin(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) rebuildSearch(ctx context.Context, in *rebuildIn) (*route.Body[chat.RebuildResponse], error) {
 	if a.rebuild == nil {
 		return nil, problem.New(problem.Unsupported, "this cell has no search index to rebuild")
 	}
-	done, err := a.rebuild.Step(ctx, c.Place, in.Body.Cursor)
+	done, err := a.rebuild.Step(ctx, route.CallerOf(ctx).Place, in.Body.Cursor)
 	if err != nil {
 		return nil, err
 	}
-	return respond(done), nil
+	return route.Respond(done), nil
 }

@@ -6,14 +6,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"net/http"
 	"time"
 	"unicode/utf8"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -44,19 +42,19 @@ type sessionIn struct {
 	Session string `path:"session_id"`
 }
 
-func (a *API) registerSignIns(doc huma.API, internal *http.ServeMux) {
+func (a *API) registerSignIns(r *route.Router) {
 	const sessions = "/api/v1/sessions"
-	route(a, doc, http.MethodPost, "/api/v1/links", "create-link", "Create a single-use link for the caller to sign in on another browser", http.StatusCreated, chat.BodyBytesMax, a.createLink)
-	route(a, doc, http.MethodGet, sessions, "list-sessions", "List the caller's sessions", http.StatusOK, 0, a.listSessions)
-	route(a, doc, http.MethodDelete, sessions+"/{session_id}", "end-session", "Sign out of a session and close its WebSockets immediately", http.StatusNoContent, 0, a.endSession)
-	route(a, doc, http.MethodPost, sessions+"/{session_id}/keys", "create-session-key", "Create a bearer token for this session, valid at every edge for one hour", http.StatusCreated, chat.BodyBytesMax, a.createKey)
-	internal.HandleFunc("POST "+cellapi.PathLinkLook, workspaceHandler(a, a.previewLink))
-	internal.HandleFunc("POST "+cellapi.PathSignIn, workspaceHandler(a, a.signIn))
-	internal.HandleFunc("POST "+cellapi.PathSignInBy, workspaceHandler(a, a.lookupSession))
+	route.Add(r, route.Guests, http.MethodPost, "/api/v1/links", "create-link", "Create a single-use link for the caller to sign in on another browser", http.StatusCreated, chat.BodyBytesMax, a.createLink)
+	route.Add(r, route.Guests, http.MethodGet, sessions, "list-sessions", "List the caller's sessions", http.StatusOK, 0, a.listSessions)
+	route.Add(r, route.Guests, http.MethodDelete, sessions+"/{session_id}", "end-session", "Sign out of a session and close its WebSockets immediately", http.StatusNoContent, 0, a.endSession)
+	route.Add(r, route.Guests, http.MethodPost, sessions+"/{session_id}/keys", "create-session-key", "Create a bearer token for this session, valid at every edge for one hour", http.StatusCreated, chat.BodyBytesMax, a.createKey)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathLinkLook}, a.previewLink)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathSignIn}, a.signIn)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathSignInBy}, a.lookupSession)
 }
 
-func requireUser(ctx context.Context) (caller, error) {
-	c := callerOf(ctx)
+func requireUser(ctx context.Context) (route.Caller, error) {
+	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return c, problem.New(problem.Denied, "cannot manage sign-in links or sessions with a service token; use a user's token")
 	}
@@ -66,7 +64,7 @@ func requireUser(ctx context.Context) (caller, error) {
 	return c, nil
 }
 
-func (a *API) createLink(ctx context.Context, in *linkIn) (*body[chat.LinkResponse], error) {
+func (a *API) createLink(ctx context.Context, in *linkIn) (*route.Body[chat.LinkResponse], error) {
 	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
@@ -80,10 +78,10 @@ func (a *API) createLink(ctx context.Context, in *linkIn) (*body[chat.LinkRespon
 		return nil, err
 	}
 	a.log.Info("sign-in link created", "workspace", c.Place.Workspace, "user", c.User)
-	return respond(chat.LinkResponse{Link: cellapi.Link(c.Place.Workspace, secret), ExpiresTS: chat.Timestamp(until)}), nil
+	return route.Respond(chat.LinkResponse{Link: cellapi.Link(c.Place.Workspace, secret), ExpiresTS: chat.Timestamp(until)}), nil
 }
 
-func (a *API) listSessions(ctx context.Context, _ *sessionsIn) (*body[chat.SessionsResponse], error) {
+func (a *API) listSessions(ctx context.Context, _ *sessionsIn) (*route.Body[chat.SessionsResponse], error) {
 	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
@@ -99,7 +97,7 @@ func (a *API) listSessions(ctx context.Context, _ *sessionsIn) (*body[chat.Sessi
 		}
 		out.Sessions[i].Here = row.ID == c.Session
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 func (a *API) endSession(ctx context.Context, in *sessionIn) (*struct{}, error) {
@@ -114,7 +112,7 @@ func (a *API) endSession(ctx context.Context, in *sessionIn) (*struct{}, error) 
 	return nil, nil
 }
 
-func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyResponse], error) {
+func (a *API) createKey(ctx context.Context, in *sessionIn) (*route.Body[chat.KeyResponse], error) {
 	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
@@ -128,32 +126,7 @@ func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyRespo
 		return nil, err
 	}
 	key := cellapi.Credential{Workspace: c.Place.Workspace, Session: in.Session, Secret: secret}
-	return respond(chat.KeyResponse{Key: key.Key(), ExpiresTS: chat.Timestamp(until.UnixMicro())}), nil
-}
-
-// workspaceHandler returns a handler for edge requests that have a workspace but no user. It
-// rejects the request unless this cell serves the workspace.
-func workspaceHandler[I, O any](a *API, handle func(ctx context.Context, p topology.Place, in I) (O, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		row, epoch, err := a.servedWorkspace(w, r)
-		if err != nil {
-			problem.Write(w, err)
-			return
-		}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: row.Place(), epoch: epoch}
-		var in I
-		if err := decodeStrict(w, r, &in); err != nil {
-			problem.Write(g, err)
-			return
-		}
-		out, err := handle(r.Context(), row.Place(), in)
-		if err != nil {
-			problem.Write(g, err)
-			return
-		}
-		g.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
-	}
+	return route.Respond(chat.KeyResponse{Key: key.Key(), ExpiresTS: chat.Timestamp(until.UnixMicro())}), nil
 }
 
 func (a *API) previewLink(ctx context.Context, p topology.Place, in cellapi.LinkSecret) (chat.LinkLook, error) {

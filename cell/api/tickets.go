@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/token"
@@ -14,10 +15,10 @@ import (
 // the workspace's cell, in the process that the ticket identifies.
 
 func (a *API) storeTicket(w http.ResponseWriter, r *http.Request) {
-	c, _, err := a.resolveCaller(w, r)
+	c, _, err := a.router.ResolveCaller(w, r)
 	var t cellapi.Ticket
 	if err == nil {
-		err = decodeStrict(w, r, &t)
+		err = route.DecodeStrict(w, r, &t)
 	}
 	if err == nil && (t.Workspace != c.Place.Workspace || t.User != c.User) {
 		err = problem.Field("user", "must match the caller")
@@ -35,7 +36,7 @@ func (a *API) storeTicket(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *API) redeemTicket(w http.ResponseWriter, r *http.Request) {
-	err := requireRole(r, pki.RoleEdge)
+	err := route.RequireRole(r, pki.RoleEdge)
 	var c token.Claims
 	if err == nil {
 		c, err = a.tickets.Redeem(r.PathValue("word"), a.now())

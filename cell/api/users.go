@@ -8,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"parley/cell/directory"
+	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -42,14 +41,14 @@ type usersIn struct {
 	Names []string          `query:"names" maxItems:"200" doc:"comma-separated names, resolved like mentions and returned without pagination; unknown names are ignored"`
 }
 
-func (a *API) registerUsers(doc huma.API) {
-	a.registerProfiles(doc)
-	route(a, doc, http.MethodGet, "/api/v1/presence", "list-presence", "List the presence of the connected users", http.StatusOK, 0, a.listPresence)
-	route(a, doc, http.MethodGet, "/api/v1/users", "list-users", "List the workspace's users", http.StatusOK, 0, a.listUsers)
+func (a *API) registerUsers(r *route.Router) {
+	a.registerProfiles(r)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/presence", "list-presence", "List the presence of the connected users", http.StatusOK, 0, a.listPresence)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users", "list-users", "List the workspace's users", http.StatusOK, 0, a.listUsers)
 }
 
-func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage], error) {
-	c := callerOf(ctx)
+func (a *API) listUsers(ctx context.Context, in *usersIn) (*route.Body[chat.UserPage], error) {
+	c := route.CallerOf(ctx)
 	rows, err := a.queryUsers(ctx, c, in)
 	if err != nil {
 		return nil, err
@@ -62,12 +61,12 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 		}
 		out.Users = append(out.Users, row.Wire(c.Place.Workspace, a.now()))
 	}
-	return respond(out), nil
+	return route.Respond(out), nil
 }
 
 // queryUsers returns the users that match the request. When paginating, it fetches one extra user
 // to detect a next page.
-func (a *API) queryUsers(ctx context.Context, c caller, in *usersIn) ([]directory.User, error) {
+func (a *API) queryUsers(ctx context.Context, c route.Caller, in *usersIn) ([]directory.User, error) {
 	switch {
 	case in.Query != "" && c.Guest:
 		return a.roles.FindUsersAs(ctx, c.Place, c.User, in.Query, in.Limit)
@@ -84,8 +83,8 @@ func (a *API) queryUsers(ctx context.Context, c caller, in *usersIn) ([]director
 }
 
 // usersByID returns the users with the given IDs that the caller may see, in that order.
-func (a *API) usersByID(ctx context.Context, c caller, ids []topology.UserID, limit int) (out []directory.User, err error) {
-	if ids, err = a.visibleIDs(ctx, c, ids, len(ids)); err != nil {
+func (a *API) usersByID(ctx context.Context, c route.Caller, ids []topology.UserID, limit int) (out []directory.User, err error) {
+	if ids, err = a.router.VisibleIDs(ctx, c, ids, len(ids)); err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
@@ -101,7 +100,7 @@ func (a *API) usersByID(ctx context.Context, c caller, ids []topology.UserID, li
 }
 
 // usersByName returns the users that the names would mention, sorted by name.
-func (a *API) usersByName(ctx context.Context, c caller, names []string, limit int) ([]directory.User, error) {
+func (a *API) usersByName(ctx context.Context, c route.Caller, names []string, limit int) ([]directory.User, error) {
 	resolved, err := a.directory.UsersByName(ctx, c.Place, names)
 	if err != nil {
 		return nil, err
@@ -112,7 +111,7 @@ func (a *API) usersByName(ctx context.Context, c caller, names []string, limit i
 			ids = append(ids, id)
 		}
 	}
-	if ids, err = a.visibleIDs(ctx, c, ids, len(ids)); err != nil {
+	if ids, err = a.router.VisibleIDs(ctx, c, ids, len(ids)); err != nil {
 		return nil, err
 	}
 	users, err := a.directory.UsersByID(ctx, c.Place, ids)

@@ -1,4 +1,4 @@
-package api
+package route
 
 import (
 	"bytes"
@@ -13,13 +13,13 @@ import (
 	"parley/internal/wire/revs"
 )
 
-// Handlers work with stored revs only. route converts those in a request, and revTransformer those
+// Handlers work with stored revs only. Add converts those in a request, and revTransformer those
 // in a response.
 
 // toStoredRevs converts the revs in an operation's input. They are all preconditions, so one from
 // another timeline is a conflict.
 func toStoredRevs(ctx context.Context, in any) error {
-	field, ok := revs.ToStored(in, callerOf(ctx).Timeline)
+	field, ok := revs.ToStored(in, CallerOf(ctx).Timeline)
 	if ok {
 		return nil
 	}
@@ -33,7 +33,7 @@ func toStoredRevs(ctx context.Context, in any) error {
 func revTransformer() huma.Transformer {
 	var pathsByType sync.Map
 	return func(ctx huma.Context, _ string, v any) (any, error) {
-		timeline := callerOf(ctx.Context()).Timeline
+		timeline := CallerOf(ctx.Context()).Timeline
 		if timeline == 0 || v == nil {
 			return v, nil
 		}

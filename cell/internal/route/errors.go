@@ -1,4 +1,4 @@
-package api
+package route
 
 import (
 	"cmp"
@@ -107,3 +107,41 @@ func humaError(err error) error {
 	}
 	return &d
 }
+
+// withProblemErrors replaces the mux's 404 and 405 responses with problem documents. It also treats
+// every body as JSON regardless of Content-Type, because curl defaults to form encoding; a body
+// that is not JSON gets a parse error.
+func withProblemErrors(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("Content-Type", "application/json")
+		h, pattern := mux.Handler(r)
+		if pattern != "" {
+			mux.ServeHTTP(w, r)
+			return
+		}
+		rec := statusRecorder{header: http.Header{}}
+		h.ServeHTTP(&rec, r)
+		if rec.status == http.StatusMethodNotAllowed {
+			allow := rec.header.Get("Allow")
+			w.Header().Set("Allow", allow)
+			problem.Write(w, problem.New(problem.Method, "%s supports %s, not %s", r.URL.Path, allow, r.Method))
+			return
+		}
+		problem.Write(w, problem.New(problem.NotFound, "no such path: %s", r.URL.Path))
+	})
+}
+
+// statusRecorder captures the status and headers of the mux's default error response.
+type statusRecorder struct {
+	header http.Header
+	status int
+}
+
+// Header implements http.ResponseWriter.
+func (s *statusRecorder) Header() http.Header { return s.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (s *statusRecorder) WriteHeader(status int) { s.status = status }
+
+// Write implements http.ResponseWriter.
+func (s *statusRecorder) Write(b []byte) (int, error) { return len(b), nil }

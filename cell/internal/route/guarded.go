@@ -1,4 +1,4 @@
-package api
+package route
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 type guardedWriter struct {
 	http.ResponseWriter
 
-	a       *API
+	rt      *Router
 	ctx     context.Context //nolint:containedctx // the writer lives for one request
 	place   topology.Place
 	epoch   topology.Epoch
@@ -63,16 +63,16 @@ func (g *guardedWriter) WriteHeader(status int) {
 	g.wroteHeader = true
 	switch {
 	case status == http.StatusMisdirectedRequest:
-		if row, err := g.a.directory.Settled(g.ctx, g.place.Workspace); err == nil {
-			g.a.setOwnerHeaders(g.Header(), row)
+		if row, err := g.rt.Directory.Settled(g.ctx, g.place.Workspace); err == nil {
+			g.rt.setOwnerHeaders(g.Header(), row)
 		}
 	case g.recheck && status < http.StatusMultipleChoices && !failpoint.Mutant(failpoint.LookOnce):
-		row, err := g.a.directory.Serving(g.ctx, g.place.Workspace)
+		row, err := g.rt.Directory.Serving(g.ctx, g.place.Workspace)
 		if err == nil && !g.stillServing(row) {
-			row, err = g.a.directory.Settled(g.ctx, g.place.Workspace)
+			row, err = g.rt.Directory.Settled(g.ctx, g.place.Workspace)
 		}
 		if err == nil && !g.stillServing(row) {
-			g.a.setOwnerHeaders(g.Header(), row)
+			g.rt.setOwnerHeaders(g.Header(), row)
 			err = errMoved()
 		}
 		if err != nil {
@@ -80,7 +80,7 @@ func (g *guardedWriter) WriteHeader(status int) {
 			return
 		}
 	case g.confirm && acknowledges(status) && !failpoint.Mutant(failpoint.DirectoryAlone):
-		if err := g.a.roles.AwaitConfirmed(g.ctx, g.place); err != nil {
+		if err := g.rt.Cache.AwaitConfirmed(g.ctx, g.place); err != nil {
 			g.replace(errUnconfirmed(err))
 			return
 		}

@@ -1,4 +1,4 @@
-package api
+package route
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// caller is the identity that the edge authenticated, with its workspace and generation.
-type caller struct {
+// Caller is the identity that the edge authenticated, with its workspace and generation.
+type Caller struct {
 	Place topology.Place
 	User  topology.UserID // empty for a service token
 	Admin bool
@@ -36,38 +36,54 @@ type caller struct {
 
 type callerKey struct{}
 
-func callerOf(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller) // identify sets it before any handler runs
+// CallerOf returns the caller of the request that ctx belongs to.
+func CallerOf(ctx context.Context) Caller {
+	c, _ := ctx.Value(callerKey{}).(Caller) // identify sets it before any handler runs
 	return c
 }
 
 // identify is middleware that checks that the peer is an edge, that this cell serves the workspace
 // at the epoch of the edge's route, and that the user belongs to the workspace.
-func (a *API) identify(next http.Handler) http.Handler {
+func (rt *Router) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, epoch, err := a.resolveCaller(w, r)
+		c, epoch, err := rt.ResolveCaller(w, r)
 		if err != nil {
 			problem.Write(w, err)
 			return
 		}
-		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
+		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		ctx := directory.WithActor(r.Context(), c.User, c.Address)
 		next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
 }
 
-func (a *API) resolveCaller(w http.ResponseWriter, r *http.Request) (caller, topology.Epoch, error) {
-	row, epoch, err := a.servedWorkspace(w, r)
+// anonymous is like identify, for a request without a credential.
+func (rt *Router) anonymous(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		row, epoch, err := rt.servedWorkspace(w, r)
+		if err != nil {
+			problem.Write(w, err)
+			return
+		}
+		c := Caller{Place: row.Place(), Address: r.Header.Get(cellapi.HeaderAddress)}
+		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
+		next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
+	})
+}
+
+// ResolveCaller returns the caller of a request, and the epoch at which this cell serves its workspace.
+func (rt *Router) ResolveCaller(w http.ResponseWriter, r *http.Request) (Caller, topology.Epoch, error) {
+	row, epoch, err := rt.servedWorkspace(w, r)
 	if err != nil {
-		return caller{}, 0, err
+		return Caller{}, 0, err
 	}
-	c, err := a.checkIdentity(r, row)
+	c, err := rt.checkIdentity(r, row)
 	return c, epoch, err
 }
 
 // servedWorkspace returns the request's workspace if this cell serves it at the edge's epoch.
-func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory.Workspace, topology.Epoch, error) {
-	if err := requireRole(r, pki.RoleEdge); err != nil {
+func (rt *Router) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory.Workspace, topology.Epoch, error) {
+	if err := RequireRole(r, pki.RoleEdge); err != nil {
 		return directory.Workspace{}, 0, err
 	}
 	ws := topology.WorkspaceID(r.Header.Get(cellapi.HeaderWorkspace))
@@ -76,14 +92,14 @@ func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory
 		return directory.Workspace{}, 0, problem.Field(cellapi.HeaderEpoch, "must be a number")
 	}
 	epoch := topology.Epoch(n)
-	row, err := a.directory.Workspace(r.Context(), ws)
+	row, err := rt.Directory.Workspace(r.Context(), ws)
 	if err == nil && row.MayServe(epoch) {
-		row, err = a.directory.Settled(r.Context(), ws)
+		row, err = rt.Directory.Settled(r.Context(), ws)
 	}
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return directory.Workspace{}, 0, err
 	}
-	a.setOwnerHeaders(w.Header(), row)
+	rt.setOwnerHeaders(w.Header(), row)
 	if err != nil || !row.Serves(epoch) {
 		return directory.Workspace{}, 0, errMoved()
 	}
@@ -91,12 +107,12 @@ func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory
 }
 
 // setOwnerHeaders reports the workspace's owning cell and epoch to the edge.
-func (a *API) setOwnerHeaders(h http.Header, row directory.Workspace) {
+func (rt *Router) setOwnerHeaders(h http.Header, row directory.Workspace) {
 	if row.State == directory.StateDeleted { // the edge must not learn a route from the deletion epoch
 		row = directory.Workspace{}
 	}
 	h.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(row.Epoch), 10))
-	h.Set(cellapi.HeaderCell, string(cmp.Or(row.Owner, a.cell)))
+	h.Set(cellapi.HeaderCell, string(cmp.Or(row.Owner, rt.Cell)))
 }
 
 func errMoved() error {
@@ -105,8 +121,8 @@ func errMoved() error {
 
 // checkIdentity builds the caller from the request headers and checks that its credential has not
 // been revoked.
-func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, error) {
-	c := caller{
+func (rt *Router) checkIdentity(r *http.Request, row directory.Workspace) (Caller, error) {
+	c := Caller{
 		Place: row.Place(), Timeline: row.Timeline,
 		User:  topology.UserID(r.Header.Get(cellapi.HeaderUser)),
 		Admin: r.Header.Get(cellapi.HeaderRole) == token.RoleAdmin, Session: r.Header.Get(cellapi.HeaderSession),
@@ -117,20 +133,20 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 	issued := time.UnixMicro(us)
 	if c.User == "" {
 		if !c.Admin {
-			return caller{}, problem.New(problem.Unauthentic, "the token does not identify a user")
+			return Caller{}, problem.New(problem.Unauthentic, "the token does not identify a user")
 		}
 		c.Owner = true
 		return c, row.AdmitsTool(issued)
 	}
-	user, err := a.directory.User(r.Context(), c.Place, c.User)
+	user, err := rt.Directory.User(r.Context(), c.Place, c.User)
 	if problem.Is(err, problem.NotFound) {
-		return caller{}, problem.New(problem.Unauthentic, "the token's user is not in this workspace")
+		return Caller{}, problem.New(problem.Unauthentic, "the token's user is not in this workspace")
 	}
 	if err != nil {
-		return caller{}, err
+		return Caller{}, err
 	}
 	if user.Bot && c.Session != "" {
-		return caller{}, problem.New(problem.Unauthentic, "a bot cannot sign in; use its bot token")
+		return Caller{}, problem.New(problem.Unauthentic, "a bot cannot sign in; use its bot token")
 	}
 	return c.withRoleOf(user, issued), user.AdmitsSignIn(c.Session, issued)
 }
@@ -138,7 +154,7 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 // withRoleOf applies the user's current role to c. The role that the edge reports counts only for a
 // token that an operator issued after the user's latest role change. The edge caches the role of a
 // session, so that one may be out of date.
-func (c caller) withRoleOf(u directory.User, issued time.Time) caller {
+func (c Caller) withRoleOf(u directory.User, issued time.Time) Caller {
 	if c.Session != "" || u.RoleChanged > 0 && issued.UnixMicro() <= u.RoleChanged {
 		c.Admin = u.Admin
 	}
@@ -148,8 +164,8 @@ func (c caller) withRoleOf(u directory.User, issued time.Time) caller {
 	return c
 }
 
-// requireRole returns an error unless the peer's certificate has one of the given roles.
-func requireRole(r *http.Request, roles ...pki.Role) error {
+// RequireRole returns an error unless the peer's certificate has one of the given roles.
+func RequireRole(r *http.Request, roles ...pki.Role) error {
 	if r.TLS == nil {
 		return problem.New(problem.Unauthentic, "a client certificate is required")
 	}

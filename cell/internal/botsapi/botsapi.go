@@ -1,0 +1,87 @@
+// Package botsapi serves the chat API's routes for the administration of bots and incoming webhooks.
+package botsapi
+
+import (
+	"context"
+	"net/http"
+
+	"parley/cell/bots"
+	"parley/cell/internal/route"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+	"parley/internal/wire/chat"
+)
+
+type botIn struct {
+	Bot topology.UserID `path:"bot_id"`
+}
+
+type updateBotIn struct {
+	Bot  topology.UserID `path:"bot_id"`
+	Body chat.UpdateBotRequest
+}
+
+type webhookIn struct {
+	Webhook string `path:"webhook_id"`
+}
+
+type handlers struct{ bots *bots.Service }
+
+// Register adds the routes to r. It adds none if s is nil.
+func Register(r *route.Router, s *bots.Service) {
+	if s == nil {
+		return
+	}
+	h := &handlers{bots: s}
+	const bots, webhooks = "/api/v1/admin/bots", "/api/v1/admin/webhooks"
+	route.Add(r, route.Admins, http.MethodGet, bots, "admin-list-bots", "List the workspace's bots", http.StatusOK, 0, h.listBots)
+	route.Add(r, route.Admins, http.MethodPost, bots, "admin-create-bot", "Create a bot and its tokens", http.StatusCreated, chat.BodyBytesMax, h.createBot)
+	route.Add(r, route.Admins, http.MethodPatch, bots+"/{bot_id}", "admin-update-bot", "Replace a bot's scopes", http.StatusOK, chat.BodyBytesMax, h.updateBot)
+	route.Add(r, route.Admins, http.MethodPost, bots+"/{bot_id}/rotate", "admin-rotate-bot", "Replace a bot's tokens", http.StatusOK, chat.BodyBytesMax, h.rotateBot)
+	route.Add(r, route.Admins, http.MethodDelete, bots+"/{bot_id}", "admin-revoke-bot", "Revoke a bot's tokens and webhooks, and close its sockets immediately", http.StatusNoContent, 0, h.revokeBot)
+	route.Add(r, route.Admins, http.MethodGet, webhooks, "admin-list-webhooks", "List the workspace's incoming webhooks", http.StatusOK, 0, h.listWebhooks)
+	route.Add(r, route.Admins, http.MethodPost, webhooks, "admin-create-webhook", "Create an incoming webhook", http.StatusCreated, chat.BodyBytesMax, h.createWebhook)
+	route.Add(r, route.Admins, http.MethodDelete, webhooks+"/{webhook_id}", "admin-revoke-webhook", "Revoke an incoming webhook", http.StatusNoContent, 0, h.revokeWebhook)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathBotIdentity, Locked: problem.Unavailable}, h.bots.Identify)
+}
+
+func (h *handlers) listBots(ctx context.Context, _ *struct{}) (*route.Body[chat.BotList], error) {
+	out, err := h.bots.List(ctx, route.CallerOf(ctx).Place)
+	return route.Respond(out), err
+}
+
+func (h *handlers) createBot(ctx context.Context, in *route.Body[chat.CreateBotRequest]) (*route.Body[chat.BotTokens], error) {
+	c := route.CallerOf(ctx)
+	out, err := h.bots.Create(ctx, c.Place, c.User, in.Body)
+	return route.Respond(out), err
+}
+
+func (h *handlers) updateBot(ctx context.Context, in *updateBotIn) (*route.Body[chat.Bot], error) {
+	out, err := h.bots.SetScopes(ctx, route.CallerOf(ctx).Place, in.Bot, in.Body.Scopes)
+	return route.Respond(out), err
+}
+
+func (h *handlers) rotateBot(ctx context.Context, in *botIn) (*route.Body[chat.BotTokens], error) {
+	out, err := h.bots.Rotate(ctx, route.CallerOf(ctx).Place, in.Bot)
+	return route.Respond(out), err
+}
+
+func (h *handlers) revokeBot(ctx context.Context, in *botIn) (*struct{}, error) {
+	return nil, h.bots.Revoke(ctx, route.CallerOf(ctx).Place, in.Bot)
+}
+
+func (h *handlers) listWebhooks(ctx context.Context, _ *struct{}) (*route.Body[chat.WebhookList], error) {
+	out, err := h.bots.Webhooks(ctx, route.CallerOf(ctx).Place)
+	return route.Respond(out), err
+}
+
+func (h *handlers) createWebhook(ctx context.Context, in *route.Body[chat.CreateWebhookRequest]) (*route.Body[chat.NewWebhook], error) {
+	c := route.CallerOf(ctx)
+	out, err := h.bots.CreateWebhook(ctx, c.Place, c.User, in.Body)
+	return route.Respond(out), err
+}
+
+func (h *handlers) revokeWebhook(ctx context.Context, in *webhookIn) (*struct{}, error) {
+	return nil, h.bots.RevokeWebhook(ctx, route.CallerOf(ctx).Place, in.Webhook)
+}
