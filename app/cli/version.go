@@ -11,15 +11,13 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channelnet"
+	"parley/cell/directory"
 	"parley/controlplane/state"
 	"parley/internal/wire/frame"
 )
 
-// Latest schema versions in cell/directory and cell/cassandra.
-const (
-	directoryFormat = 18
-	cassandraFormat = 2
-)
+// cassandraFormat is the latest schema version in cell/cassandra.
+const cassandraFormat = 2
 
 // release overrides the version derived from git. Set it with `make package VERSION=1.2.3`.
 var release string //nolint:gochecknoglobals // set by the linker
@@ -58,7 +56,7 @@ func buildVersion() version {
 		Wire: wireVersions{Link: frame.Version, Cell: channelnet.Version},
 		Storage: storageVersions{
 			ControlLog: state.Version, ControlSnapshot: state.SnapshotVersion, Change: int(change.Change{Kind: change.Edited}.Append(nil)[0]),
-			Directory: directoryFormat, Cassandra: cassandraFormat,
+			Directory: int(directory.SchemaVersion()), Cassandra: cassandraFormat,
 		},
 	}
 	build, ok := debug.ReadBuildInfo()

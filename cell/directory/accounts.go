@@ -10,15 +10,6 @@ import (
 	"parley/internal/topology"
 )
 
-func accountTables() []table {
-	return []table{
-		{name: "auth_attempts", key: "subject, address"},
-		{name: "auth_tokens", key: "hash"},
-		{name: "invitations", key: "id"},
-		{name: "accounts", key: "person"},
-	}
-}
-
 // Account is a user with the credentials that the user signs in with.
 type Account struct {
 	User

@@ -8,16 +8,6 @@ import (
 	"parley/internal/topology"
 )
 
-func botEventTables() []table {
-	return []table{
-		{name: "bot_tickets", key: "hash"},
-		{name: "bot_sockets", key: "bot, edge"},
-		{name: "bot_leases", key: "bot"},
-		{name: "bot_commands", key: "name"},
-		{name: "command_runs", key: "id"},
-	}
-}
-
 const (
 	// BotLeaseTTL is how long a bot's events wait for an edge that has failed. The edge's sockets
 	// count against the bot's limit for the same time.

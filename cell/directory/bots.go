@@ -10,10 +10,6 @@ import (
 	"parley/internal/wire/markup"
 )
 
-func botTables() []table {
-	return []table{{name: "webhooks", key: "id", ofChannel: true}, {name: "bots", key: "id"}}
-}
-
 // BotUser holds the fields of a bot's or webhook's user, read together with its credential.
 type BotUser struct {
 	ID                topology.UserID
@@ -230,8 +226,8 @@ func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology
 func (d *Directory) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
 	bot, err := d.updateBot(ctx, p, id, func(tx *txn, b *Bot) (AuditEntry, error) {
 		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
-		for _, name := range []string{"webhooks", "bot_commands"} {
-			if _, err := tx.ExecContext(ctx, `DELETE FROM `+name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id); err != nil {
+		for _, t := range tablesDeleted(withBot) {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id); err != nil {
 				return AuditEntry{}, err
 			}
 		}

@@ -11,20 +11,13 @@ import (
 // revokeBatch limits the rows that one transaction of RevokeAll changes.
 const revokeBatch = 2000
 
-// credentialTables returns the tables whose rows admit a user or a bot without a password or a bot
-// token. The leases are included because they store cursors of the previous timeline.
-func credentialTables() []table {
-	names := []string{"links", "signin_keys", "signins", "auth_tokens", "bot_tickets", "bot_sockets", "bot_leases", "command_runs"}
-	return slices.DeleteFunc(workspaceTables(), func(t table) bool { return !slices.Contains(names, t.name) })
-}
-
 // RevokeAll revokes the user and service tokens issued up to the given time, and all sign-ins,
 // links, invitations and password resets. The workspace must not be open yet. It uses several
 // transactions, and can be repeated after an error.
 func (c *Cache) RevokeAll(ctx context.Context, p topology.Place, upTo time.Time) error {
 	defer c.Invalidate(Invalidation{All: true})
 	const ofPlace = `workspace = $1 AND generation = $2`
-	for _, t := range credentialTables() {
+	for _, t := range slices.Backward(tablesWhere(func(t table) bool { return t.credentials == revokeByDelete })) {
 		err := c.inBatches(ctx, p, `DELETE FROM `+t.name+` WHERE `+ofPlace+` AND (`+t.key+`) IN (SELECT `+t.key+` FROM `+t.name+` WHERE `+ofPlace+` LIMIT $3)`)
 		if err != nil {
 			return err

@@ -206,6 +206,10 @@ func (s scratch) open(tb testing.TB) *directory.Directory {
 	return d
 }
 
+func TestPostgres_RevokeAll(t *testing.T) {
+	directory.CheckRevokeAll(t, database(t).open(t))
+}
+
 func BenchmarkPostgres_Member(b *testing.B) {
 	s := database(b)
 	s.cfg.URL = s.admin.String() // without the proxy

@@ -18,12 +18,8 @@ import (
 	"parley/internal/problem"
 )
 
-const (
-	// schemaVersion is the latest schema version that this build supports.
-	schemaVersion = 18
-	// minPostgresVersion is the oldest Postgres release with upstream support.
-	minPostgresVersion = 14_00_00
-)
+// minPostgresVersion is the oldest Postgres release with upstream support.
+const minPostgresVersion = 14_00_00
 
 // Check connects to the database and reports every problem that would prevent opening a directory
 // there. It changes nothing.

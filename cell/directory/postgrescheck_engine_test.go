@@ -53,6 +53,7 @@ func TestPostgres_CheckReportsMisconfiguration(t *testing.T) {
 		"from the future":  {tables: true, do: []string{"INSERT INTO goose_db_version (version_id, is_applied) VALUES (99, true)"}, say: []string{"version 99", "newer Parley"}},
 		"foreign table":    {do: []string{"CREATE TABLE users (login TEXT)"}, say: []string{"public.users", "dedicated database or schema"}},
 		"missing table":    {tables: true, do: []string{"DROP TABLE outbox"}, say: []string{"public.outbox is missing"}},
+		"missing looks":    {tables: true, do: []string{"DROP TABLE looks", "ALTER TABLE users DROP COLUMN signed_out"}, say: []string{"public.looks is missing", "public.users has no column signed_out"}},
 		"missing column":   {tables: true, do: []string{"ALTER TABLE channels DROP COLUMN topic", "ALTER TABLE users DROP COLUMN urev"}, say: []string{"public.channels has no column topic", "public.users has no column urev"}},
 		"other type":       {tables: true, do: []string{"ALTER TABLE users ALTER COLUMN urev TYPE INTEGER"}, say: []string{"urev of public.users is integer, not bigint"}},
 		"other collation":  {tables: true, do: []string{`ALTER TABLE channels ALTER COLUMN name TYPE TEXT COLLATE "POSIX"`}, say: []string{"name of public.channels is text collated POSIX"}},

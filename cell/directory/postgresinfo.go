@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // serverInfo holds the server settings and schema as found before any migration.
@@ -17,48 +16,6 @@ type serverInfo struct {
 	version                 int64
 	columns                 map[string]map[string]string // type and collation, by table and column name
 	denied                  []string                     // tables on which the role lacks read or write privileges
-}
-
-// expectedTables returns the columns of each table in the latest schema, with information_schema
-// type names.
-func expectedTables() map[string]string {
-	return map[string]string{
-		"workspaces":     "id text, epoch bigint, generation bigint, state text, slug text, name text, last_move text, changed bigint",
-		"users":          "workspace text, generation bigint, id text, name text, display_name text, admin integer, urev bigint, folded text",
-		"user_prefixes":  "workspace text, generation bigint, prefix text, name text",
-		"origins":        "workspace text, generation bigint, origin text, person text",
-		"addresses":      "workspace text, generation bigint, address text, person text",
-		"channels":       "workspace text, generation bigint, id text, number bigint, name text, topic text, private integer, importing integer, import_digest text, created_by text, created_ts bigint, members bigint, origin text",
-		"members":        "workspace text, generation bigint, channel text, member text, joined_seq bigint, joined_rev bigint",
-		"outbox":         "id bigint, workspace text, generation bigint, channel text, kind bigint, author text, subjects text, at bigint, at_rev bigint",
-		"copied_outbox":  "workspace text, generation bigint, id bigint, channel text, kind bigint, subjects text, log_key text",
-		"user_changes":   "workspace text, generation bigint, member text, urev bigint, kind text, channel text, author text, at bigint, entry bigint",
-		"row_changes":    "workspace text, generation bigint, name text, row_key text, writes bigint",
-		"settings":       "workspace text, generation bigint, name text, channel text, value text",
-		"files":          "workspace text, generation bigint, id text, state text, owner text, ts bigint, size bigint, channel text, message text, due bigint",
-		"file_chunks":    "workspace text, generation bigint, file text, start bigint, size bigint, blob_name text, crc bigint, stored integer",
-		"file_usage":     "workspace text, generation bigint, name text, bytes bigint",
-		"audit_log":      "workspace text, generation bigint, id bigint, ts bigint, actor text, action text, target text",
-		"accounts":       "workspace text, generation bigint, person text, password text, totp_secret text, totp_pending text, totp_step bigint",
-		"auth_tokens":    "workspace text, generation bigint, hash text, kind text, person text, totp_secret text, email text",
-		"auth_attempts":  "workspace text, generation bigint, subject text, address text, attempts bigint, until bigint",
-		"invitations":    "workspace text, generation bigint, id text, hash text, email text, role text, channels text",
-		"sso_providers":  "workspace text, generation bigint, name text, issuer text, client_id text, client_secret text, label text",
-		"sso_identities": "workspace text, generation bigint, issuer text, subject text, person text",
-		"bots":           "workspace text, generation bigint, id text, scopes text, token_hash text, app_hash text, created_by text",
-		"webhooks":       "workspace text, generation bigint, id text, bot text, channel text, locked integer, hash text",
-		"bot_tickets":    "workspace text, generation bigint, hash text, bot text, app text, socket text, expires bigint",
-		"bot_sockets":    "workspace text, generation bigint, bot text, edge text, sockets bigint, expires bigint",
-		"bot_leases":     "workspace text, generation bigint, bot text, edge text, expires bigint, progress text",
-		"bot_commands":   "workspace text, generation bigint, name text, bot text, description text, usage_hint text",
-		"command_runs":   "workspace text, generation bigint, id text, bot text, person text, channel text, thread_root text",
-		"counters":       "name text, value bigint",
-		"leases":         "name text, holder text, until bigint",
-		"links":          "workspace text, generation bigint, hash text, person text, signin text, until bigint",
-		"signins":        "workspace text, generation bigint, id text, person text, hash text, device text, since bigint, seen bigint, until bigint, ended bigint",
-		"signin_keys":    "workspace text, generation bigint, signin text, hash text, until bigint",
-		"purges":         "entry bigint, workspace text, generation bigint, channel text, author text, since bigint, looks bigint, due bigint",
-	}
 }
 
 // loadServerInfo reads everything from one snapshot. Another process may be creating the tables,
@@ -113,10 +70,10 @@ func (s *serverInfo) readColumns(ctx context.Context, db *sql.Tx) error {
 	if err != nil {
 		return err
 	}
-	want := expectedTables()
+	want := latestSchema()
 	s.columns = map[string]map[string]string{}
 	for _, c := range cs {
-		if want[c.table] == "" && c.table != "goose_db_version" {
+		if want[c.table] == nil && c.table != "goose_db_version" {
 			continue
 		}
 		if s.columns[c.table] == nil {
@@ -161,31 +118,31 @@ func (c Config) checkTables(s serverInfo, fault func(string, ...any) error) (out
 	}
 	switch {
 	case len(s.denied) > 0:
-	case s.version > schemaVersion:
-		add("schema version %d is from a newer Parley, and this build supports up to %d; upgrade Parley", s.version, schemaVersion)
-	case s.version < schemaVersion && !s.mayCreate:
+	case s.version > SchemaVersion():
+		add("schema version %d is from a newer Parley, and this build supports up to %d; upgrade Parley", s.version, SchemaVersion())
+	case s.version < SchemaVersion() && !s.mayCreate:
 		add("permission denied to create tables in schema %s; GRANT CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
 	case s.version == 0:
-		for _, t := range slices.Sorted(maps.Keys(expectedTables())) {
+		for _, t := range slices.Sorted(maps.Keys(latestSchema())) {
 			if s.columns[t] != nil {
 				add("table %s.%s exists but was not created by Parley; use a dedicated database or schema for the directory", c.Schema, t)
 			}
 		}
-	case s.version == schemaVersion:
+	case s.version == SchemaVersion():
 		out = append(out, c.checkColumns(s, fault)...)
 	}
 	return out
 }
 
 func (c Config) checkColumns(s serverInfo, fault func(string, ...any) error) (out []error) {
-	want := expectedTables()
+	want := latestSchema()
 	for _, t := range slices.Sorted(maps.Keys(want)) {
 		if s.columns[t] == nil {
 			out = append(out, fault("the table %s.%s is missing; restore the database from a backup", c.Schema, t))
 			continue
 		}
-		for column := range strings.SplitSeq(want[t], ", ") {
-			name, kind, _ := strings.Cut(column, " ")
+		for _, column := range want[t] {
+			name, kind := column.name, column.kind
 			switch got := s.columns[t][name]; got {
 			case kind:
 			case "":

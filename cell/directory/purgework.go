@@ -2,7 +2,6 @@ package directory
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"parley/internal/problem"
@@ -28,38 +27,6 @@ func (d *Directory) ChannelIDs(ctx context.Context, p topology.Place, after topo
 	scan := func(s scanner) (ch topology.ChannelID, err error) { err = s.Scan(&ch); return ch, err }
 	return queryAll(ctx, d, scan, `SELECT id FROM channels WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
 		p.Workspace, p.Generation, after, clampLimit(limit))
-}
-
-// table describes a table keyed by workspace and generation. key lists the remaining primary key
-// columns, and unique lists other columns that are unique within a generation.
-type table struct {
-	name, key string
-	unique    []string
-	ofChannel bool // the rows are purged with the channel that their channel column names
-}
-
-// workspaceTables returns the tables that hold a workspace generation's rows. A test checks the
-// list against the migrations.
-func workspaceTables() []table {
-	changes := []table{{name: "row_changes", key: "name, row_key"}, {name: copiedOutbox, key: "id"}}
-	return slices.Concat(changes, botEventTables(), botTables(), ssoTables(), accountTables(), roleTables(), []table{
-		{name: "members", key: "channel, member", ofChannel: true},
-		{name: "looks", key: "channel, since, person", ofChannel: true},
-		{name: "settings", key: "name, channel", ofChannel: true},
-		{name: "file_usage", key: "name"},
-		{name: "file_chunks", key: "file, start"},
-		{name: "files", key: "id"}, // package files deletes those of a deleted channel, with their blobs
-		{name: "user_changes", key: "member, urev"},
-		{name: "outbox", key: "id", ofChannel: true},
-		{name: "channels", key: "id", unique: []string{"name", "number"}},
-		{name: "origins", key: "origin"},
-		{name: "addresses", key: "address, person"},
-		{name: "links", key: "hash"},
-		{name: "signin_keys", key: "signin, hash"},
-		{name: "signins", key: "id"},
-		{name: "user_prefixes", key: "prefix, name"},
-		{name: "users", key: "id", unique: []string{"name"}},
-	})
 }
 
 // ForgetRows performs the last step of a purge. It deletes up to limit of the purge's directory
@@ -93,15 +60,12 @@ func dropRows(ctx context.Context, tx *txn, p Purge, limit int) (more bool, err 
 	if limit <= 0 {
 		return false, problem.New(problem.Internal, "cannot purge rows: the batch limit must be at least 1")
 	}
-	for _, t := range workspaceTables() {
-		where, args := `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}
-		if p.Channel != "" {
-			if !t.ofChannel {
-				continue
-			}
-			where += ` AND channel = $4`
-			args = append(args, p.Channel)
-		}
+	event, where, args := withWorkspace, `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}
+	if p.Channel != "" {
+		event, where, args = withChannel, where+` AND channel = $4`, append(args, p.Channel)
+	}
+	for _, t := range tablesDeleted(event) {
+		args[2] = limit
 		done, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE `+where+` AND (`+t.key+`) IN (SELECT `+t.key+` FROM `+t.name+` WHERE `+where+` LIMIT $3)`, args...)
 		if err != nil {
 			return false, err

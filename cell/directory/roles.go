@@ -10,8 +10,6 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func roleTables() []table { return []table{{name: "audit_log", key: "id"}} }
-
 // Role returns the user's role. A bot is a member.
 func (u User) Role() chat.Role { return chat.RoleOf(u.Owner, u.Admin, u.Guest) }
 

@@ -27,47 +27,9 @@ type TablePage struct {
 	Keys [][]any `json:"keys,omitempty"`
 }
 
-// copiedTables returns the tables that a move copies, in dependency order. It omits the outbox,
-// which is empty at cutover, and the tables that each cell derives.
-func copiedTables() []table {
-	local := []string{outboxTable, copiedOutbox, "row_changes", "user_prefixes"}
-	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return slices.Contains(local, t.name) })
-	slices.Reverse(all)
-	return append(all, table{name: "purges", key: "channel"})
-}
-
-// journalTables returns the tables that a standby or a backup copies.
-func journalTables() []table { return append(copiedTables(), table{name: outboxTable, key: "id"}) }
-
-// CopiedTables returns the names of the tables that a move copies.
-func CopiedTables() []string { return tableNames(copiedTables()) }
-
-// JournalTables returns the names of the tables that a standby or a backup copies, which are those
-// that Table accepts.
-func JournalTables() []string { return tableNames(journalTables()) }
-
-func tableNames(tables []table) []string {
-	var names []string
-	for _, t := range tables {
-		names = append(names, t.name)
-	}
-	return names
-}
-
-func journalTable(name string) (table, error) {
-	all := journalTables()
-	i := slices.IndexFunc(all, func(t table) bool { return t.name == name })
-	if i < 0 {
-		return table{}, problem.Field("table", "unknown workspace table %.80q; this cell runs an older version", name)
-	}
-	return all[i], nil
-}
-
 // entryColumn holds the cell's change counter when a row was written. It is not copied, because
 // each cell has its own counter.
 const entryColumn = "entry"
-
-func (t table) keys() []string { return strings.Split(t.key, ", ") }
 
 // Table returns a page of a workspace generation's rows in key order, starting after the given key.
 func (d *Directory) Table(ctx context.Context, p topology.Place, name string, after []any, limit int) (out TablePage, err error) {
@@ -379,7 +341,7 @@ const copyInsertRows = 50
 // insert adds rows, first deleting any row that conflicts on a unique column. Such a row has been
 // renamed or deleted in the source cell, and a later page restores it if it still exists.
 func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []string, rows [][]any) error {
-	for _, u := range t.unique {
+	for _, u := range t.uniqueColumns() {
 		if err := t.dropConflicts(ctx, tx, p, u, slices.Index(columns, u), rows); err != nil {
 			return err
 		}

@@ -39,7 +39,7 @@ func withRowTriggers(from fs.FS, dialect goose.Dialect) triggerFS {
 	var before, since []string
 	for _, t := range journalTables() {
 		when := whileMoving + ` OR ` + whileJournaling
-		if t.name == outboxTable { // a move does not copy it
+		if t.copying == journaled {
 			when = whileJournaling
 		}
 		old, current := t.rowTriggers(dialect, whileMoving), t.rowTriggers(dialect, when)

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"errors"
-	"slices"
 	"time"
 
 	"parley/internal/problem"
@@ -357,8 +356,7 @@ func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.Us
 // ForgetOver deletes a batch of expired links, sign-ins, keys, tokens, rate limit counters and
 // invitations.
 func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) error {
-	expiring := []string{"links", "signin_keys", "signins", "auth_tokens", "auth_attempts", "invitations"}
-	for _, t := range slices.DeleteFunc(workspaceTables(), func(t table) bool { return !slices.Contains(expiring, t.name) }) {
+	for _, t := range tablesDeleted(onExpiry) {
 		scan := func(s scanner) (p topology.Place, err error) {
 			err = s.Scan(&p.Workspace, &p.Generation)
 			return p, err

@@ -62,12 +62,12 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 // migrateSQLite applies pending schema migrations. It refuses a schema from a newer release.
 func migrateSQLite(ctx context.Context, db *sql.DB, file string, log *slog.Logger) error {
 	version, err := sqliteVersion(ctx, db)
-	if version > schemaVersion {
+	if version > SchemaVersion() {
 		return problem.New(problem.Precond, "directory database %s has schema version %d from a newer Parley, and this build supports up to %d; upgrade Parley",
-			file, version, schemaVersion)
+			file, version, SchemaVersion())
 	}
-	if err == nil && version < schemaVersion {
-		err = progress.Run(log.With("from", version, "to", schemaVersion), schemaStep, 0, func(func(int)) error {
+	if err == nil && version < SchemaVersion() {
+		err = progress.Run(log.With("from", version, "to", SchemaVersion()), schemaStep, 0, func(func(int)) error {
 			return migrate(ctx, goose.DialectSQLite3, db, migrations)
 		})
 	}
@@ -90,7 +90,7 @@ func NeedsUpgrade(ctx context.Context, file string) (bool, error) {
 	if err = errors.Join(err, db.Close()); err != nil {
 		return false, problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
 	}
-	return version > 0 && version < schemaVersion, nil
+	return version > 0 && version < SchemaVersion(), nil
 }
 
 // sqliteVersion returns the schema version, or 0 if there are no tables yet.

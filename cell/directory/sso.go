@@ -21,10 +21,6 @@ type SSOProvider struct {
 // SSOIdentity is an account at an identity provider.
 type SSOIdentity struct{ Issuer, Subject string }
 
-func ssoTables() []table {
-	return []table{{name: "sso_identities", key: "issuer, subject"}, {name: "sso_providers", key: "name"}}
-}
-
 // SSOProvider returns a workspace's identity provider, and whether it has one.
 func (d *Directory) SSOProvider(ctx context.Context, p topology.Place) (SSOProvider, bool, error) {
 	scan := func(s scanner) (v SSOProvider, err error) {

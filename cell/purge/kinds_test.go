@@ -12,15 +12,12 @@ import (
 // how it reaches the target cell in a move.
 type way struct{ deleted, moved string }
 
-func ways() (log, history, marks, mentions, rows, purges, workspaces, kept, expires, fleeting, docs way) {
+func ways() (log, history, marks, mentions, kept, expires, fleeting, docs way) {
 	const derived = "derived from the copied log"
 	return way{"the log's ForgetChannel", "copied: package replica"},
 		way{"history's ForgetChannel", derived},
 		way{"ForgetReading", "copied: package replica"},
 		way{"ForgetReading", derived},
-		way{"the directory's ForgetRows, which has a list and a test of its own", "copied: the directory's CopiedTables, from the same list"},
-		way{"the directory's ForgetRows", "copied: the directory's CopiedTables"},
-		way{"its row stays, so that late orders are refused", "each cell has a row of its own"},
 		way{"holds nothing of workspaces", "holds nothing of workspaces"},
 		way{"holds ids only, and expires by its retention", derived},
 		way{"ends when its users disconnect", "recreated when sessions resume"},
@@ -35,23 +32,12 @@ type source struct {
 }
 
 func sources() map[string]source {
-	log, history, marks, mentions, rows, purges, workspaces, kept, expires, fleeting, docs := ways()
+	log, history, marks, mentions, kept, expires, fleeting, docs := ways()
 	return map[string]source{
 		"Pebble": {"pebbledb/keys.go", `(?m)^\tprefix\w+\s+byte = '(.)'`, map[string]way{
 			"f": kept, "l": log, "d": log, "m": history, "h": history, "t": history, "k": history, "x": history, "u": history,
 			"e": expires, "o": kept, "r": marks, "n": mentions, "s": marks, "c": mentions, "i": history,
 			"z": {"removed once its key range is compacted", "the target schedules its own compactions"},
-		}},
-		"directory": {"directory/migrations/*.sql", `CREATE TABLE (\w+)`, map[string]way{
-			"workspaces": workspaces,
-			"users":      rows, "channels": rows, "members": rows, "outbox": rows, "user_changes": rows, "origins": rows, "addresses": rows, "looks": rows, "purges": purges,
-			"links": rows, "signins": rows, "signin_keys": rows, "user_prefixes": rows, "row_changes": rows,
-			"settings": rows, "files": rows, "file_usage": rows,
-			"audit_log": rows, "accounts": rows, "auth_tokens": rows, "auth_attempts": rows, "invitations": rows, "sso_providers": rows, "sso_identities": rows,
-			"bots": rows, "webhooks": rows, "bot_tickets": rows, "bot_sockets": rows, "bot_leases": rows, "bot_commands": rows, "command_runs": rows,
-			"file_chunks":   {"the directory's ForgetRows, and the purger deletes their blobs", "copied with their blobs: package replica"},
-			"copied_outbox": {"the directory's ForgetRows", "a move drains the outbox; standbys and backups read it as one of JournalTables"},
-			"counters":      kept, "leases": kept,
 		}},
 		"Cassandra": {"cassandra/migrations/*.cql", `CREATE TABLE IF NOT EXISTS (\w+)`, map[string]way{
 			"fence": kept, "log": log, "dirty": log, "mark": history, "message": history, "reply": history, "dedupe": history, "message_index": history,
@@ -70,7 +56,7 @@ func sources() map[string]source {
 // Every new kind of data needs a plan for deletion and for moves. If it belongs to a channel or
 // workspace, delete it in the store's Forget… method and report it in Each…, so that checks find
 // leftovers. Copy it in package replica unless the target cell can derive it from the logs. Then
-// list it here.
+// list it here. The directory declares its tables in its own tables.go.
 func TestEveryKindOfDataCanBeForgottenAndMoved(t *testing.T) {
 	for store, s := range sources() {
 		files, err := filepath.Glob(filepath.Join("..", s.files))

@@ -1,0 +1,155 @@
+package directory
+
+import (
+	"slices"
+	"strings"
+
+	"parley/internal/problem"
+)
+
+// table declares how the directory treats one table. No property has a valid zero value, and
+// TestTables_MatchTheSchema compares each with the migrations.
+type table struct {
+	name        string
+	key         string // columns that identify a row within a workspace generation
+	unique      string // other columns that are each unique within a generation
+	copying     copying
+	credentials credentials
+	deletion    deletion
+}
+
+// copying states whether a table's rows reach other cells.
+type copying uint8
+
+const (
+	// local rows stay in their cell.
+	local copying = iota + 1
+	// replicated rows are copied by moves, standbys and backups. The migration needs TRACK ROWS OF.
+	replicated
+	// journaled is like replicated, except that a move does not copy the rows.
+	journaled
+)
+
+// credentials states what RevokeAll does to a table. After a forced failover or a restore, the table
+// may lack a revocation that was acknowledged.
+type credentials uint8
+
+const (
+	// noCredentials means that no row authenticates a user or a bot.
+	noCredentials credentials = iota + 1
+	// revokeByDelete makes RevokeAll delete all rows.
+	revokeByDelete
+	// revokeByUpdate means that the rows must stay, and RevokeAll has a statement for the table.
+	revokeByUpdate
+	// keepCredentials is for long-lived credentials, without which nobody could sign in again.
+	keepCredentials
+)
+
+// deletion is the set of events that delete a table's rows.
+type deletion uint8
+
+const (
+	withWorkspace deletion = 1 << iota // the purge of the workspace generation
+	withChannel                        // the purge of the channel in the column channel
+	withBot                            // the revocation of the bot in the column bot
+	onExpiry                           // ForgetOver, after the time in the column until
+	notPurged                          // the rows outlive any workspace generation
+)
+
+// tables declares every table. A copy writes them in this order and a purge empties them in reverse,
+// so a table follows those that it refers to. The literals have no field names, so that the compiler
+// rejects a declaration that omits a property.
+func tables() []table {
+	return []table{
+		{"workspaces", "id", "", local, revokeByUpdate, notPurged}, // the row stays, so that late commands are refused
+		{"counters", "name", "", local, noCredentials, notPurged},
+		{"leases", "name", "", local, noCredentials, notPurged},
+
+		{"users", "id", "name", replicated, revokeByUpdate, withWorkspace},
+		{"user_prefixes", "prefix, name", "", local, noCredentials, withWorkspace}, // each cell derives it from users
+		{"signins", "id", "", replicated, revokeByDelete, withWorkspace | onExpiry},
+		{"signin_keys", "signin, hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
+		{"links", "hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
+		{"addresses", "address, person", "", replicated, noCredentials, withWorkspace},
+		{"origins", "origin", "", replicated, noCredentials, withWorkspace},
+
+		{"channels", "id", "name, number", replicated, noCredentials, withWorkspace},
+		{outboxTable, "id", "", journaled, noCredentials, withWorkspace | withChannel}, // empty at a move's cutover
+		{"user_changes", "member, urev", "", replicated, noCredentials, withWorkspace},
+		{"files", "id", "", replicated, noCredentials, withWorkspace}, // package files deletes those of a deleted channel, with their blobs
+		{"file_chunks", "file, start", "", replicated, noCredentials, withWorkspace},
+		{"file_usage", "name", "", replicated, noCredentials, withWorkspace},
+		{"settings", "name, channel", "", replicated, noCredentials, withWorkspace | withChannel},
+		{"looks", "channel, since, person", "", replicated, noCredentials, withWorkspace | withChannel},
+		{"members", "channel, member", "", replicated, noCredentials, withWorkspace | withChannel},
+		{"audit_log", "id", "", replicated, noCredentials, withWorkspace},
+
+		{"accounts", "person", "", replicated, keepCredentials, withWorkspace},
+		{"invitations", "id", "", replicated, revokeByUpdate, withWorkspace | onExpiry},
+		{"auth_tokens", "hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
+		{"auth_attempts", "subject, address", "", replicated, noCredentials, withWorkspace | onExpiry},
+		{"sso_providers", "name", "", replicated, keepCredentials, withWorkspace},
+		{"sso_identities", "issuer, subject", "", replicated, keepCredentials, withWorkspace},
+
+		{"bots", "id", "", replicated, keepCredentials, withWorkspace},
+		{"webhooks", "id", "", replicated, keepCredentials, withWorkspace | withChannel | withBot},
+		{"command_runs", "id", "", replicated, revokeByDelete, withWorkspace},
+		{"bot_commands", "name", "", replicated, noCredentials, withWorkspace | withBot},
+		{"bot_leases", "bot", "", replicated, revokeByDelete, withWorkspace}, // holds cursors of the previous timeline
+		{"bot_sockets", "bot, edge", "", replicated, revokeByDelete, withWorkspace},
+		{"bot_tickets", "hash", "", replicated, revokeByDelete, withWorkspace},
+
+		{copiedOutbox, "id", "", local, noCredentials, withWorkspace},
+		{"row_changes", "name, row_key", "", local, noCredentials, withWorkspace},
+		{"purges", "channel", "", replicated, noCredentials, notPurged}, // a purge deletes its own row last
+	}
+}
+
+func (t table) keys() []string { return strings.Split(t.key, ", ") }
+
+func (t table) uniqueColumns() []string { return strings.Fields(strings.ReplaceAll(t.unique, ",", "")) }
+
+func tablesWhere(keep func(table) bool) []table {
+	return slices.DeleteFunc(tables(), func(t table) bool { return !keep(t) })
+}
+
+// tablesDeleted returns the tables whose rows the event deletes, in the order of deletion.
+func tablesDeleted(event deletion) []table {
+	all := tablesWhere(func(t table) bool { return t.deletion&event != 0 })
+	slices.Reverse(all)
+	return all
+}
+
+// copiedTables returns the tables that a move copies, in dependency order.
+func copiedTables() []table {
+	return tablesWhere(func(t table) bool { return t.copying == replicated })
+}
+
+// journalTables returns the tables that a standby or a backup copies.
+func journalTables() []table {
+	return append(copiedTables(), tablesWhere(func(t table) bool { return t.copying == journaled })...)
+}
+
+// CopiedTables returns the names of the tables that a move copies.
+func CopiedTables() []string { return tableNames(copiedTables()) }
+
+// JournalTables returns the names of the tables that a standby or a backup copies, which are those
+// that Table accepts.
+func JournalTables() []string { return tableNames(journalTables()) }
+
+func tableNames(tables []table) []string {
+	var names []string
+	for _, t := range tables {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+func journalTable(name string) (table, error) {
+	for _, t := range tables() {
+		if t.name == name && t.copying != local {
+			return t, nil
+		}
+	}
+	return table{}, problem.Field("table", "unknown workspace table %.80q; this cell runs an older version", name)
+}
