@@ -186,12 +186,13 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		}
 		l.replies[root.Seq] = append(l.replies[root.Seq], digestOf(ch))
 		l.mentions.add(ch, root.Seq)
-	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned:
-		l.amend(ch)
-		l.mentions.amend(ch)
 	case change.Expired:
 		l.expire(ch)
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated: // not messages
+	default:
+		if ch.Kind.Amends() {
+			l.amend(ch)
+			l.mentions.amend(ch)
+		}
 	}
 }
 

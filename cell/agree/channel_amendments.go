@@ -52,8 +52,10 @@ func (l *logSummary) amend(ch *change.Change) {
 		a.pinChanged, a.pinnedBy = true, ch.Author
 	case change.Unpinned:
 		a.pinChanged, a.pinnedBy = true, ""
-	default:
+	case change.Reacted, change.Unreacted:
 		a.reactions[reaction{ch.Emoji, ch.Author}] = ch.Kind == change.Reacted
+	default:
+		l.report.add(InLog, l.ref.Channel, "rev %d has kind %d, whose effect this check cannot verify", ch.Rev, ch.Kind)
 	}
 }
 

@@ -45,7 +45,7 @@ func (n *channelMentions) add(ch *change.Change, seq topology.Seq) {
 // amend applies an edit or deletion to the counts, and ignores other changes.
 func (n *channelMentions) amend(ch *change.Change) {
 	t := ch.Target
-	if t == nil || t.Rev < n.first || ch.Kind != change.Edited && ch.Kind != change.MessageDeleted {
+	if t == nil || t.Rev < n.first || !ch.Kind.ChangesText() {
 		return
 	}
 	seq := t.Seq

@@ -4,39 +4,6 @@ package change
 
 import "parley/internal/topology"
 
-// Kind is the type of a change. The values are stored in logs and must never be renumbered.
-type Kind uint8
-
-// Change kinds.
-const (
-	Message Kind = 1 // a top-level message; Seq is its number in the channel
-	Reply   Kind = 2 // a message in a thread; Seq is its number in the thread
-	Created Kind = 3 // the channel was created by Author; Subjects are the first members
-	Joined  Kind = 4 // Author added Subjects to the channel
-	Left    Kind = 5 // Author removed Subjects from the channel
-	Deleted Kind = 6 // Author deleted the channel; always the last change
-	// Forgotten is a placeholder for a non-message change that the source cell's log had already
-	// dropped when the workspace moved. Only its rev is known.
-	Forgotten Kind = 7
-
-	Edited         Kind = 8  // Author replaced the Text, Rich and Mentions of Target
-	MessageDeleted Kind = 9  // Author deleted Target
-	Reacted        Kind = 10 // Author added the reaction Emoji to Target
-	Unreacted      Kind = 11 // Author removed their reaction Emoji from Target
-	Pinned         Kind = 12 // Author pinned Target
-	Unpinned       Kind = 13 // Author unpinned Target
-	Updated        Kind = 14 // Author changed the channel's settings; Text holds them as JSON
-	Expired        Kind = 15 // retention removed Count posts, up to and including Target; see Expiry
-
-	lastKind = Expired
-)
-
-// IsPost reports whether a change of this kind creates a message or a reply.
-func (k Kind) IsPost() bool { return k == Message || k == Reply }
-
-// Amends reports whether a change of this kind modifies an existing message, its Target.
-func (k Kind) Amends() bool { return k >= Edited && k <= Unpinned }
-
 // Flags holds the boolean properties of a change. The values are stored in logs.
 type Flags uint8
 
@@ -115,7 +82,7 @@ func (c Change) TextOf() topology.Rev {
 	switch {
 	case c.Kind.IsPost():
 		return c.Rev
-	case c.Kind == Edited && c.Target != nil:
+	case c.Kind.has(carriesText) && c.Target != nil:
 		return c.Target.Rev
 	default:
 		return 0

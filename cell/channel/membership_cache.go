@@ -386,7 +386,5 @@ func (sh *shard) checkStillMember(ref topology.ChannelRef, info Info, u topology
 
 // hasMembershipChange reports whether cs contains a membership change.
 func hasMembershipChange(cs []change.Change) bool {
-	return slices.ContainsFunc(cs, func(c change.Change) bool {
-		return c.Kind == change.Created || c.Kind == change.Joined || c.Kind == change.Left
-	})
+	return slices.ContainsFunc(cs, func(c change.Change) bool { return c.Kind.ChangesMembers() })
 }

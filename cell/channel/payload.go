@@ -13,22 +13,13 @@ func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Ch
 // payloadOf returns the encoded client event for a change. It is deterministic, so an event
 // replayed from the log has the same bytes as the live event, unless its message was deleted or expired since.
 func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
+	if c.Kind.Amends() {
+		return amendmentPayload(ch, c)
+	}
 	switch c.Kind {
 	case change.Message, change.Reply:
 		m := history.ToWire(ch, &history.Message{Change: *c})
 		return chat.Encode(chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: m})
-	case change.Edited:
-		return amendmentPayload(ch, c, chat.TypeMessageEdited)
-	case change.MessageDeleted:
-		return amendmentPayload(ch, c, chat.TypeMessageDeleted)
-	case change.Reacted:
-		return amendmentPayload(ch, c, chat.TypeReactionAdded)
-	case change.Unreacted:
-		return amendmentPayload(ch, c, chat.TypeReactionRemoved)
-	case change.Pinned:
-		return amendmentPayload(ch, c, chat.TypePinAdded)
-	case change.Unpinned:
-		return amendmentPayload(ch, c, chat.TypePinRemoved)
 	case change.Expired:
 		before := chat.Timestamp(c.Bound(change.Bound{}).TS + 1)
 		return chat.Encode(chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: ch, Rev: c.Rev, BeforeTS: before})
@@ -54,8 +45,8 @@ func memberPayload(ch topology.ChannelID, c *change.Change, what string) []byte 
 	})
 }
 
-func amendmentPayload(ch topology.ChannelID, c *change.Change, eventType string) []byte {
-	e := chat.AmendmentEvent{Type: eventType, ChannelID: ch, Rev: c.Rev, By: c.Author, TS: chat.Timestamp(c.TS), Text: c.Text, Name: c.Emoji}
+func amendmentPayload(ch topology.ChannelID, c *change.Change) []byte {
+	e := chat.AmendmentEvent{Type: c.Kind.Event(), ChannelID: ch, Rev: c.Rev, By: c.Author, TS: chat.Timestamp(c.TS), Text: c.Text, Name: c.Emoji}
 	e.Rich = history.RichToWire(c.Rich)
 	if t := c.Target; t != nil {
 		e.MessageID, e.ThreadRoot, e.Seq = t.ID, t.Root, t.Seq

@@ -23,11 +23,13 @@ const (
 // levelOf returns the lowest feature level that can read all of cs.
 func levelOf(cs []change.Change) (level Level) {
 	for i := range cs {
-		switch c := &cs[i]; {
+		c := &cs[i]
+		level = max(level, Level(c.Kind.Level()))
+		switch {
 		case c.Rich != "":
-			return LevelRich
+			level = max(level, LevelRich)
 		case len(c.Files) > 0 || c.Expiry != nil:
-			level = LevelFiles
+			level = max(level, LevelFiles)
 		case c.IsTagged():
 			level = max(level, LevelAmendments)
 		}
@@ -108,7 +110,7 @@ func (im *Import) level() (level Level) {
 // level is like Post.level.
 func (a *Amendment) level() Level {
 	if a.Rich != "" {
-		return LevelRich
+		return max(LevelRich, Level(a.Kind.Level()))
 	}
-	return LevelAmendments
+	return max(LevelAmendments, Level(a.Kind.Level()))
 }

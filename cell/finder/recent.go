@@ -163,7 +163,7 @@ func (w *recentCollector) considers(k change.Kind) bool {
 	if w.p.amended {
 		return k == change.Reacted || k == change.Pinned || k == change.MessageDeleted
 	}
-	return k.IsPost() || k == change.Edited || k == change.MessageDeleted
+	return k.ChangesText()
 }
 
 func (w *recentCollector) isCandidate(d *search.Doc) bool {

@@ -51,9 +51,10 @@ type Reader struct {
 // Read returns the parts and the deduplication record for c.
 func (r *Reader) Read(c *change.Change) (Reading, error) {
 	r.parts, r.buf = r.parts[:0], r.buf[:0]
-	switch c.Kind {
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten, change.Updated:
-	case change.Edited, change.MessageDeleted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned, change.Expired:
+	switch {
+	case c.Kind.Event() == "":
+		return Reading{}, problem.New(problem.Unsupported, "rev %d has unknown kind %d; upgrade this process", c.Rev, c.Kind)
+	case c.Kind.Amends(), c.Kind == change.Expired:
 		if c.Target == nil {
 			return Reading{}, problem.New(problem.Internal, "rev %d amends a message but has no target", c.Rev)
 		}
@@ -62,10 +63,10 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 			r.buf = a.Append(r.buf)
 			r.addPart(from, Part{Root: at.Root, Seq: at.Seq, Name: a.Name, Rev: c.Rev})
 		})
-	case change.Message:
+	case c.Kind == change.Message:
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
-	case change.Reply:
+	case c.Kind == change.Reply:
 		root, err := change.ParseID(c.Root)
 		if err != nil || root.Seq == 0 {
 			return Reading{}, problem.New(problem.Internal, "rev %d replies to %q, which is not a top-level message", c.Rev, c.Root)
@@ -75,8 +76,6 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 		from := len(r.buf) // reply seqs have no gaps, so c.Seq is the reply count
 		r.buf = binary.AppendVarint(binary.AppendUvarint(r.buf, uint64(c.Seq)), c.TS)
 		r.addPart(from, Part{Seq: root.Seq, Name: Thread, Rev: c.Rev})
-	default:
-		return Reading{}, problem.New(problem.Unsupported, "rev %d has unknown kind %d; upgrade this process", c.Rev, c.Kind)
 	}
 	index := IndexUpdates(c)
 	if c.ClientMsgID == "" {

@@ -68,7 +68,7 @@ func Derive(ch topology.ChannelRef, changes []*change.Change) *Update {
 		switch {
 		case c.Kind.IsPost():
 			d.addPost(c)
-		case c.Target != nil && (c.Kind == change.Edited || c.Kind == change.MessageDeleted):
+		case c.Target != nil && c.Kind.ChangesText():
 			d.addAmendment(c)
 		}
 	}

@@ -17,16 +17,6 @@ import (
 // lostPageBytes is the amount of text after which a page takes no further change.
 const lostPageBytes = 256 << 10
 
-// lostTypes returns the LostChange.Type of each kind of change that an export includes.
-func lostTypes() map[change.Kind]string {
-	return map[change.Kind]string{
-		change.Message: chat.TypeMessage, change.Reply: chat.TypeMessage, change.Edited: chat.TypeMessageEdited, change.MessageDeleted: chat.TypeMessageDeleted,
-		change.Reacted: chat.TypeReactionAdded, change.Unreacted: chat.TypeReactionRemoved, change.Pinned: chat.TypePinAdded, change.Unpinned: chat.TypePinRemoved,
-		change.Joined: chat.MemberJoined, change.Left: chat.MemberLeft,
-		change.Created: "channel_created", change.Updated: "channel_updated", change.Deleted: "channel_deleted",
-	}
-}
-
 // changes describes the first changes of a range.
 func (l *LostReader) changes(ctx context.Context, p topology.Place, want cellapi.CopyRange) (out cellapi.LostResponse, err error) {
 	if want.After >= want.UpTo {
@@ -45,14 +35,14 @@ func (l *LostReader) changes(ctx context.Context, p topology.Place, want cellapi
 	if err != nil {
 		return out, err
 	}
-	types, size := lostTypes(), 0
+	size := 0
 	for i := 0; i < len(cs) && size < lostPageBytes; i++ {
 		c := &cs[i]
-		if out.Next = c.Rev; types[c.Kind] == "" || c.Kind == change.Message && c.Target != nil { // the latter repeats a reply
+		if out.Next = c.Rev; c.Kind == change.Forgotten || c.Kind == change.Expired || c.Kind == change.Message && c.Target != nil { // the last repeats a reply
 			continue
 		}
 		line := describe(c, row, names)
-		if line.Type = types[c.Kind]; c.TextOf() != 0 {
+		if line.Type = c.Kind.Event(); c.TextOf() != 0 {
 			if err := l.addContent(ctx, topology.ChannelRef{Place: p, Channel: row.ID}, c, &line); err != nil {
 				return out, err
 			}
@@ -95,7 +85,7 @@ func describe(c *change.Change, row directory.Channel, names userNames) cellapi.
 	switch {
 	case c.Kind.Amends() && c.Target != nil:
 		line.MessageID, line.ThreadRoot = c.Target.ID, c.Target.Root
-	case c.Kind == change.Created, c.Kind == change.Joined, c.Kind == change.Left:
+	case c.Kind.ChangesMembers():
 		line.Users = names.of(c.Subjects...)
 	case c.Kind == change.Updated:
 		line.Text = c.Text

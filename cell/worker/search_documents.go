@@ -37,7 +37,7 @@ func (d *documents) add(ctx context.Context, c *change.Change) error {
 		}
 		d.log.Warn("cannot read an amended message; indexing it without reactions and pins", "channel", d.ch.Channel, "rev", c.Rev, "err", err)
 	}
-	if c.Kind.IsPost() || c.Kind == change.Edited || c.Kind == change.MessageDeleted {
+	if c.Kind.ChangesText() {
 		d.docs = append(d.docs, search.DocOf(d.ch, c, d.isPrivate))
 	}
 	return nil
