@@ -206,7 +206,7 @@ func TestID_SortsByTimeThenSeq(t *testing.T) {
 	}
 }
 
-func TestID_KnownText(t *testing.T) {
+func TestID_KnownEncodings(t *testing.T) {
 	for id, want := range map[topology.MessageID]change.ID{
 		"00000000000000000000000001": {Seq: 1},
 		"7ZZZZZZZZZZZZZZZZZZZZZZZZZ": {MS: 1<<48 - 1, Number: 1<<40 - 1, ReplyRev: 1<<39 - 1},
