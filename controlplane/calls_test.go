@@ -16,6 +16,7 @@ import (
 // TestListPeers_ReportsUnreachableNodes checks that ListPeers reports each node's health and applied index,
 // including unreachable nodes.
 func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
+	t.Parallel()
 	c := controltest.Start(t)
 	at(c.Leader(), t).region("eu")
 	list := func() map[string]*controlv1.Peer {
@@ -46,6 +47,7 @@ func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
 // TestCalls_HaveIDs checks that responses and errors carry a request ID, and that the audit entry
 // has the same ID, even for a request sent to a follower.
 func TestCalls_HaveIDs(t *testing.T) {
+	t.Parallel()
 	c := controltest.Start(t)
 	do := at(c.Follower(), t)
 	r, err := do.CreateRegion(t.Context(), connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: "eu", EtcdEndpoints: []string{"127.0.0.1:1"}}}))
@@ -79,6 +81,7 @@ func TestCalls_HaveIDs(t *testing.T) {
 }
 
 func TestAudit_Filters(t *testing.T) {
+	t.Parallel()
 	c := controltest.Start(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
@@ -124,6 +127,7 @@ func TestAudit_Filters(t *testing.T) {
 // TestCompareSnapshot_ChangesNothing checks that CompareSnapshot reports what a restore would
 // change without changing the state.
 func TestCompareSnapshot_ChangesNothing(t *testing.T) {
+	t.Parallel()
 	c := controltest.Start(t)
 	do := at(c.Leader(), t)
 	do.region("eu")

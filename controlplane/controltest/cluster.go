@@ -110,15 +110,19 @@ func PrepareNodes(tb testing.TB, count int) *Cluster {
 		}}
 		c.Nodes = append(c.Nodes, n)
 	}
-	tb.Cleanup(func() {
-		for _, n := range c.Nodes {
-			n.cancelIfUp()
-		}
-		for _, n := range c.Nodes {
-			n.Stop()
-		}
-	})
+	tb.Cleanup(c.stopNodes)
 	return c
+}
+
+// stopNodes stops all running nodes concurrently.
+func (c *Cluster) stopNodes() {
+	c.transport.CloseIdleConnections() // a node's graceful shutdown waits a second for an open HTTP/2 connection
+	for _, n := range c.Nodes {
+		n.cancelIfUp()
+	}
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
 }
 
 // Cert issues a certificate that is valid for loopback.

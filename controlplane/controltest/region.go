@@ -43,6 +43,7 @@ func (c *Cluster) Etcd(region string) *Etcd {
 		Dir: c.tb.TempDir(), ClientAddr: FreeTCP(c.tb), PeerAddr: FreeTCP(c.tb), TLSDir: dir,
 	}}
 	c.tb.Cleanup(e.Stop)
+	c.tb.Cleanup(c.stopNodes) // runs first, because etcd takes seconds to stop while a leader polls it
 	e.Start()
 	return e
 }
