@@ -85,6 +85,7 @@ func abort(w http.ResponseWriter) {
 // TestPost_RetriesWithTheSameKey checks that the client retries a post with the same idempotency
 // key until the outcome is known.
 func TestPost_RetriesWithTheSameKey(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	keys := map[string]int{}
 	tries := 0

@@ -19,7 +19,8 @@ import (
 
 // TestAPI runs its subtests on one cluster. They use separate regions and can run in any order, but
 // not in parallel.
-func TestAPI(t *testing.T) {
+func TestAPI(t *testing.T) { //nolint:tparallel // the subtests share the cluster
+	t.Parallel()
 	c := controltest.Start(t)
 	for name, test := range map[string]func(*testing.T, *controltest.Cluster){
 		"who may": whoMay, "dry run": dryRun, "versions": versions, "audit": audited, "limits": limits, "watch": watched,

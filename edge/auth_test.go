@@ -15,7 +15,6 @@ import (
 
 func TestAuth_ForwardsWithoutIdentity(t *testing.T) {
 	w := newWorld(t)
-	w.calm = true
 	w.now.Cells = []regions.Cell{{ID: "eu-1"}, {ID: "eu-2"}} // eu-2 has no gateway, as in an outage
 	var lookups atomic.Int32
 	w.gateway(t, "gw-1", "eu-1").answer(func(res http.ResponseWriter, r *http.Request) {
@@ -58,7 +57,6 @@ func TestAuth_ForwardsWithoutIdentity(t *testing.T) {
 
 func TestAuth_SeveralWorkspacesNeedAName(t *testing.T) {
 	w := newWorld(t)
-	w.calm = true
 	w.now.Cells = []regions.Cell{{ID: "eu-1"}}
 	w.gateway(t, "gw-1", "eu-1").answer(func(res http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(res, `["W1","W2"]`) })
 	if res := w.request(t, w.edge(t), "GET", "/api/v1/auth", ""); res.code != 404 || strings.Contains(string(res.body), "W1") {

@@ -13,6 +13,7 @@ import (
 // reconnecting, whether the cell reports the deletion, is unaware of it or is down. The edge also
 // rejects all of the workspace's tokens.
 func TestDeletedWorkspace(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)

@@ -20,8 +20,8 @@ import (
 
 // A cell that was failed over can stay connected to an edge without ever redirecting its sessions.
 func TestFailover_SessionsFollowTheRoute(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
-	w.calm = true
 	old, promoted := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-2")
 	s, first := w.open(t, w.edge(t), old, "U1")
 	old.join(first.Session)
@@ -76,7 +76,9 @@ func (w *world) relayEdge(t *testing.T, via network.Network) string {
 }
 
 func TestRelay_CarriesSocketsAndRequestsUntilTheDirectPathReturns(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
+	w.quick = true
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.answer(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	var cut, relayCut atomic.Bool

@@ -34,16 +34,13 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const patience = 8 * time.Second
 
-// quick returns liveness settings that detect dead gateways quickly.
-func quick() link.Liveness {
-	return link.Liveness{PingEvery: 100 * time.Millisecond, DeadAfter: 600 * time.Millisecond}
-}
-
+// liveness returns timeouts that are long enough for links to survive on a slow machine, unless the
+// test needs a dead link to be detected.
 func (w *world) liveness() link.Liveness {
-	if w.calm {
-		return link.Liveness{PingEvery: patience, DeadAfter: 10 * patience}
+	if w.quick {
+		return link.Liveness{PingEvery: 100 * time.Millisecond, DeadAfter: 600 * time.Millisecond}
 	}
-	return quick()
+	return link.Liveness{PingEvery: patience, DeadAfter: 10 * patience}
 }
 
 func logger() *slog.Logger {
@@ -63,13 +60,14 @@ func (r *routes) Connected() bool { return r.connected }
 
 var _ edge.Routes = (*regions.Registry)(nil)
 
-// world is a test region with a CA, a signing key and a routing table.
+// world is a test region with a CA, a signing key and a routing table. Tests that wait run in
+// parallel, unless they count allocations or goroutines, are CPU-heavy or depend on a short timeout.
 type world struct {
 	ca    *pki.Authority
 	key   token.Key
 	table *routes
 	log   *slog.Logger         // the edge's logger
-	calm  bool                 // use long liveness timeouts, so that links survive on a slow machine
+	quick bool                 // use short liveness timeouts
 	told  *prometheus.Registry // the edge's metrics
 	mu    sync.Mutex
 	now   regions.Contents

@@ -136,6 +136,7 @@ func TestProxy_MovedToAnotherCell(t *testing.T) {
 }
 
 func TestProxy_NeverShows421(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.answer(func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(http.StatusMisdirectedRequest) })
@@ -148,6 +149,7 @@ func TestProxy_NeverShows421(t *testing.T) {
 
 // A cell that has no record of the workspace is not part of a move.
 func TestProxy_CellWithoutTheWorkspace(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1").answer(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Parley-Epoch", "0")
@@ -160,6 +162,7 @@ func TestProxy_CellWithoutTheWorkspace(t *testing.T) {
 }
 
 func TestProxy_DeadGateway(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	dead := w.gateway(t, "gw-dead", "eu-1")
 	dead.stop()
@@ -359,6 +362,7 @@ func TestCORS(t *testing.T) {
 
 // An edge with no routing table and no etcd fetches routes from its configured cells.
 func TestColdStart(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.answer(func(rw http.ResponseWriter, r *http.Request) {

@@ -75,7 +75,6 @@ func sessionKey(id, secret string) string {
 
 func TestAuthLimit_SparesOtherClients(t *testing.T) {
 	w := newWorld(t)
-	w.calm = true
 	log := w.recordLog()
 	w.gateway(t, "gw-1", "eu-1").answer(signInCell())
 	e := w.edge(t, proxyProtocolFrom("127.0.0.1/32"))

@@ -33,7 +33,6 @@ func TestIdleSocket_Memory(t *testing.T) {
 	for scheme, limit := range map[string]int{"ws": 6 << 10, "wss": 14 << 10} {
 		t.Run(scheme, func(t *testing.T) {
 			w := newWorld(t)
-			w.calm = true
 			w.gateway(t, "gw-1", "eu-1")
 			public := w.issue(t, pki.RoleEdge, "public")
 			e := w.edge(t, func(c *edge.Config) { c.PlainHTTP, c.TLS, c.Heartbeat = scheme == "ws", public.Public(), time.Hour })

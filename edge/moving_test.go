@@ -45,6 +45,7 @@ func TestRehome_ActiveSessionsFailOverFirst(t *testing.T) {
 
 // A gateway with a stolen certificate must not be able to redirect other cells' users.
 func TestMoved_IsAcceptedOnlyFromTheWorkspacesCell(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.table.Prefer(topology.Route{Workspace: "W1", Cell: "eu-9", Epoch: 2})
 	other := w.gateway(t, "gw-9", "eu-9")
@@ -76,8 +77,8 @@ func TestMoved_IsAcceptedOnlyFromTheWorkspacesCell(t *testing.T) {
 // The edge connects to the target cell before cutover, and sessions stay on the source cell until
 // then.
 func TestMoving_ConnectsToTheTargetBeforeCutover(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
-	w.calm = true
 	w.table.Prefer(topology.Route{Workspace: "W2", Cell: "eu-3", Epoch: 1})
 	g1, g2, g3 := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-2"), w.gateway(t, "gw-3", "eu-3")
 	e := w.edge(t)

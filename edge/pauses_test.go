@@ -46,6 +46,7 @@ func awaitValue(t *testing.T, r *prometheus.Registry, name, label string, is fun
 
 // Pause metrics report the cause: first an unacknowledged post, then a socket without a gateway.
 func TestPauses_AreReportedByCause(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)

@@ -14,7 +14,6 @@ import (
 func TestPresenceSubscription_SurvivesFailover(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.calm = true
 	g1 := w.gateway(t, "gw-1", "eu-1")
 	s, _ := w.open(t, w.edge(t), g1, "U1")
 	s.write(`{"type":"presence_subscribe","user_ids":["U2"]}`)

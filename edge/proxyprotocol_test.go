@@ -110,7 +110,6 @@ const healthRequest = "GET /healthz HTTP/1.0\r\n\r\n"
 func TestProxyProtocol_NamesTheClient(t *testing.T) {
 	for _, secure := range []string{"", "s"} {
 		w := newWorld(t)
-		w.calm = true
 		log := w.recordLog()
 		w.gateway(t, "gw-1", "eu-1")
 		public := w.issue(t, pki.RoleEdge, "public")
@@ -162,6 +161,7 @@ func TestProxyProtocol_IsAcceptedOnlyFromConfiguredAddresses(t *testing.T) {
 }
 
 func TestProxyProtocol_RequiresAValidHeader(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	log := w.recordLog()
 	e, stop := w.edgeStop(t, proxyProtocolFrom("127.0.0.1/32"))
@@ -209,7 +209,6 @@ func TestProxyProtocol_RequiresAValidHeader(t *testing.T) {
 // Proxied sockets without TLS use the poller, as direct ones do.
 func TestProxyProtocol_IdleSocketsOwnNoGoroutine(t *testing.T) {
 	w := newWorld(t)
-	w.calm = true
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, proxyProtocolFrom("127.0.0.1/32"))
 	open := func() {

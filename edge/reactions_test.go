@@ -11,7 +11,6 @@ import (
 // Delayed reactions keep their order relative to messages, and arrive even if nothing follows them.
 func TestSession_ReactionBurstArrivesInOrder(t *testing.T) {
 	w := newWorld(t)
-	w.calm = true
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
 	var sockets []*socket

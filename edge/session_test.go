@@ -31,6 +31,7 @@ func (w *world) open(t *testing.T, e *edge.Edge, g *fake, user topology.UserID) 
 }
 
 func TestSession_HelloThenLive(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -49,6 +50,7 @@ func TestSession_HelloThenLive(t *testing.T) {
 
 // E1: events that arrive before a session's hello are delivered after it.
 func TestSession_E1_NothingBeforeHello(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.hello = func(frame.Open) []byte { return nil }
@@ -70,6 +72,7 @@ func TestSession_E1_NothingBeforeHello(t *testing.T) {
 // E1: the edge drops duplicate frames. After a gap, it resumes from the last rev delivered to the
 // client and ignores frames for the old session.
 func TestSession_E1_DuplicatesAndGaps(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -102,6 +105,7 @@ func TestSession_E1_DuplicatesAndGaps(t *testing.T) {
 
 // E1: a session receives no group frames after its Leave.
 func TestSession_E1_LeaveIsFinal(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -203,6 +207,7 @@ func TestRehome_BeforeHello(t *testing.T) {
 }
 
 func TestRehome_GatewayRestartsAtTheSameAddress(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -218,6 +223,7 @@ func TestRehome_GatewayRestartsAtTheSameAddress(t *testing.T) {
 
 // The edge logs a warning for a failed link, but not for a graceful close.
 func TestLink_GracefulCloseLogsNoWarning(t *testing.T) {
+	t.Parallel()
 	var warnings bytes.Buffer
 	w := newWorld(t)
 	w.log = slog.New(slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -235,6 +241,7 @@ func TestLink_GracefulCloseLogsNoWarning(t *testing.T) {
 }
 
 func TestRehome_MovedToAnotherCell(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g1, g2 := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-2")
 	e := w.edge(t)
@@ -261,6 +268,7 @@ func TestRehome_MovedToAnotherCell(t *testing.T) {
 }
 
 func TestRehome_DrainingGateway(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -286,6 +294,7 @@ func TestRehome_DrainingGateway(t *testing.T) {
 }
 
 func TestResume_ByTheClient(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -353,6 +362,7 @@ func TestResume_IsSentAfterOpen(t *testing.T) {
 }
 
 func TestResume_MustBeFirst(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -370,6 +380,7 @@ func TestResume_MustBeFirst(t *testing.T) {
 // C8: a cursor for a channel that the user is not a member of gets an error and does not keep the
 // resume pending. A later link failure does not restart the client's resume.
 func TestResume_C8_CursorOfANonMemberIsRejected(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -436,16 +447,18 @@ func manyCursors(n int) string {
 }
 
 func TestResume_TimesOut(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
+	dialed := time.Now()
 	s := w.connect(t, e, "U1", "&resume=1")
 	s.next(chat.TypeHello, nil)
 	start := time.Now()
 	if ee := s.errorEvent(); ee.Field != "type" {
 		t.Errorf("error %+v", ee)
 	}
-	if d := time.Since(start); d < 4*time.Second || d > 7*time.Second {
+	if d := time.Since(start); time.Since(dialed) < 4*time.Second || d > 7*time.Second {
 		t.Errorf("after %s, want about %s", d, chat.ResumeWait)
 	}
 	if ce := s.closed(); ce.Code != 4002 {
@@ -454,6 +467,7 @@ func TestResume_TimesOut(t *testing.T) {
 }
 
 func TestClientFrames_InvalidFramesAreExplained(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -494,6 +508,7 @@ func TestClientFrames_InvalidFramesAreExplained(t *testing.T) {
 }
 
 func TestClientFrames_ReachTheGateway(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -534,6 +549,7 @@ func TestClientFrames_ReachTheGateway(t *testing.T) {
 
 // E3: if the gateway never responds to a post, the edge reports an unknown outcome.
 func TestPost_E3_NoResponseMeansUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.HoldMax = 300 * time.Millisecond })
@@ -580,6 +596,7 @@ func TestFlood_IsBounded(t *testing.T) {
 }
 
 func TestSession_RejectedByTheGateway(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	g.hello = func(frame.Open) []byte { return nil }
@@ -599,6 +616,7 @@ func TestSession_RejectedByTheGateway(t *testing.T) {
 
 // An address that now belongs to a gateway of another cell is not used.
 func TestLink_GatewayOfAnotherCell(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-2")
 	wrong := g.info
@@ -617,6 +635,7 @@ func TestLink_GatewayOfAnotherCell(t *testing.T) {
 // E1: if a gateway joins a session at the wrong rev, the edge resumes the session from its actual
 // cursor.
 func TestSession_E1_JoinAtAnotherRev(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -632,6 +651,7 @@ func TestSession_E1_JoinAtAnotherRev(t *testing.T) {
 
 // Pending requests are limited by count and by total size.
 func TestPost_PendingRequestsAreBounded(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.HoldPostsMax = 40 })

@@ -70,6 +70,7 @@ func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
 
 // A client that is only slightly behind still receives the close frame.
 func TestSlowSocket_ReceivesTheCloseFrame(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.QueueBytesMax = 64 << 10 })
@@ -82,6 +83,7 @@ func TestSlowSocket_ReceivesTheCloseFrame(t *testing.T) {
 }
 
 func TestSocket_FrameTooBig(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -158,6 +160,7 @@ func TestSocket_NoCompression(t *testing.T) {
 }
 
 func TestSocket_CloseIsAnswered(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -173,6 +176,7 @@ func TestSocket_CloseIsAnswered(t *testing.T) {
 
 // The edge closes a half-open socket whose client has stopped responding.
 func TestSocket_ClosesAfterAPingTimeout(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.Heartbeat = 300 * time.Millisecond })
@@ -238,6 +242,7 @@ func TestConnect_Refusals(t *testing.T) {
 }
 
 func TestTicket_IsSingleUse(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
@@ -323,6 +328,7 @@ func TestDrain_SendsGoawayThenCloses(t *testing.T) {
 }
 
 func TestStop_ClosesSocketsInOrder(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e, stop := w.edgeStop(t)
@@ -335,6 +341,7 @@ func TestStop_ClosesSocketsInOrder(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	public := w.issue(t, pki.RoleEdge, "public")

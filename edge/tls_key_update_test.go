@@ -79,6 +79,7 @@ func (w *recordWriter) keyUpdate() (first, second []byte) {
 
 // The client can decrypt the pongs only if the edge's KeyUpdate precedes them.
 func TestTLS_KeyUpdate(t *testing.T) {
+	t.Parallel()
 	_, s, w := openWithRecordWriter(t)
 	for range 3 {
 		first, second := w.keyUpdate()

@@ -37,7 +37,6 @@ type tlsEdge struct {
 func newTLSEdge(t *testing.T, version uint16, change ...func(*edge.Config)) *tlsEdge {
 	t.Helper()
 	w := newWorld(t)
-	w.calm = true
 	g := w.gateway(t, "gw-1", "eu-1")
 	public := w.issue(t, pki.RoleEdge, "public")
 	secure := func(c *edge.Config) { c.PlainHTTP, c.TLS, c.Heartbeat = false, public.Public(), time.Hour }
@@ -347,6 +346,7 @@ func TestTLS_DetectsDisconnects(t *testing.T) {
 // The edge cannot poll sockets from a listener that adds TLS itself, such as the operator listener
 // of parley serve, but it serves them.
 func TestTLS_AdditionalListener(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -77,7 +77,6 @@ func randomContent(size int) []byte {
 func transferWorld(t *testing.T) (*world, string) {
 	t.Helper()
 	w := newWorld(t)
-	w.calm = true
 	return w, "Bearer " + w.token(t, "U1")
 }
 

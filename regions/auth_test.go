@@ -18,6 +18,7 @@ import (
 // TestGuard_RolesWriteOnlyTheirOwnKeys checks that Guard limits each role to writing its own etcd keys.
 // Without it, any role's certificate can write every key.
 func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
+	t.Parallel()
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

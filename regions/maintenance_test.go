@@ -13,6 +13,7 @@ import (
 // TestCompact overwrites a key many times and checks that old revisions are discarded, which bounds
 // the database size.
 func TestCompact(t *testing.T) {
+	t.Parallel()
 	etcd := startEtcd(t)
 	p, c := etcd.publisher(), etcd.client()
 	write := func() {
@@ -46,6 +47,7 @@ func TestCompact(t *testing.T) {
 // TestCondition checks the status of an etcd that is new, over its quota (NOSPACE alarm) or
 // unavailable.
 func TestCondition(t *testing.T) {
+	t.Parallel()
 	etcd := startEtcd(t)
 	p, c := etcd.publisher(), etcd.client()
 	said, err := p.Condition(t.Context())

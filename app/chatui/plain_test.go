@@ -17,6 +17,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestPlain(t *testing.T) {
+	t.Parallel()
 	e := newEdge(t)
 	e.say("C1", "before \x1b[2Jyou came")
 	e.unread["C2"] = chat.ReadState{ChannelID: "C2", UnreadCount: 3, MentionCount: 1}
@@ -71,6 +72,7 @@ func TestPlain_InNoChannel(t *testing.T) {
 }
 
 func TestPlain_FailsOverToTheNextEdge(t *testing.T) {
+	t.Parallel()
 	gone, there := newEdge(t), newEdge(t)
 	gone.fall()
 	var out bytes.Buffer

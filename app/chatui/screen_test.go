@@ -420,6 +420,7 @@ func TestScreen_ScrollsBack(t *testing.T) {
 }
 
 func TestScreen_BoundsMessagesPerPane(t *testing.T) {
+	t.Parallel()
 	e := newEdge(t)
 	for n := range 2200 {
 		e.say("C1", fmt.Sprintf("number %d.", n+1))
@@ -459,6 +460,7 @@ func TestScreen_LongMessage(t *testing.T) {
 }
 
 func TestScreen_LostEdge(t *testing.T) {
+	t.Parallel()
 	e := newEdge(t)
 	e.say("C2", "in ops")
 	s := sit(t, 100, 24, e)
@@ -488,6 +490,7 @@ func TestScreen_LostEdge(t *testing.T) {
 }
 
 func TestScreen_NextEdge(t *testing.T) {
+	t.Parallel()
 	first, second := newEdge(t), newEdge(t)
 	for n := range 80 {
 		for _, e := range []*edge{first, second} {
