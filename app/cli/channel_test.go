@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"testing"
 
+	"parley/controlplane/controltest"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -49,12 +51,16 @@ func house(t *testing.T) (url string, deleted func() int) {
 	return s.URL, func() int { return n }
 }
 
+// TestChannelCommands also checks that commands take the connection settings from the environment.
 func TestChannelCommands(t *testing.T) {
-	c := begin(t)
+	c := controltest.Start(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
 	url, deleted := house(t)
 	t.Setenv("PARLEY_EDGE", url)
+	t.Setenv("PARLEY_CONTROL", c.Nodes[0].URL()+","+c.Nodes[1].URL())
+	t.Setenv("PARLEY_TOKEN", controltest.Secret)
+	t.Setenv("PARLEY_CA", filepath.Join(c.CADir, "ca.pem"))
 	for _, s := range []step{
 		{"region create eu --etcd " + etcd.Addr(), 0, ``, ``},
 		{"cell create eu-1 --region eu", 0, ``, ``},

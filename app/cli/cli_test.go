@@ -3,6 +3,8 @@ package cli_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -17,13 +19,18 @@ import (
 	"go.uber.org/goleak"
 
 	"parley/app/cli"
+	"parley/app/devcluster"
 	"parley/controlplane/controltest"
 	"parley/internal/sleep"
 )
 
 func TestMain(m *testing.M) {
-	// Commands under test must not find the sessions of the developer's own `parley login`.
-	if err := os.Setenv("PARLEY_CONFIG_DIR", "testdata/no-such-directory"); err != nil {
+	// Commands under test must not find the developer's own cluster or the sessions of `parley login`.
+	err := os.Setenv("PARLEY_CONFIG_DIR", "testdata/no-such-directory")
+	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV", "PARLEY_DATA"} {
+		err = errors.Join(err, os.Unsetenv(name))
+	}
+	if err != nil {
 		panic(err)
 	}
 	// Client connections close with the servers, shortly after the last test.
@@ -38,6 +45,9 @@ type ran struct {
 
 func parley(t *testing.T, args ...string) ran {
 	t.Helper()
+	if file, ok := devFiles.Load(t); ok {
+		args = append([]string{fmt.Sprint("--dev-file=", file)}, args...)
+	}
 	return called(t, "parley", args...)
 }
 
@@ -60,8 +70,9 @@ func (s step) run(t *testing.T) ran {
 	t.Helper()
 	r := parley(t, strings.Fields(s.args)...)
 	// On a busy machine, the control plane can briefly lose its leader, and a health check can time out.
+	checksHealth := strings.HasPrefix(s.args, "status") || strings.HasPrefix(s.args, "raft list-peers")
 	transient := func() bool {
-		return r.code != s.code && (r.code == cli.ExitUnavailable || s.args == "status" && r.code == cli.ExitFailure)
+		return r.code != s.code && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure)
 	}
 	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond)
@@ -148,30 +159,28 @@ func TestArguments_CobraValidationReturnsTheUsageExitCode(t *testing.T) {
 	}
 }
 
-// begin starts a control plane and points the CLI's environment variables at it.
-func begin(t *testing.T) *controltest.Cluster {
-	t.Helper()
-	c := controltest.Start(t)
-	connectTo(t, c)
-	return c
-}
+// devFiles maps a test to the dev.json of its control plane. Parallel tests cannot use the environment.
+var devFiles sync.Map
 
-// connectTo points the CLI's environment variables at a control plane.
+// connectTo points the test's commands at a control plane.
 func connectTo(t *testing.T, c *controltest.Cluster) {
 	t.Helper()
-	t.Setenv("PARLEY_DEV", "")
-	t.Setenv("PARLEY_EDGE", "")
-	var urls []string
+	info := devcluster.Info{OperatorToken: controltest.Secret, CA: filepath.Join(c.CADir, "ca.pem")}
 	for _, n := range c.Nodes {
-		urls = append(urls, n.URL())
+		info.Control = append(info.Control, n.URL())
 	}
-	t.Setenv("PARLEY_CONTROL", strings.Join(urls, ","))
-	t.Setenv("PARLEY_TOKEN", controltest.Secret)
-	t.Setenv("PARLEY_CA", filepath.Join(c.CADir, "ca.pem"))
+	file := filepath.Join(t.TempDir(), "dev.json")
+	b, err := json.Marshal(info)
+	if err := errors.Join(err, os.WriteFile(file, b, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	devFiles.Store(t, file)
 }
 
 func TestOperatorCommands(t *testing.T) {
-	c := begin(t)
+	t.Parallel()
+	c := controltest.Start(t)
+	connectTo(t, c)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
 	empty := c.Etcd("us")
@@ -319,18 +328,15 @@ func asJSON(t *testing.T) {
 		"workspace create --slug j --region eu --dry-run": "verdicts", "raft list-peers": "peers", "token list": "tokens",
 		"token create j --dry-run": "operator_token", "audit": "entries", "console": "url", "status --control-only": "applied_index",
 	} {
-		r := parley(t, append(strings.Fields(command), "-o", "json")...)
+		r := step{args: command + " -o json"}.run(t)
 		var answer map[string]json.RawMessage
-		if err := json.Unmarshal([]byte(r.out), &answer); err != nil || answer[want] == nil || r.code != 0 {
-			t.Errorf("parley %s -o json: exit %d, %v, no %q in %s\n%s", command, r.code, err, want, r.out, r.errs)
+		if err := json.Unmarshal([]byte(r.out), &answer); err != nil || answer[want] == nil {
+			t.Errorf("parley %s -o json: %v, no %q in %s", command, err, want, r.out)
 		}
 	}
 }
 
 func TestUsage(t *testing.T) {
-	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV"} {
-		t.Setenv(name, "")
-	}
 	t.Chdir(t.TempDir()) // no data/dev.json
 	broken := filepath.Join(t.TempDir(), "dev.json")
 	if err := os.WriteFile(broken, []byte("{"), 0o600); err != nil {

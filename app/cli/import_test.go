@@ -8,9 +8,6 @@ import (
 )
 
 func TestImportUsage(t *testing.T) {
-	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV"} {
-		t.Setenv(name, "")
-	}
 	t.Chdir(t.TempDir())
 	for _, s := range []step{
 		{"import slack x.zip --dry-run --people p.csv", 2, `^$`, `--workspace`},
@@ -30,9 +27,6 @@ func TestImportUsage(t *testing.T) {
 // TestImportDryRunWithoutAWorkspace checks that a dry run validates the export even if no workspace is
 // reachable.
 func TestImportDryRunWithoutAWorkspace(t *testing.T) {
-	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV"} {
-		t.Setenv(name, "")
-	}
 	t.Chdir(t.TempDir())
 	f, err := os.Create("x.zip")
 	if err != nil {

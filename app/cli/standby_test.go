@@ -148,6 +148,7 @@ func runSteps(t *testing.T, steps ...step) {
 }
 
 func TestStandbyPlacement(t *testing.T) {
+	t.Parallel()
 	_, cells := standbyCluster(t, "eu", "eu", "us")
 	runSteps(t,
 		step{"workspace create --slug acme --region eu --pin eu-1", 0, `VERSION\n`, ``},
@@ -198,6 +199,7 @@ func TestStandbyPlacement(t *testing.T) {
 }
 
 func TestFailoverCommands(t *testing.T) {
+	t.Parallel()
 	c, cells := standbyCluster(t, "eu", "us", "witness")
 	create := func(slug, flags string) step {
 		return step{"workspace create --region eu --pin eu-1 --slug " + slug + " " + flags, 0, ``, ``}

@@ -35,9 +35,6 @@ func TestVersion(t *testing.T) {
 
 // TestSuggestedCommandsUseTheInvokedPath checks that suggested commands use the path by which the user invoked the program.
 func TestSuggestedCommandsUseTheInvokedPath(t *testing.T) {
-	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_DEV"} {
-		t.Setenv(name, "")
-	}
 	t.Chdir(t.TempDir()) // no data/dev.json
 	for line, want := range map[string]string{
 		"":                 "To get started, run `bin/parley dev`, then `bin/parley chat`",
