@@ -36,8 +36,8 @@ func newClient(t *testing.T, h http.Handler) *client.Client {
 	return c
 }
 
-// TestDial_WorksWhenRequestsUseHTTP2 checks that WebSockets, which cannot use HTTP/2, still connect when the
-// client's other TLS requests use it.
+// TestDial_WorksWhenRequestsUseHTTP2 checks that WebSockets, which cannot use HTTP/2, still connect
+// when the client's other TLS requests use it.
 func TestDial_WorksWhenRequestsUseHTTP2(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/connect" {

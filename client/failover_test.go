@@ -151,8 +151,9 @@ func busy(lives time.Duration) func(*websocket.Conn) {
 	}
 }
 
-// TestStream_ReadsFromTheOldEdgeUntilTheNewOneIsReady checks that after a goaway the stream reads from the old edge
-// until another sends hello. If the next edge hangs, the stream tries the one after it.
+// TestStream_ReadsFromTheOldEdgeUntilTheNewOneIsReady checks that after a goaway the stream reads
+// from the old edge until another sends hello. If the next edge hangs, the stream tries the one
+// after it.
 func TestStream_ReadsFromTheOldEdgeUntilTheNewOneIsReady(t *testing.T) {
 	for name, hangs := range hangs() {
 		for lives, quietMax := range map[time.Duration]time.Duration{time.Minute: 200 * time.Millisecond, 0: 1200 * time.Millisecond} {

@@ -13,8 +13,8 @@ import (
 	"parley/internal/problem"
 )
 
-// TestListPeers_ReportsUnreachableNodes checks that ListPeers reports each node's health and applied index,
-// including unreachable nodes.
+// TestListPeers_ReportsUnreachableNodes checks that ListPeers reports each node's health and
+// applied index, including unreachable nodes.
 func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)

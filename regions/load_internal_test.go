@@ -60,8 +60,8 @@ func TestSumLoads_CountsStoredBytesOnce(t *testing.T) {
 	}
 }
 
-// TestBusiest_IncludesIdleWorkspacesWithMuchData checks that an idle workspace with a lot of stored data is
-// listed among a thousand active ones.
+// TestBusiest_IncludesIdleWorkspacesWithMuchData checks that an idle workspace with a lot of stored
+// data is listed among a thousand active ones.
 func TestBusiest_IncludesIdleWorkspacesWithMuchData(t *testing.T) {
 	var all []TopWorkspace
 	for i := range 1000 {

@@ -78,7 +78,8 @@ func TestScreen_TooLong(t *testing.T) {
 	s.misses("xxx")
 }
 
-// TestScreen_InvalidCommandIsNotPosted checks that an invalid command stays in the input field and is not posted.
+// TestScreen_InvalidCommandIsNotPosted checks that an invalid command stays in the input field and
+// is not posted.
 func TestScreen_InvalidCommandIsNotPosted(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
@@ -169,8 +170,8 @@ func TestScreen_OpensASearchResult(t *testing.T) {
 	s.sees("thread by bob: you came to the first", "▌00:00 bob reply 5.", "reply 1.")
 }
 
-// TestScreen_ShowsCachedMessagesOffline checks that previously opened channels and threads stay readable
-// offline and catch up after a reconnect.
+// TestScreen_ShowsCachedMessagesOffline checks that previously opened channels and threads stay
+// readable offline and catch up after a reconnect.
 func TestScreen_ShowsCachedMessagesOffline(t *testing.T) {
 	e := newEdge(t)
 	root := e.say("C1", "in general")

@@ -249,8 +249,9 @@ func TestScreen_JoinsAndLeaves(t *testing.T) {
 	}
 }
 
-// TestScreen_LateJoinResponseDoesNotSwitchChannels checks that a late join response does not switch channels once the user has
-// typed or navigated. Otherwise the text would be posted to the wrong channel.
+// TestScreen_LateJoinResponseDoesNotSwitchChannels checks that a late join response does not switch
+// channels once the user has typed or navigated. Otherwise the text would be posted to the wrong
+// channel.
 func TestScreen_LateJoinResponseDoesNotSwitchChannels(t *testing.T) {
 	for name, goesOn := range map[string]func(s *terminal){
 		"types":          func(s *terminal) { s.types("for gen") },
@@ -508,8 +509,8 @@ func TestScreen_NextEdge(t *testing.T) {
 	s.sees("ann still here")
 }
 
-// TestScreen_UnacknowledgedPostIsFoundInHistory checks that an unacknowledged post counts as sent once it appears in
-// the channel's history.
+// TestScreen_UnacknowledgedPostIsFoundInHistory checks that an unacknowledged post counts as sent
+// once it appears in the channel's history.
 func TestScreen_UnacknowledgedPostIsFoundInHistory(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 100, 24, e)

@@ -139,8 +139,8 @@ func TestEdge_FromTheEnvironmentAlone(t *testing.T) {
 	step{"edge", 2, `^$`, `region: is required`}.run(t)
 }
 
-// TestArguments_CobraValidationReturnsTheUsageExitCode checks that commands that use cobra's argument validation return
-// Parley's usage exit code.
+// TestArguments_CobraValidationReturnsTheUsageExitCode checks that commands that use cobra's
+// argument validation return Parley's usage exit code.
 func TestArguments_CobraValidationReturnsTheUsageExitCode(t *testing.T) {
 	check := &cobra.Command{Use: "check FILE…", Args: cobra.MinimumNArgs(1), RunE: func(*cobra.Command, []string) error { return nil }}
 	stores := &cobra.Command{Use: "stores", Args: cobra.NoArgs, RunE: func(*cobra.Command, []string) error { return nil }}

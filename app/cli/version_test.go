@@ -33,7 +33,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestSuggestedCommandsUseTheInvokedPath checks that suggested commands use the path by which the user invoked the program.
+// TestSuggestedCommandsUseTheInvokedPath checks that suggested commands use the path by which the
+// user invoked the program.
 func TestSuggestedCommandsUseTheInvokedPath(t *testing.T) {
 	t.Chdir(t.TempDir()) // no data/dev.json
 	for line, want := range map[string]string{

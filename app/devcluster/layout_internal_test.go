@@ -14,9 +14,9 @@ import (
 	"parley/internal/topology"
 )
 
-// TestLayout_RejectsFewerCellsThanStored checks that a data directory with more cells than configured is
-// rejected with an error that names the flag to change. A larger cluster or fewer edges are
-// accepted.
+// TestLayout_RejectsFewerCellsThanStored checks that a data directory with more cells than
+// configured is rejected with an error that names the flag to change. A larger cluster or fewer
+// edges are accepted.
 func TestLayout_RejectsFewerCellsThanStored(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	conf := Default()

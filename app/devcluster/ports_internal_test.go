@@ -44,8 +44,8 @@ func freeBase(t *testing.T, n int) int {
 	return 0
 }
 
-// TestPorts_AnotherBaseResolvesAConflict checks that changing --port-base, as the error suggests, resolves a
-// conflict on any port.
+// TestPorts_AnotherBaseResolvesAConflict checks that changing --port-base, as the error suggests,
+// resolves a conflict on any port.
 func TestPorts_AnotherBaseResolvesAConflict(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	for name, c := range map[string]struct {
@@ -88,8 +88,9 @@ func occupy(t *testing.T, network, addr string) (end func()) {
 	return func() { _ = l.Close() }
 }
 
-// TestPorts_ChangeOnlyWithAnotherBase checks that a restart reuses its ports unless the user passes a different
-// base. Ports stored by the control plane never change, so a conflict on one is an error.
+// TestPorts_ChangeOnlyWithAnotherBase checks that a restart reuses its ports unless the user passes
+// a different base. Ports stored by the control plane never change, so a conflict on one is an
+// error.
 func TestPorts_ChangeOnlyWithAnotherBase(t *testing.T) {
 	base := freeBase(t, 2*smallPorts)
 	conf := small(t, base, false)
@@ -130,7 +131,8 @@ func TestPorts_ChangeOnlyWithAnotherBase(t *testing.T) {
 	}
 }
 
-// TestPorts_AddsRelaysToSavedPorts checks that a data directory without relay ports keeps its other ports.
+// TestPorts_AddsRelaysToSavedPorts checks that a data directory without relay ports keeps its other
+// ports.
 func TestPorts_AddsRelaysToSavedPorts(t *testing.T) {
 	conf := small(t, freeBase(t, 2*smallPorts), false)
 	conf.Regions = Default().Regions

@@ -234,8 +234,8 @@ func TestRun_AppendsToImportedChannels(t *testing.T) {
 	}
 }
 
-// TestRun_UsesASeparateChannelAfterAUserPosts checks that new messages go to a separate channel if a user
-// posts in the original before or during the import.
+// TestRun_UsesASeparateChannelAfterAUserPosts checks that new messages go to a separate channel if
+// a user posts in the original before or during the import.
 func TestRun_UsesASeparateChannelAfterAUserPosts(t *testing.T) {
 	autumn := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one"), say("U2", 2, "two")}}}
 	winter := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{

@@ -54,8 +54,9 @@ func within(t *testing.T, said map[string][]object, from, to int) *slack.Export 
 	return e.open(t)
 }
 
-// TestRun_PartialExportsEqualAFullImport splits an export at random times and imports the parts in order,
-// with random interruptions and retries. The channels must match those of a single full import.
+// TestRun_PartialExportsEqualAFullImport splits an export at random times and imports the parts in
+// order, with random interruptions and retries. The channels must match those of a single full
+// import.
 func TestRun_PartialExportsEqualAFullImport(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		said, last := talk(r)

@@ -92,8 +92,8 @@ func write(t *testing.T, data string) string {
 	return name
 }
 
-// TestReadMapping_AcceptsSpreadsheetFormats reads the same mapping in the formats that spreadsheet programs
-// produce.
+// TestReadMapping_AcceptsSpreadsheetFormats reads the same mapping in the formats that spreadsheet
+// programs produce.
 func TestReadMapping_AcceptsSpreadsheetFormats(t *testing.T) {
 	e := export{}.open(t)
 	w := newWorkspace("kim", "Jörg, Bär")

@@ -77,8 +77,8 @@ func TestAdmin_Users(t *testing.T) {
 	c.as("", "POST", admin+"/users", `{"users":[{"name":"ok"},{}]}`).fails(400, problem.Invalid, "users[1].name")
 }
 
-// TestAdmin_ImportedUsers checks that imported users are matched by origin and merged by user ID or email
-// address, and that the API exposes neither origins nor addresses.
+// TestAdmin_ImportedUsers checks that imported users are matched by origin and merged by user ID or
+// email address, and that the API exposes neither origins nor addresses.
 func TestAdmin_ImportedUsers(t *testing.T) {
 	c := newCell(t)
 	in := chat.PutUsersRequest{DryRun: true, Users: []chat.NewUser{

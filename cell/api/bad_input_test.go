@@ -143,8 +143,8 @@ func TestCursors_FromTheFuture(t *testing.T) {
 	}
 }
 
-// TestLimits_ExcessiveLimitIsRejected checks that an excessive limit is rejected, not silently clamped or
-// honored.
+// TestLimits_ExcessiveLimitIsRejected checks that an excessive limit is rejected, not silently
+// clamped or honored.
 func TestLimits_ExcessiveLimitIsRejected(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)

@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// TestCutover_BlocksRequestsUntilTheOwnerIsDecided checks that requests block during cutover until the workspace's owner is
-// decided. The cell then serves them or redirects the edge.
+// TestCutover_BlocksRequestsUntilTheOwnerIsDecided checks that requests block during cutover until
+// the workspace's owner is decided. The cell then serves them or redirects the edge.
 func TestCutover_BlocksRequestsUntilTheOwnerIsDecided(t *testing.T) {
 	c := newCell(t)
 	move := func(steps ...directory.Step) {

@@ -106,8 +106,8 @@ func (c *cell) seen() (names []string) {
 	return names
 }
 
-// TestImport_ChannelNameTakenConcurrently creates a channel after the importer has checked which names are
-// available.
+// TestImport_ChannelNameTakenConcurrently creates a channel after the importer has checked which
+// names are available.
 func TestImport_ChannelNameTakenConcurrently(t *testing.T) {
 	c := newCell(t)
 	last := fmt.Sprintf("old-%d", importChannels)

@@ -26,8 +26,8 @@ type limited struct {
 	} `json:"components"`
 }
 
-// TestOpenAPI_DeclaresRequestLimits checks that the OpenAPI document declares the server's request limits.
-// Other tests check that the server enforces them.
+// TestOpenAPI_DeclaresRequestLimits checks that the OpenAPI document declares the server's request
+// limits. Other tests check that the server enforces them.
 func TestOpenAPI_DeclaresRequestLimits(t *testing.T) {
 	var d limited
 	c := newCell(t)

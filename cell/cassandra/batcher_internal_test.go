@@ -11,8 +11,8 @@ import (
 	"parley/internal/problem"
 )
 
-// TestBatcher_BatchesConcurrentWrites checks that writes that arrive while requests are in flight are batched,
-// and that a bad write fails only for its own caller.
+// TestBatcher_BatchesConcurrentWrites checks that writes that arrive while requests are in flight
+// are batched, and that a bad write fails only for its own caller.
 func TestBatcher_BatchesConcurrentWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const orders, bad = 60, "11"
@@ -60,8 +60,8 @@ func TestBatcher_BatchesConcurrentWrites(t *testing.T) {
 	})
 }
 
-// TestBatcher_RejectedRetryHasUnknownOutcome checks that a write rejected on its individual retry has an
-// unknown outcome if its batch may have been applied. The channel's log must not assume that
+// TestBatcher_RejectedRetryHasUnknownOutcome checks that a write rejected on its individual retry
+// has an unknown outcome if its batch may have been applied. The channel's log must not assume that
 // nothing was written.
 func TestBatcher_RejectedRetryHasUnknownOutcome(t *testing.T) {
 	full := problem.New(problem.Full, "no room")

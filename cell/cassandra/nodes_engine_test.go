@@ -115,9 +115,10 @@ func (o *outages) end() {
 	o.wg.Wait()
 }
 
-// TestCassandra_ThreeNodes_ConformanceDuringNodeCrashes runs the conformance suite for the message store
-// and the commit protocol while nodes are killed and restarted one at a time. A quorum is always
-// available, so no call may fail. Buckets are small enough that every scenario spans several.
+// TestCassandra_ThreeNodes_ConformanceDuringNodeCrashes runs the conformance suite for the message
+// store and the commit protocol while nodes are killed and restarted one at a time. A quorum is
+// always available, so no call may fail. Buckets are small enough that every scenario spans
+// several.
 func TestCassandra_ThreeNodes_ConformanceDuringNodeCrashes(t *testing.T) {
 	cfg, n := threeNodes(t)
 	makeKeyspace(t, cfg)

@@ -142,8 +142,8 @@ func TestPurge_LateHistoryWrite(t *testing.T) {
 	}
 }
 
-// TestPurge_ResumesAfterAnInterruption interrupts a purge at successive points and checks that the next call completes
-// it.
+// TestPurge_ResumesAfterAnInterruption interrupts a purge at successive points and checks that the
+// next call completes it.
 func TestPurge_ResumesAfterAnInterruption(t *testing.T) {
 	cfg := keyspace(t)
 	in, err := newInstance(cfg, 16)

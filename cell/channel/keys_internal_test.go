@@ -42,8 +42,8 @@ func TestPastKeys_RetainTheLastDay(t *testing.T) {
 	}
 }
 
-// TestPastKeys_DoNotTrustAnIncompletePage checks that no key is reported as new after loading a truncated
-// page or a page during which keys were evicted.
+// TestPastKeys_DoNotTrustAnIncompletePage checks that no key is reported as new after loading a
+// truncated page or a page during which keys were evicted.
 func TestPastKeys_DoNotTrustAnIncompletePage(t *testing.T) {
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	page := make([]change.Change, 9)

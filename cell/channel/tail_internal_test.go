@@ -10,8 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestTail_ShrinkReleasesEvictedEntries checks that shrink releases evicted entries, still recognizes their keys,
-// and retains entries that are not derived yet.
+// TestTail_ShrinkReleasesEvictedEntries checks that shrink releases evicted entries, still
+// recognizes their keys, and retains entries that are not derived yet.
 func TestTail_ShrinkReleasesEvictedEntries(t *testing.T) {
 	t.Parallel()
 	const all = 100

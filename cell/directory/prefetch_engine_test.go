@@ -12,8 +12,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestPostgres_PrefetchedDataIsInvalidatedByAChange checks that data prefetched for an incoming workspace's users
-// is served only until another process makes a change.
+// TestPostgres_PrefetchedDataIsInvalidatedByAChange checks that data prefetched for an incoming
+// workspace's users is served only until another process makes a change.
 func TestPostgres_PrefetchedDataIsInvalidatedByAChange(t *testing.T) {
 	s, elsewhere := peopled(t)
 	must := func(err error) {

@@ -59,8 +59,8 @@ func sixteen(t *testing.T, do func(n int) error) (first, last time.Duration) {
 	return first, last
 }
 
-// TestPostgres_BulkUserInsertDoesNotSlowDown checks that adding users in batches of 1,000 does not slow down
-// without planner statistics, and that adding them to a channel is about as fast.
+// TestPostgres_BulkUserInsertDoesNotSlowDown checks that adding users in batches of 1,000 does not
+// slow down without planner statistics, and that adding them to a channel is about as fast.
 func TestPostgres_BulkUserInsertDoesNotSlowDown(t *testing.T) {
 	d := uncounted(t)
 	id := func(n, i int) string { return strconv.Itoa(1000*n + i) }

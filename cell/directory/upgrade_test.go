@@ -184,8 +184,8 @@ func TestSQLite_MigratesVersion6(t *testing.T) {
 	}
 }
 
-// TestCache_AlternativeSpellingResolvesToTheCurrentUser checks that an alternative spelling of a name resolves to the user that
-// it currently matches.
+// TestCache_AlternativeSpellingResolvesToTheCurrentUser checks that an alternative spelling of a
+// name resolves to the user that it currently matches.
 func TestCache_AlternativeSpellingResolvesToTheCurrentUser(t *testing.T) {
 	open, clock := processes(t)
 	d, other := open(), open()

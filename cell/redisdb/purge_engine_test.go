@@ -71,8 +71,8 @@ func TestPurge_SurvivesARestartFromAnOldSnapshot(t *testing.T) {
 	})
 }
 
-// TestPurge_ReadsTheJournalOnceForAllPages purges users in pages, as a workspace purge does. The journal is read once
-// for all pages, and again when a user is purged a second time.
+// TestPurge_ReadsTheJournalOnceForAllPages purges users in pages, as a workspace purge does. The
+// journal is read once for all pages, and again when a user is purged a second time.
 func TestPurge_ReadsTheJournalOnceForAllPages(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()

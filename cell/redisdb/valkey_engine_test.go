@@ -21,7 +21,8 @@ func valkeyProgram(t *testing.T) string {
 	return strings.TrimSpace(string(out))
 }
 
-// TestValkey runs the conformance suites on each type of Valkey deployment, which the driver must detect.
+// TestValkey runs the conformance suites on each type of Valkey deployment, which the driver must
+// detect.
 func TestValkey(t *testing.T) {
 	t.Parallel()
 	program := valkeyProgram(t)

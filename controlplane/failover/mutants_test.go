@@ -9,8 +9,9 @@ import (
 	"parley/internal/failpoint"
 )
 
-// TestMutants removes each guard of the control plane in turn; some schedule must then fail. StaleReady and
-// MoveAheadOfCopy need interleavings that random schedules rarely produce, so they have their own tests.
+// TestMutants removes each guard of the control plane in turn; some schedule must then fail.
+// StaleReady and MoveAheadOfCopy need interleavings that random schedules rarely produce, so they
+// have their own tests.
 func TestMutants(t *testing.T) { //nolint:paralleltest // mutants are global
 	for _, name := range []string{
 		failpoint.JoinNoPass, failpoint.PromoteUnready, failpoint.MoveSurvives, failpoint.KeepTimeline,

@@ -342,8 +342,8 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 	return wrong
 }
 
-// TestControl_StaysLinearizableUnderFaults checks that the control plane stays linearizable through simulated
-// hours of leader changes, partitions, crashes and disk stalls.
+// TestControl_StaysLinearizableUnderFaults checks that the control plane stays linearizable through
+// simulated hours of leader changes, partitions, crashes and disk stalls.
 func TestControl_StaysLinearizableUnderFaults(t *testing.T) {
 	for seed := range uint64(seeds(t, 1)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {

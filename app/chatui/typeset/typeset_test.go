@@ -150,7 +150,8 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// TestFound_MapsHighlightsToRenderedText checks that search highlights map to the right positions in the rendered text.
+// TestFound_MapsHighlightsToRenderedText checks that search highlights map to the right positions
+// in the rendered text.
 func TestFound_MapsHighlightsToRenderedText(t *testing.T) {
 	for text, want := range map[string]string{
 		"[plan] B":                      "[plan] B",

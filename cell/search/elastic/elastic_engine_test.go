@@ -184,7 +184,8 @@ func TestPut_RecoversFromADeletedIndex(t *testing.T) {
 	}
 }
 
-// TestPut_PoisonDocumentDoesNotBlockOthers checks clause 2: a poison document does not block other documents.
+// TestPut_PoisonDocumentDoesNotBlockOthers checks clause 2: a poison document does not block other
+// documents.
 func TestPut_PoisonDocumentDoesNotBlockOthers(t *testing.T) {
 	db := open(t, config(t))
 	poison := doc(2)

@@ -75,7 +75,8 @@ func TestClient_CancellationDoesNotMarkANodeDown(t *testing.T) {
 	})
 }
 
-// TestClient_FailsOverFromAnUnavailableNode tests failover from a hanging node and then from an unreachable one.
+// TestClient_FailsOverFromAnUnavailableNode tests failover from a hanging node and then from an
+// unreachable one.
 func TestClient_FailsOverFromAnUnavailableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		web := &cluster{hangs: map[string]bool{"b": true}}
