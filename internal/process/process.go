@@ -1,5 +1,5 @@
-// Package process manages child processes for fault drills and benchmarks. It starts each with its
-// own log file, waits for readiness, reports resource usage, and can terminate, kill, suspend and
+// Package process manages child processes for tests, fault drills and benchmarks. It starts each with
+// its own log file, waits for readiness, reports resource usage, and can terminate, kill, suspend and
 // resume it. It signals only processes that it started, by PID.
 package process
 
@@ -25,12 +25,18 @@ type Config struct {
 	Binary  string
 	Args    []string
 	Env     []string // added to the parent's environment
-	LogFile string   // stdout and stderr are appended to this file
+	OnlyEnv bool     // Env replaces the parent's environment
+	Dir     string   // working directory; "" means the parent's
+	Stdin   io.Reader
+	LogFile string // stdout and stderr are appended to this file
 	Ready   func(ctx context.Context) error
 	Grace   time.Duration // grace period after SIGTERM; 0 means 15 s
 	// OwnSession starts the process in a new Unix session. With autogroup scheduling, Linux divides the CPU
 	// among sessions first, so all processes in the parent's session together get as much as one daemon.
 	OwnSession bool
+	// Within, if set, wraps the call that forks the process, and must make it on the calling goroutine. It
+	// can enter a namespace for the process to inherit.
+	Within func(fork func() error) error
 }
 
 // Process is a child process. It can be restarted after it exits.
@@ -48,6 +54,9 @@ func New(cfg Config) *Process {
 	if cfg.Grace == 0 {
 		cfg.Grace = defaultGrace
 	}
+	if cfg.Within == nil {
+		cfg.Within = func(fork func() error) error { return fork() }
+	}
 	return &Process{cfg: cfg}
 }
 
@@ -56,6 +65,21 @@ const (
 	probeTimeout  = time.Second
 	defaultGrace  = 15 * time.Second
 )
+
+// SetCommand replaces the binary and the arguments for the next start.
+func (p *Process) SetCommand(binary string, args ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cfg.Binary, p.cfg.Args = binary, args
+}
+
+// Launch starts the process unless it is already running. It does not wait for readiness.
+func (p *Process) Launch() error {
+	if _, err := p.launch(); err != nil {
+		return fmt.Errorf("%s: %w", p.cfg.Name, err)
+	}
+	return nil
+}
 
 // Start starts the process unless it is already running, and waits until it is ready, it exits, or
 // ctx is done.
@@ -116,8 +140,10 @@ func (p *Process) launch() (done chan struct{}, err error) {
 		return nil, err
 	}
 	cmd := exec.Command(p.cfg.Binary, p.cfg.Args...) //nolint:noctx,gosec // the process outlives this call; the command comes from drill code
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(os.Environ(), p.cfg.Env...)
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = p.cfg.Dir, p.cfg.Stdin, log, log
+	if cmd.Env = p.cfg.Env; !p.cfg.OnlyEnv {
+		cmd.Env = append(os.Environ(), p.cfg.Env...)
+	}
 	// Kill the child when the parent dies. Pdeathsig is tied to the forking thread, so that thread
 	// must outlive the child.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: p.cfg.OwnSession}
@@ -126,7 +152,7 @@ func (p *Process) launch() (done chan struct{}, err error) {
 	ended := p.done
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
-		err := cmd.Start()
+		err := p.cfg.Within(cmd.Start)
 		started <- err
 		if err == nil {
 			err = cmd.Wait()
@@ -166,13 +192,31 @@ func (p *Process) exitStatus() error {
 	return p.exitErr
 }
 
+// Running reports whether the process has started and not exited.
+func (p *Process) Running() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.running()
+}
+
+// ExitCode returns the exit code of the last run that has ended, or -1 if a signal ended it.
+func (p *Process) ExitCode() int {
+	if exit, ok := errors.AsType[*exec.ExitError](p.exitStatus()); ok {
+		return exit.ExitCode()
+	}
+	return 0
+}
+
+// Output returns what all runs have written to the log file, which is empty before the first run.
+func (p *Process) Output() string {
+	b, _ := os.ReadFile(p.cfg.LogFile) // absent if the process never started
+	return string(b)
+}
+
 // Alive returns nil if the process is running, and otherwise an error with its exit status and the
 // end of its log.
 func (p *Process) Alive() error {
-	p.mu.Lock()
-	runs := p.running()
-	p.mu.Unlock()
-	if runs {
+	if p.Running() {
 		return nil
 	}
 	return fmt.Errorf("%s has exited: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())

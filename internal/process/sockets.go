@@ -9,7 +9,7 @@ import (
 
 // HasUDPPort reports whether the process is running and has a UDP socket on the given local port.
 func (p *Process) HasUDPPort(port uint16) bool {
-	pid, err := p.pid()
+	pid, err := p.PID()
 	if err != nil {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 
 // RSS returns the resident memory of the process in bytes.
 func (p *Process) RSS() (int64, error) {
-	pid, err := p.pid()
+	pid, err := p.PID()
 	if err != nil {
 		return 0, err
 	}
@@ -29,15 +29,15 @@ func (p *Process) RSS() (int64, error) {
 
 // CPU returns the user and system CPU time used by the process.
 func (p *Process) CPU() (time.Duration, error) {
-	pid, err := p.pid()
+	pid, err := p.PID()
 	if err != nil {
 		return 0, err
 	}
 	return CPUOf(pid)
 }
 
-// pid returns the process ID, or an error if the process is not running.
-func (p *Process) pid() (int, error) {
+// PID returns the process ID, or an error if the process is not running.
+func (p *Process) PID() (int, error) {
 	if err := p.Alive(); err != nil {
 		return 0, err
 	}
