@@ -3,14 +3,9 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"io"
-	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -20,6 +15,7 @@ import (
 	"parley/app/devcluster"
 	"parley/internal/problem"
 	"parley/internal/process"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 )
 
@@ -42,6 +38,7 @@ type Config struct {
 // Cluster is a running `parley dev` process.
 type Cluster struct {
 	*process.Process
+	dev     *testcluster.Dev
 	cfg     Config
 	info    devcluster.Info
 	standby topology.CellID // of the first workspace; "" = none
@@ -52,7 +49,6 @@ type Cluster struct {
 
 // Timeouts and poll interval of cluster operations.
 const (
-	startTimeout   = 2 * time.Minute
 	seedTimeout    = 5 * time.Minute
 	importTimeout  = 10 * time.Minute
 	findTimeout    = time.Minute
@@ -61,56 +57,35 @@ const (
 	callTimeout    = 10 * time.Second
 )
 
-// maxResponseBytes limits a response from an admin listener. Execution traces are the largest.
-const maxResponseBytes = 1 << 30
-
 // Start starts the cluster and waits until it is ready.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
-	args, err := cfg.args(ctx)
+	flags, err := cfg.flags(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(filepath.Dir(cfg.Dir), 0o750); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the directory for the cluster's log")
 	}
-	c := &Cluster{cfg: cfg}
-	log := cfg.Dir + ".log"
-	c.Process = process.New(process.Config{
-		Name: "parley dev", Binary: cfg.Binary, Args: args, LogFile: log, Ready: bannerPrinted(log),
-	})
-	serve, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	if err := c.Start(serve); err != nil {
-		c.Stop()
+	dev, err := testcluster.StartDev(ctx, testcluster.DevConfig{Binary: cfg.Binary, Dir: cfg.Dir, LogFile: cfg.Dir + ".log", Flags: flags})
+	if err != nil {
 		return nil, err
 	}
-	if c.info, err = devcluster.LoadInfo(c.infoFile()); err != nil {
+	c := &Cluster{Process: dev.Process, dev: dev, cfg: cfg}
+	if c.info, err = devcluster.LoadInfo(dev.InfoFile()); err != nil {
 		c.Stop()
 		return nil, err
 	}
 	return c, nil
 }
 
-// bannerPrinted returns a readiness probe for the last line of the startup banner, which older
-// builds word differently.
-func bannerPrinted(log string) func(context.Context) error {
-	older, current := process.Line(log, "Ctrl-C", new(string)), process.Line(log, "Press Ctrl-C", new(string))
-	return func(ctx context.Context) error {
-		if older(ctx) == nil {
-			return nil
-		}
-		return current(ctx)
-	}
-}
-
 // Stop stops the cluster, killing it if necessary. Errors are ignored because its data is
 // disposable.
 func (c *Cluster) Stop() { _ = c.Process.Stop() }
 
-// args returns the arguments for `parley dev`. The binary may be an older build with different
+// flags returns the flags for `parley dev`. The binary may be an older build with different
 // flags.
-func (cfg Config) args(ctx context.Context) ([]string, error) {
-	args := []string{"dev", "--data", cfg.Dir, "--port-base", "0", "--log", "error"}
+func (cfg Config) flags(ctx context.Context) ([]string, error) {
+	args := []string{"--log", "error"}
 	if cfg.Plain {
 		return args, nil
 	}
@@ -127,19 +102,17 @@ func (cfg Config) args(ctx context.Context) ([]string, error) {
 	}
 	args = append(args, "--regions", regions, "--cells", strconv.Itoa(max(cfg.Cells, 1)), "--edges", strconv.Itoa(max(cfg.Edges, 1)))
 	// Only profiles and metrics need the admin listener.
-	help, err := exec.CommandContext(ctx, cfg.Binary, "dev", "--help").CombinedOutput() //nolint:gosec // the operator chooses the binary
+	help, err := testcluster.CLI{Binary: cfg.Binary}.Run(ctx, "dev", "--help")
 	switch {
 	case err != nil:
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot run `%s dev --help`: %s; run `make build` to build parley", cfg.Binary, help)
-	case bytes.Contains(help, []byte("--admin-base")):
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot run `%s dev --help`: %s; run `make build` to build parley", cfg.Binary, help.Output())
+	case strings.Contains(help.Output(), "--admin-base"):
 		args = append(args, "--admin-base", "0")
-	case bytes.Contains(help, []byte("--admin ")):
+	case strings.Contains(help.Output(), "--admin "):
 		args = append(args, "--admin")
 	}
 	return args, nil
 }
-
-func (c *Cluster) infoFile() string { return filepath.Join(c.cfg.Dir, devcluster.InfoFile) }
 
 // Edges returns the host:port of each edge.
 func (c *Cluster) Edges() ([]string, error) {
@@ -198,57 +171,30 @@ func (c *Cluster) workspaceCommand(ctx context.Context, timeout time.Duration, i
 
 // command runs a parley command and decodes its JSON output.
 func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	args = append(args, "--dev-file", c.infoFile(), "-o", "json")
-	cmd := exec.CommandContext(ctx, c.cfg.Binary, args...) //nolint:gosec // the operator chooses the binary
-	var errs bytes.Buffer
-	cmd.Stderr = &errs
-	out, err := cmd.Output()
-	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "parley %s: %s", args[0], strings.TrimSpace(errs.String()))
-	}
-	if err := json.Unmarshal(out, into); err != nil {
-		return problem.Wrap(err, problem.Internal, "cannot decode the output of parley %s: %.200s", args[0], out)
-	}
-	return nil
+	return unavailable(c.dev.CLI.WithTimeout(timeout).JSON(ctx, into, args...))
 }
 
 func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
+	b, err := testcluster.Get(ctx, timeout, url)
+	return b, unavailable(err)
+}
+
+// unavailable gives an error the kind Unavailable, so that the CLI prints its text.
+func unavailable(err error) error {
+	if err == nil {
+		return nil
 	}
-	web := &http.Client{}
-	res, err := web.Do(req)
-	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "request to the admin listener failed")
-	}
-	defer func() { _ = res.Body.Close() }() // the body has been read
-	b, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, maxResponseBytes))
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = problem.New(problem.Unavailable, "GET %s returned %s: %.200s", url, res.Status, b)
-	}
-	return b, err
+	return problem.New(problem.Unavailable, "%v", err)
 }
 
 // LinkPorts returns the UDP ports on which the gateways accept links from edges.
 func (c *Cluster) LinkPorts() ([]uint16, error) {
-	b, err := os.ReadFile(filepath.Join(c.cfg.Dir, "ports.json"))
-	var all map[string]uint16
-	if err == nil {
-		err = json.Unmarshal(b, &all)
-	}
-	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot read the cluster's ports.json")
-	}
+	all, err := c.dev.Ports()
 	var out []uint16
 	for name, port := range all {
 		if strings.HasSuffix(name, "/link") {
 			out = append(out, port)
 		}
 	}
-	return out, nil
+	return out, err
 }

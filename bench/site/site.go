@@ -3,17 +3,11 @@
 package site
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -23,8 +17,7 @@ import (
 	"parley/bench/cluster"
 	"parley/cell/search/elastic"
 	"parley/internal/problem"
-	"parley/internal/process"
-	"parley/internal/topology"
+	"parley/internal/testcluster"
 )
 
 // Config configures a Site.
@@ -42,18 +35,29 @@ type Config struct {
 
 // Site is a running deployment.
 type Site struct {
-	*layout
+	testcluster.Workdir
+	// Place is the embedded working directory.
+	//
+	// Deprecated: use the site's own fields and methods.
+	Place testcluster.Workdir
 
-	cfg   Config
-	procs []*process.Process // in start order
+	cfg     Config
+	cluster *testcluster.Cluster
+	cells   []*testcluster.Node
+	edge    *testcluster.Node
 	// Took is the time from starting the engines with empty directories until all processes were
 	// ready.
 	Took time.Duration
 }
 
+const (
+	region = "eu"
+	// partsPerCell is the number of gateways, and of channel servers, in a cell.
+	partsPerCell = 2
+)
+
 // Timeouts of site operations.
 const (
-	startTimeout      = 2 * time.Minute
 	drainTimeout      = 5 * time.Second
 	engineStopTimeout = 2 * time.Minute
 	callTimeout       = 10 * time.Second
@@ -68,8 +72,7 @@ func Workspace(cell int) string { return fmt.Sprintf("bench-%d", cell+1) }
 // Start wipes and starts the engines, starts all Parley processes and creates a workspace in each
 // cell.
 func Start(ctx context.Context, cfg Config) (s *Site, err error) {
-	s = &Site{cfg: cfg}
-	if s.layout, err = newLayout(ctx, cfg.Dir, len(cfg.Engines)+cfg.Embedded); err != nil {
+	if s, err = define(cfg); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -85,7 +88,7 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	began := time.Now()
 	if err := runConcurrently(
 		func() error { return s.startEngines(ctx) },
-		func() error { return s.startControl(ctx) },
+		func() error { return s.cluster.BootControlPlane(ctx) },
 	); err != nil {
 		return s, err
 	}
@@ -94,11 +97,31 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	}
 	s.Took = time.Since(began)
 	for i, c := range s.cells {
-		if _, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", Workspace(i), "--region", string(region), "--pin", string(c.id)); err != nil {
+		if _, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", Workspace(i), "--region", region, "--pin", c.Name); err != nil {
 			return s, err
 		}
 	}
 	return s, nil
+}
+
+// define adds the site's processes to a cluster without starting them.
+func define(cfg Config) (*Site, error) {
+	c, err := testcluster.New(testcluster.Config{Binary: cfg.Binary, Etcd: []string{cfg.Etcd}, Dir: cfg.Dir, Drain: drainTimeout})
+	if err != nil {
+		return nil, err
+	}
+	c.AddEtcdCluster(region, 1, testcluster.EmbeddedEtcdSettings())
+	c.AddControlPlane(1)
+	s := &Site{Workdir: c.Workdir, Place: c.Workdir, cfg: cfg, cluster: c, edge: c.AddEdge(region, "eu-edge-1", 0)}
+	for i := range len(cfg.Engines) + cfg.Embedded {
+		name := fmt.Sprintf("%s-%d", region, i+1)
+		cell := c.AddCellProcess(region, name, name, partsPerCell)
+		if cell.Config["workers"] = cfg.workers(); i == cfg.Embedded-1 {
+			cell.Command = append([]string{"chrt", "--idle", "0"}, cell.Command...)
+		}
+		s.cells = append(s.cells, cell)
+	}
+	return s, c.Err()
 }
 
 // runConcurrently runs the functions concurrently and joins their errors.
@@ -125,121 +148,27 @@ func (s *Site) startEngines(ctx context.Context) error {
 	return runConcurrently(ups...)
 }
 
-// startControl starts etcd and the control plane, and registers the region and its cells.
-func (s *Site) startControl(ctx context.Context) error {
-	args, err := s.etcdArgs()
-	if err != nil {
-		return err
-	}
-	if err := s.start(ctx, s.etcd.Name, s.cfg.Etcd, args, process.Port(s.etcd.Client)); err != nil {
-		return err
-	}
-	file, err := s.controlConfig()
-	if err != nil {
-		return err
-	}
-	if err := s.startRole(ctx, "control", control, file, s.controlAdmin); err != nil {
-		return err
-	}
-	if _, err := s.CLI(ctx, cliTimeout, "region", "create", string(region), "--etcd", s.etcd.Client); err != nil {
-		return err
-	}
-	for _, c := range s.cells {
-		if _, err := s.CLI(ctx, cliTimeout, "cell", "create", string(c.id), "--region", string(region)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // startServing starts the cells concurrently, and then the edge.
 func (s *Site) startServing(ctx context.Context) error {
-	for i, c := range s.cells {
-		stores, err := s.storesOf(ctx, i)
+	for i, e := range s.cfg.Engines {
+		stores, err := e.Stores(ctx, s.Dir)
 		if err != nil {
 			return err
 		}
 		if s.cfg.Unsearched {
 			stores.Elasticsearch = elastic.Config{}
 		}
-		if c.file, err = s.cellConfig(c, stores, s.cfg.workers()); err != nil {
-			return err
-		}
+		s.cells[i].Config["stores"] = stores
 	}
-	var cells []func() error
-	for i, c := range s.cells {
-		path, args := s.cfg.Binary, []string{"cell", "--config", c.file}
-		if i == s.cfg.Embedded-1 {
-			path, args = "chrt", append([]string{"--idle", "0", path}, args...)
-		}
-		p := s.newProcess(string(c.id), path, args, process.URL("http://"+c.admin+"/readyz"))
-		s.procs = append(s.procs, p)
-		cells = append(cells, func() error { return launch(ctx, p) })
-	}
-	if err := runConcurrently(cells...); err != nil {
+	if err := testcluster.Start(ctx, s.cells...); err != nil {
 		return err
 	}
-	file, err := s.edgeConfig()
-	if err != nil {
-		return err
-	}
-	return s.startRole(ctx, "edge", edgeID, file, s.edgeAdmin)
-}
-
-// storesOf returns a cell's engine configuration, which is empty for embedded stores.
-func (s *Site) storesOf(ctx context.Context, cell int) (roles.Engines, error) {
-	if len(s.cfg.Engines) == 0 {
-		return roles.Engines{}, nil
-	}
-	return s.cfg.Engines[cell].Stores(ctx, s.Dir)
-}
-
-func (s *Site) startRole(ctx context.Context, role, name, file, admin string) error {
-	return s.start(ctx, name, s.cfg.Binary, []string{role, "--config", file}, process.URL("http://"+admin+"/readyz"))
-}
-
-func (s *Site) start(ctx context.Context, name, path string, args []string, ready func(context.Context) error) error {
-	p := s.newProcess(name, path, args, ready)
-	s.procs = append(s.procs, p)
-	return launch(ctx, p)
-}
-
-// newProcess configures a child process without starting it.
-func (s *Site) newProcess(name, path string, args []string, ready func(context.Context) error) *process.Process {
-	return process.New(process.Config{Name: name, Binary: path, Args: args, Ready: ready, LogFile: filepath.Join(s.Dir, name+".log")})
-}
-
-func launch(ctx context.Context, p *process.Process) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	return p.Start(ctx)
-}
-
-func get(ctx context.Context, url string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	res, err := (&http.Client{}).Do(req)
-	if err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	_, err = b.ReadFrom(res.Body)
-	if err = errors.Join(err, res.Body.Close()); err == nil && res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", url, res.Status)
-	}
-	return b.Bytes(), err
+	return s.edge.Start(ctx)
 }
 
 // Stop stops the processes in reverse start order, and then the engines.
 func (s *Site) Stop() error {
-	var errs error
-	for _, p := range slices.Backward(s.procs) {
-		errs = errors.Join(errs, p.Stop())
-	}
+	errs := s.cluster.Stop()
 	ctx, cancel := context.WithTimeout(context.Background(), engineStopTimeout)
 	defer cancel()
 	var downs []func() error
@@ -250,29 +179,19 @@ func (s *Site) Stop() error {
 }
 
 // Edge returns the edge's host:port.
-func (s *Site) Edge() string { return s.edge }
+func (s *Site) Edge() string { return s.edge.Addr(testcluster.EdgePort) }
 
 // CellConfig returns the path of a cell's config file.
-func (s *Site) CellConfig(cell int) string { return s.cells[cell].file }
+func (s *Site) CellConfig(cell int) string { return s.ConfigFile(s.cells[cell].Name) }
 
 // Environ returns the environment variables that point the parley CLI at the site.
-func (s *Site) Environ() []string {
-	return []string{
-		"PARLEY_CONTROL=https://" + s.api, "PARLEY_TOKEN=" + s.token, "PARLEY_CA=" + s.CAFile(), "PARLEY_EDGE=http://" + s.edge,
-	}
-}
+func (s *Site) Environ() []string { return s.cluster.CLI().Env }
 
 // CLI runs a parley command with operator credentials and returns its standard output.
 func (s *Site) CLI(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, s.cfg.Binary, args...) //nolint:gosec // the operator chooses the binary
-	cmd.Env = append(os.Environ(), s.Environ()...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	out, err := s.cluster.CLI().WithTimeout(timeout).Output(ctx, args...)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Unavailable, "parley %s: %v: %s", strings.Join(args, " "), err, strings.TrimSpace(stderr.String()))
+		return out, problem.Wrap(err, problem.Unavailable, "%v", err)
 	}
 	return out, nil
 }
@@ -288,7 +207,7 @@ func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p clus
 
 // Free creates a workspace that is not pinned to a cell.
 func (s *Site) Free(ctx context.Context, slug string) error {
-	_, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", slug, "--region", string(region))
+	_, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", slug, "--region", region)
 	return err
 }
 
@@ -296,7 +215,7 @@ func (s *Site) Free(ctx context.Context, slug string) error {
 func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 	others := func(how string) (err error) {
 		for _, c := range s.cells[1:] {
-			_, one := s.CLI(ctx, cliTimeout, "cell", how, string(c.id))
+			_, one := s.CLI(ctx, cliTimeout, "cell", how, c.Name)
 			err = errors.Join(err, one)
 		}
 		return err
@@ -320,14 +239,14 @@ func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err e
 		return "", err
 	}
 	var current struct {
-		Cell topology.CellID `json:"cell"`
+		Cell string `json:"cell"`
 	}
 	if err := json.Unmarshal(out, &current); err != nil {
 		return "", err
 	}
-	to := s.cells[0].id
+	to := s.cells[0].Name
 	if current.Cell == to {
-		to = s.cells[1].id
+		to = s.cells[1].Name
 	}
 	copied, err := s.preCopy(ctx, slug, to)
 	return copied.Number, err
@@ -341,11 +260,7 @@ func (s *Site) Switch(ctx context.Context, number string) error {
 
 // MoveToLast moves a workspace to the last cell.
 func (s *Site) MoveToLast(ctx context.Context, slug string) error {
-	return s.moveTo(ctx, slug, s.cells[len(s.cells)-1].id)
-}
-
-func (s *Site) moveTo(ctx context.Context, slug string, to topology.CellID) error {
-	_, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", string(to))
+	_, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", s.cells[len(s.cells)-1].Name)
 	return err
 }
 
@@ -353,7 +268,7 @@ func (s *Site) moveTo(ctx context.Context, slug string, to topology.CellID) erro
 // the copy. It returns the number of changes copied and the duration of the copy.
 func (s *Site) Copy(ctx context.Context, slug string, to int) (changes int64, took time.Duration, err error) {
 	began := time.Now()
-	copied, err := s.preCopy(ctx, slug, s.cells[to].id)
+	copied, err := s.preCopy(ctx, slug, s.cells[to].Name)
 	took = time.Since(began)
 	if err != nil {
 		return 0, 0, err
@@ -369,8 +284,8 @@ type pendingMove struct {
 }
 
 // preCopy copies a workspace to a cell without cutting over, and waits for the copy to finish.
-func (s *Site) preCopy(ctx context.Context, slug string, to topology.CellID) (c pendingMove, err error) {
-	out, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", string(to), "--ahead", "1h", "-o", "json")
+func (s *Site) preCopy(ctx context.Context, slug, to string) (c pendingMove, err error) {
+	out, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", to, "--ahead", "1h", "-o", "json")
 	if err != nil {
 		return c, err
 	}
@@ -385,7 +300,7 @@ func (s *Site) Import(ctx context.Context, slug, file string) error {
 
 // Alive returns an error if any of the site's processes has exited.
 func (s *Site) Alive() error {
-	for _, p := range s.procs {
+	for _, p := range s.cluster.Nodes() {
 		if err := p.Alive(); err != nil {
 			return err
 		}
@@ -395,7 +310,7 @@ func (s *Site) Alive() error {
 
 // CPU returns the total CPU time of the site's processes, excluding the engines.
 func (s *Site) CPU() (sum time.Duration, err error) {
-	for _, p := range s.procs {
+	for _, p := range s.cluster.Nodes() {
 		d, err := p.CPU()
 		if err != nil {
 			return 0, err
@@ -408,7 +323,7 @@ func (s *Site) CPU() (sum time.Duration, err error) {
 // Memory returns the resident memory, in bytes, of Parley's processes and of the engines. Pages
 // shared by Postgres processes are counted once per process.
 func (s *Site) Memory(ctx context.Context) (parley, engines int64, err error) {
-	for _, p := range s.procs {
+	for _, p := range s.cluster.Nodes() {
 		n, err := p.RSS()
 		if err != nil {
 			return 0, 0, err
@@ -438,13 +353,13 @@ func (s *Site) expectedLagSeries() int { return 2*partsPerCell + len(s.cfg.worke
 
 // Behind returns the number of changes and events awaiting background processing in a cell.
 func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
-	b, err := get(ctx, "http://"+s.cells[cell].admin+"/metrics")
+	b, err := testcluster.Get(ctx, callTimeout, "http://"+s.cells[cell].Addr(testcluster.AdminPort)+"/metrics")
 	if err != nil {
 		return 0, err
 	}
 	w, err := backlog.Read(string(b))
 	if all := s.expectedLagSeries(); err == nil && w.Told < all {
-		err = fmt.Errorf("incomplete metrics: cell %s reports %d of %d lag series", s.cells[cell].id, w.Told, all)
+		err = fmt.Errorf("incomplete metrics: cell %s reports %d of %d lag series", s.cells[cell].Name, w.Told, all)
 	}
 	return w.All, err
 }

@@ -12,7 +12,7 @@ import (
 	"parley/bench/load"
 	"parley/internal/pki"
 	"parley/internal/process"
-	"parley/internal/rig"
+	"parley/internal/testcluster"
 )
 
 // startHub starts the baseline hub. If durable is set, the hub syncs posts to a file in dir.
@@ -42,12 +42,10 @@ func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, ad
 // issueHubCertificate issues a certificate like an edge's. It returns its directory and a client
 // configuration that trusts it.
 func issueHubCertificate(dir string) (certs string, client *tls.Config, err error) {
-	place, err := rig.Open(dir)
+	files := testcluster.NewWorkdir(dir)
+	certs, err = files.Certs(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "hub"})
 	if err == nil {
-		certs, err = place.Certs(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "hub"})
-	}
-	if err == nil {
-		client, err = cluster.TrustCA(place.CAFile())
+		client, err = cluster.TrustCA(files.CAFile())
 	}
 	return certs, client, err
 }

@@ -9,20 +9,17 @@ import (
 	"parley/bench/floor/hub"
 	"parley/bench/load"
 	"parley/internal/pki"
-	"parley/internal/rig"
+	"parley/internal/testcluster"
 )
 
 // The long text spans several TLS records, and the other looks like the end of a post.
 func TestHub_FansOutOverTLS(t *testing.T) {
-	place, err := rig.Open(t.TempDir())
+	files := testcluster.NewWorkdir(t.TempDir())
+	certs, err := files.Certs(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "hub"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	certs, err := place.Certs(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "hub"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	trust, err := cluster.TrustCA(place.CAFile())
+	trust, err := cluster.TrustCA(files.CAFile())
 	if err != nil {
 		t.Fatal(err)
 	}
