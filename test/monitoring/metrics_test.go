@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"parley/app/devcluster"
+	"parley/internal/testcluster/clustertest"
 )
 
 var (
@@ -15,25 +16,21 @@ var (
 	sample = regexp.MustCompile(`(?m)^([a-z][a-z0-9_]*)(?:\{(.*)\})? \S+$`)
 )
 
-// TestMetrics_AllThatIsAskedForExists exercises a cluster and checks that its roles export every
+// TestMetrics_RulesAndDashboardsUseExportedMetrics exercises a cluster and checks that its roles export every
 // metric and label that the rules and dashboards use.
-func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
+func TestMetrics_RulesAndDashboardsUseExportedMetrics(t *testing.T) {
 	c := start(t)
 	get(t, c.Edges[0].URL+"/healthz")
 	c.move(t)
-	if code, said := c.run(t, "cell", "create", "eu-9", "--region", "eu"); code != 0 {
-		t.Fatal(said)
-	}
-	c.tells(t, 1, `parley_control_cell_silent{cell="eu-9"} 1`) // this cell has no process
-	c.tells(t, 1, `parley_control_cell_silent{cell="eu-1"} 0`)
-	c.tells(t, 1, `parley_control_etcd_full{region="eu"} 0`)
-	c.tells(t, 3, `parley_workspace_pause_seconds{cause="move",workspace="`+string(c.Workspaces[0].ID)+`"}`)
+	c.Parley("cell", "create", "eu-9", "--region", "eu")
+	c.awaitSample(t, 1, `parley_control_cell_silent{cell="eu-9"} 1`) // this cell has no process
+	c.awaitSample(t, 1, `parley_control_cell_silent{cell="eu-1"} 0`)
+	c.awaitSample(t, 1, `parley_control_etcd_full{region="eu"} 0`)
+	c.awaitSample(t, 3, `parley_workspace_pause_seconds{cause="move",workspace="`+string(c.Workspaces[0].ID)+`"}`)
 
-	if code, said := c.run(t, "workspace", "update", c.Workspaces[0].Slug, "--standby", string(c.Workspaces[0].Cell)); code != 0 {
-		t.Fatal(said)
-	}
-	c.tells(t, 1, `parley_control_standby_workspaces{status="ready"} 1`)
-	c.tells(t, 1, `parley_control_replication_lag_seconds{cell="eu-1",partner="eu-2"}`)
+	c.Parley("workspace", "update", c.Workspaces[0].Slug, "--standby", string(c.Workspaces[0].Cell))
+	c.awaitSample(t, 1, `parley_control_standby_workspaces{status="ready"} 1`)
+	c.awaitSample(t, 1, `parley_control_replication_lag_seconds{cell="eu-1",partner="eu-2"}`)
 
 	c.Admin = append(c.Admin, devcluster.AdminInfo{URL: startWithBackups(t)})
 	has := c.metrics(t)
@@ -58,10 +55,10 @@ func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
 	}
 }
 
-// tells waits until exactly the given number of roles export a sample.
-func (c cluster) tells(t *testing.T, roles int, what string) {
+// awaitSample waits until exactly the given number of roles export a sample.
+func (c cluster) awaitSample(t *testing.T, roles int, what string) {
 	t.Helper()
-	eventually(t, what, func() bool {
+	clustertest.Until(t, what, func() bool {
 		n := 0
 		for _, r := range c.Admin {
 			if strings.Contains(get(t, r.URL+"/metrics"), "\n"+what) {

@@ -5,32 +5,33 @@ package monitoring_test
 import (
 	"bytes"
 	"encoding/json"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
+
+	"parley/internal/process"
+	"parley/internal/testcluster/clustertest"
 )
 
-// TestPrometheus_WatchesACluster runs a real Prometheus with our configuration against a small
+// TestPrometheus_ScrapesACluster runs a real Prometheus with our configuration against a small
 // cluster. It must scrape every role, evaluate every rule and dashboard query, and fire no alert.
-func TestPrometheus_WatchesACluster(t *testing.T) {
+func TestPrometheus_ScrapesACluster(t *testing.T) {
 	c := start(t)
 	c.move(t)
 	p := prometheus(t, c)
 
-	eventually(t, "all roles are up", func() bool { return len(p.ask(t, `up == 1`)) == len(c.Admin) })
-	eventually(t, "a pause is seen", func() bool { return len(p.ask(t, `parley_workspace_pause_seconds{cause="move"} > 0`)) > 0 })
+	clustertest.Until(t, "all roles are up", func() bool { return len(p.query(t, `up == 1`)) == len(c.Admin) })
+	clustertest.Until(t, "a pause is seen", func() bool { return len(p.query(t, `parley_workspace_pause_seconds{cause="move"} > 0`)) > 0 })
 	grafana := strings.NewReplacer("$__rate_interval", "1m", "$region", ".*", "$cell", ".*")
 	for _, q := range questions(t) {
 		if !strings.HasPrefix(q.expr, "label_values(") && q.expr != "" { // label_values is specific to Grafana
-			p.ask(t, grafana.Replace(q.expr))
+			p.query(t, grafana.Replace(q.expr))
 		}
 	}
-	for _, a := range p.ask(t, `ALERTS{alertstate="firing"}`) {
+	for _, a := range p.query(t, `ALERTS{alertstate="firing"}`) {
 		t.Errorf("alert is firing on a healthy cluster: %v", a)
 	}
 }
@@ -63,36 +64,21 @@ func prometheus(t *testing.T, c cluster) server {
 	if err := os.WriteFile(conf, bytes.ReplaceAll(b, []byte("interval: 15s"), []byte("interval: 1s")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addr := free(t)
-	cmd := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(at, "data"), "--web.listen-address="+addr)
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
+	program, err := exec.LookPath("prometheus")
+	if err != nil {
 		t.Fatalf("%v: install the Debian package prometheus", err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
-		if err := cmd.Wait(); err != nil || t.Failed() {
-			t.Logf("prometheus: %v\n%s", err, &log)
-		}
-	})
-	eventually(t, "prometheus is ready", func() bool {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/-/ready", http.NoBody)
-		if err != nil {
-			t.Fatal(err)
-		}
-		res, err := (&http.Client{}).Do(r)
-		if err != nil {
-			return false
-		}
-		_ = res.Body.Close() // only the status is needed
-		return res.StatusCode == http.StatusOK
+	addr := clustertest.FreeAddr(t)
+	p := clustertest.Start(t, exec.Command(program, "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(at, "data"), "--web.listen-address="+addr))
+	clustertest.Until(t, "prometheus is ready", func() bool {
+		clustertest.Must(t, p.Alive())
+		return process.URL("http://"+addr+"/-/ready")(t.Context()) == nil
 	})
 	return server{"http://" + addr}
 }
 
-// ask runs an instant query and returns the labels of each result.
-func (s server) ask(t *testing.T, expr string) (labels []map[string]string) {
+// query runs an instant query and returns the labels of each result.
+func (s server) query(t *testing.T, expr string) (labels []map[string]string) {
 	t.Helper()
 	var answer struct {
 		Data struct {
