@@ -3,17 +3,16 @@
 package e2e_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"parley/client"
-	"parley/controlplane/controltest"
-	"parley/internal/process"
+	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/wire/chat"
 )
 
@@ -34,8 +33,8 @@ func TestCellOnEngines(t *testing.T) {
 			unpack(t, archive, dir)
 			restoreEngines(t, filepath.Join(dir, "engines.json"))
 			d := start(t, dir, "--regions", "eu", "--cells", "1")
-			startCellProcess(t, d, "first", "mentions, search")
-			startCellProcess(t, d, "second", "")
+			startCellProcess(t, d, "first", "mentions", "search")
+			startCellProcess(t, d, "second")
 			t.Run("stored data", func(t *testing.T) { checkStoredOnEngines(t, d, readJSON[stored](t, name+".json")) })
 			t.Run("presence", func(t *testing.T) { checkPresenceAcrossProcesses(t, d) })
 			t.Run("import and move", func(t *testing.T) { checkImportedAmendments(t, d) })
@@ -61,7 +60,7 @@ func checkStoredOnEngines(t *testing.T, d *dev, want stored) {
 	// An edit replaces the document that the release indexed, and a post continues the release's log.
 	last := messages[len(messages)-1]
 	_, err := d.user(t, "stored", string(last.Author)).Edit(step(t), boats, last.ID, chat.EditRequest{Text: "new rudder"})
-	noError(t, err)
+	clustertest.Must(t, err)
 	posted, err := ida.Post(step(t), boats, chat.PostRequest{Text: "which rudder?"})
 	if err != nil || posted.Seq != last.Seq+1 {
 		t.Errorf("post after seq %d: %+v, %v", last.Seq, posted, err)
@@ -81,74 +80,31 @@ func expectHits(t *testing.T, c *client.Client, query string, n int) {
 }
 
 // startCellProcess adds a process of engineCell, with a gateway and a channel server, to d.
-func startCellProcess(t *testing.T, d *dev, name, workers string) {
+func startCellProcess(t *testing.T, d *dev, name string, workers ...string) {
 	t.Helper()
 	postgres, err := url.Parse(engineAddress(t, "POSTGRES"))
-	noError(t, err)
+	clustertest.Must(t, err)
 	password, _ := postgres.User.Password()
 	postgres.User = url.User(postgres.User.Username())
-	dir, admin := t.TempDir(), controltest.FreeTCP(t)
-	d.must(t, nil, "pki", "issue", "--ca", filepath.Join(d.dir, "ca"), "--role", "gateway", "--region", "eu",
-		"--cell", engineCell, "--name", name, "--out", filepath.Join(dir, "certs"))
-	values := map[string]any{
-		"cell": engineCell, "name": name, "dir": dir, "admin": admin, "workers": workers, "namespace": namespace, "postgres": postgres,
-		"server": controltest.FreeTCP(t), "link": controltest.FreeUDP(t), "api": controltest.FreeUDP(t),
-		"cassandra": engineAddress(t, "CASSANDRA"), "kafka": engineAddress(t, "KAFKA"),
-		"redis": engineAddress(t, "REDIS"), "elastic": engineAddress(t, "ELASTICSEARCH"),
-		"etcd": readJSON[map[string]int](t, filepath.Join(d.dir, "ports.json"))["eu/etcd"],
-	}
-	config, log := filepath.Join(dir, "cell.yaml"), filepath.Join(dir, "cell.log")
-	noError(t, os.WriteFile(config, []byte(os.Expand(cellConfig, func(key string) string { return fmt.Sprint(values[key]) })), 0o600))
-	noError(t, os.WriteFile(filepath.Join(dir, "password"), []byte(password), 0o600))
-	p := process.New(process.Config{
-		Name: name, Binary: binary(t), Args: []string{"cell", "--config", config}, LogFile: log, Ready: process.URL("http://" + admin + "/readyz"),
+	engine := func(name string) []string { return []string{engineAddress(t, name)} }
+	d.StartNode(t, time.Second, func(c *testcluster.Cluster) *testcluster.Node {
+		passwordFile, err := c.Secret("password", password)
+		clustertest.Must(t, err)
+		n := c.AddCellProcess("eu", engineCell, name, 1)
+		n.Set(testcluster.Settings{"process_id": name, "server_addr": c.FreeAddr(), "workers": workers, "stores": map[string]testcluster.Settings{
+			"cassandra":     {"hosts": engine("CASSANDRA"), "datacenter": "dc1", "replication": 1, "keyspace": namespace},
+			"kafka":         {"brokers": engine("KAFKA"), "replication": 1, "prefix": namespace},
+			"redis":         {"addrs": engine("REDIS"), "key_prefix": namespace},
+			"postgres":      {"url": postgres.String(), "schema": namespace, "password_file": passwordFile},
+			"elasticsearch": {"addresses": engine("ELASTICSEARCH"), "replicas": 0, "prefix": namespace},
+		}})
+		t.Cleanup(func() { _ = n.Stop() }) // leaves the engines' consumer groups
+		return n
 	})
-	t.Cleanup(func() {
-		if err := p.Stop(); err != nil || t.Failed() {
-			t.Logf("process %s stopped with %v:\n%s", name, err, tail(log))
-		}
-	})
-	noError(t, p.Start(step(t)))
 }
-
-const cellConfig = `
-id: $cell
-region: eu
-process_id: $name
-dir: $dir/data
-cert_dir: $dir/certs
-admin: $admin
-drain_max: 1s
-etcd: ["127.0.0.1:$etcd"]
-servers: [$name-cs]
-server_addr: $server
-gateways: [{id: $name-gw, link_addr: "$link", api_addr: "$api"}]
-workers: [$workers]
-stores:
-  cassandra: {hosts: ["$cassandra"], datacenter: dc1, replication: 1, keyspace: $namespace}
-  kafka: {brokers: ["$kafka"], replication: 1, prefix: $namespace}
-  redis: {addrs: ["$redis"], key_prefix: $namespace}
-  postgres: {url: "$postgres", schema: $namespace, password_file: $dir/password}
-  elasticsearch: {addresses: ["$elastic"], replicas: 0, prefix: $namespace}
-`
 
 // user returns a client for the user with the given name or ID.
 func (d *dev) user(t *testing.T, workspace, user string) *client.Client {
 	t.Helper()
 	return d.with(t, strings.TrimSpace(d.must(t, nil, "workspace", "token", workspace, "--user", user)), 0)
-}
-
-func readJSON[T any](t *testing.T, file string) (out T) {
-	t.Helper()
-	b, err := os.ReadFile(file)
-	noError(t, err)
-	noError(t, json.Unmarshal(b, &out))
-	return out
-}
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

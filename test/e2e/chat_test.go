@@ -28,7 +28,7 @@ type talk struct {
 func openTalk(t *testing.T, d *dev) *talk {
 	t.Helper()
 	open := func(user, region string) *terminal {
-		return sit(t, d.command(t.Context(), t, "chat", "--workspace", "globex", "--user", user, "--region", region, "--channel", "general"), chatWidth, chatHeight)
+		return sit(t, d.CLI.Command(t.Context(), "chat", "--workspace", "globex", "--user", user, "--region", region, "--channel", "general"), chatWidth, chatHeight)
 	}
 	return &talk{fay: open("fay", "eu"), gus: open("gus", "us")}
 }
@@ -254,9 +254,9 @@ func (k *talk) checkResize(t *testing.T) {
 	}
 }
 
-// checkAway checks that while the cluster is down the clients show that they are disconnected and
+// checkDisconnected checks that while the cluster is down the clients show that they are disconnected and
 // queue new messages.
-func (k *talk) checkAway(t *testing.T) {
+func (k *talk) checkDisconnected(t *testing.T) {
 	t.Helper()
 	k.fay.sees(t, "not connected")
 	k.gus.sees(t, "not connected")
@@ -265,9 +265,9 @@ func (k *talk) checkAway(t *testing.T) {
 	k.fay.sees(t, "sending: said while all was down")
 }
 
-// checkBack checks that both clients reconnect automatically and show every message exactly once,
+// checkReconnected checks that both clients reconnect automatically and show every message exactly once,
 // in the same order.
-func (k *talk) checkBack(t *testing.T) {
+func (k *talk) checkReconnected(t *testing.T) {
 	t.Helper()
 	k.gus.sees(t, "fay said while all was down")
 	for _, s := range []*terminal{k.fay, k.gus} {

@@ -14,7 +14,7 @@ func checkDelete(t *testing.T, d *dev) {
 		Users []struct{ Token string }
 	}
 	d.must(t, &seeded, "seed", "--workspace", "initech", "--users", "2", "--channels", "2", "--members-per-channel", "2", "-o", "json")
-	chat := sit(t, d.command(t.Context(), t, "chat", "--user-token", seeded.Users[0].Token, "--region", "eu", "--channel", "seed-1"), chatWidth, chatHeight)
+	chat := sit(t, d.CLI.Command(t.Context(), "chat", "--user-token", seeded.Users[0].Token, "--region", "eu", "--channel", "seed-1"), chatWidth, chatHeight)
 	chat.sees(t, "#seed-1 ·", "#seed-2")
 
 	d.must(t, nil, "channel", "delete", "seed-2", "--workspace", "initech", "--yes")
@@ -26,7 +26,7 @@ func checkDelete(t *testing.T, d *dev) {
 		return out
 	})
 
-	asked := sit(t, d.command(t.Context(), t, "workspace", "delete", "initech"), chatWidth, chatHeight)
+	asked := sit(t, d.CLI.Command(t.Context(), "workspace", "delete", "initech"), chatWidth, chatHeight)
 	asked.sees(t, "users: 2, channels: 1", "Type initech")
 	asked.enters(t, "initech")
 	asked.sees(t, "workspace initech deleted")

@@ -19,6 +19,7 @@ import (
 
 // TestFullDisk fills the disk that a whole cluster shares while users post.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	small := mount(t, "1g") // startup uses 600 MiB, mostly preallocated
 	d := start(t, filepath.Join(small.dir, "data"))
 	ann, general := d.info.Workspaces[0].Users[0].ID, d.info.Workspaces[0].Channels[0].ID
@@ -64,7 +65,7 @@ func TestFullDisk(t *testing.T) {
 			t.Errorf("acknowledged message %s appears %d times, want 1", id, found[id])
 		}
 	}
-	d.stop(t)
+	d.stop()
 }
 
 // keepPosting posts continuously and ignores errors. Calling acked stops it after a successful post

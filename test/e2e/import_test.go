@@ -62,9 +62,9 @@ type imported struct {
 	Already bool               `json:"already"`
 }
 
-// checkImportGoesOn imports into a workspace that already has a #general, extends the import, posts
+// checkImportResumes imports into a workspace that already has a #general, extends the import, posts
 // to an imported channel, and drops the channels that can still be dropped.
-func checkImportGoesOn(t *testing.T, d *dev) {
+func checkImportResumes(t *testing.T, d *dev) {
 	t.Helper()
 	bring := func(file string) (out []imported) {
 		d.must(t, &out, "import", "slack", file, "--workspace", "acme", "-o", "json")

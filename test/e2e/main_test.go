@@ -5,21 +5,19 @@
 package e2e_test
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"parley/client"
+	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -51,132 +49,42 @@ type info struct {
 
 // dev is one run of `parley dev`.
 type dev struct {
-	dir  string
-	cmd  *exec.Cmd
-	done chan error
+	*clustertest.Dev
 	info info
 }
 
-const (
-	startMax = 60 * time.Second // startup takes 10 s on an idle machine
-	stopMax  = 40 * time.Second
-	stepMax  = 2 * time.Minute
-)
-
-func binary(t *testing.T) string {
-	t.Helper()
-	b, err := filepath.Abs("../../bin/parley")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(b); err != nil {
-		t.Fatalf("%v: run make build first", err)
-	}
-	return b
-}
+const stepMax = 2 * time.Minute
 
 // start runs `parley dev` on a data directory and waits until it is ready.
 func start(t *testing.T, dir string, flags ...string) *dev {
 	t.Helper()
-	d := &dev{dir: dir, done: make(chan error, 1)}
-	d.cmd = exec.Command(binary(t), append([]string{"dev", "--data", dir, "--port-base", "0"}, flags...)...)
-	logs, err := os.OpenFile(filepath.Join(t.TempDir(), "dev.log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.cmd.Stderr = logs
-	out, err := d.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	began := time.Now()
-	if err := d.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { d.kill(); _ = logs.Close() })
-	up := make(chan struct{})
-	go func() {
-		s := bufio.NewScanner(out)
-		for s.Scan() {
-			if strings.Contains(s.Text(), "Parley is up") {
-				close(up)
-			}
-		}
-		d.done <- d.cmd.Wait()
-	}()
-	select {
-	case <-up:
-	case err := <-d.done:
-		d.done <- err
-		t.Fatalf("parley dev exited: %v\n%s", err, tail(logs.Name()))
-	case <-time.After(startMax):
-		t.Fatalf("parley dev is not up after %s\n%s", startMax, tail(logs.Name()))
-	}
-	t.Logf("up after %s", time.Since(began).Round(time.Millisecond))
-	b, err := os.ReadFile(filepath.Join(dir, "dev.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := json.Unmarshal(b, &d.info); err != nil {
-		t.Fatal(err)
-	}
-	return d
+	return startWith(t, testcluster.DevConfig{Dir: dir, Flags: flags})
 }
 
-func tail(name string) string {
-	b, err := os.ReadFile(name)
-	if err != nil {
-		return err.Error()
-	}
-	return string(b[max(0, len(b)-8<<10):])
+func startWith(t *testing.T, cfg testcluster.DevConfig) *dev {
+	t.Helper()
+	d := clustertest.StartDev(t, cfg)
+	return &dev{d, readJSON[info](t, d.InfoFile())}
+}
+
+func readJSON[T any](t *testing.T, file string) (out T) {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	clustertest.Must(t, err)
+	clustertest.Must(t, json.Unmarshal(b, &out))
+	return out
 }
 
 // stop sends SIGINT and expects a clean exit.
-func (d *dev) stop(t *testing.T) {
-	t.Helper()
-	began := time.Now()
-	if err := d.cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case err := <-d.done:
-		d.done <- err
-		if err != nil {
-			t.Errorf("parley dev exited with %v after SIGINT", err)
-		}
-		t.Logf("stopped after %s", time.Since(began).Round(time.Millisecond))
-	case <-time.After(stopMax):
-		t.Fatalf("parley dev is still running %s after SIGINT", stopMax)
-	}
-}
-
-// kill sends SIGKILL and waits for the process to exit.
-func (d *dev) kill() {
-	_ = d.cmd.Process.Kill() // it may have exited already
-	err := <-d.done
-	d.done <- err
+func (d *dev) stop() {
+	d.Signal(syscall.SIGINT)
+	d.Expect(0)
 }
 
 // run runs a command to completion and returns its standard output.
 func (d *dev) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), stepMax)
-	defer cancel()
-	cmd := d.command(ctx, t, args...)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
-	err := cmd.Run()
-	if err != nil {
-		err = errors.Join(err, errors.New(errs.String()))
-	}
-	return out.String(), err
-}
-
-func (d *dev) command(ctx context.Context, t *testing.T, args ...string) *exec.Cmd {
-	t.Helper()
-	cmd := exec.CommandContext(ctx, binary(t), args...)
-	cmd.Env = append(os.Environ(), "PARLEY_DEV="+filepath.Join(d.dir, "dev.json"))
-	return cmd
+	return clustertest.NewCommands(t, func() testcluster.CLI { return d.CLI }).Try(args...)
 }
 
 // must runs a command that must succeed. If out is not nil, it decodes the JSON output into it.

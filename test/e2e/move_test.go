@@ -35,7 +35,7 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 	lists("scheduled")
 	d.must(t, nil, "migration", "pause", m.Number)
 	lists("paused")
-	if out, err := d.run(t, "cell", "drain", here); err == nil || !strings.Contains(err.Error(), "(paused): run "+binary(t)+" migration resume "+m.Number) {
+	if out, err := d.run(t, "cell", "drain", here); err == nil || !strings.Contains(err.Error(), "(paused): run "+d.CLI.Binary+" migration resume "+m.Number) {
 		t.Errorf("drain did not report the paused move: %v\n%s", err, out)
 	}
 	k.says(t, k.fay, "are we moving yet?")

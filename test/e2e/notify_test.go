@@ -62,7 +62,7 @@ func checkNotifications(t *testing.T, d *dev) {
 		}
 	})
 	eventually(t, "true", func() string {
-		emails, err := mailtest.ReadFolder(filepath.Join(d.dir, "mail"))
+		emails, err := mailtest.ReadFolder(filepath.Join(d.Dir, "mail"))
 		if err != nil {
 			return err.Error()
 		}

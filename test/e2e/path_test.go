@@ -16,34 +16,36 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-// TestWholePath tests the product end to end, from its first start through two restarts.
-func TestWholePath(t *testing.T) {
+// TestEndToEnd tests the product end to end, from its first start through two restarts.
+func TestEndToEnd(t *testing.T) { //nolint:tparallel // each subtest builds on the state that the earlier ones leave
 	dir := t.TempDir()
-	collector := traces(t)
-	d := start(t, dir, "--allow-private-push", "--push-delay", "0s", "--email-delay", "200ms")
+	collector, env := traces(t)
+	d := startWith(t, testcluster.DevConfig{Dir: dir, Env: env, Flags: []string{"--allow-private-push", "--push-delay", "0s", "--email-delay", "200ms"}})
 	t.Run("dev.json", func(t *testing.T) { checkInfo(t, d) })
-	t.Run("two regions talk", func(t *testing.T) { checkTalk(t, d) })
+	t.Run("users in two regions get the same events", func(t *testing.T) { checkTalk(t, d) })
 	t.Run("resume is exact", func(t *testing.T) { checkResume(t, d) })
 	t.Run("sockets", func(t *testing.T) { checkSocket(t, d) })
-	t.Run("ways to connect", func(t *testing.T) { checkConnect(t, d) })
+	t.Run("connection options", func(t *testing.T) { checkConnect(t, d) })
 	t.Run("a retry is safe", func(t *testing.T) { checkRetry(t, d) })
 	t.Run("threads", func(t *testing.T) { checkThreads(t, d) })
 	t.Run("search", func(t *testing.T) { checkSearch(t, d) })
 	t.Run("unread and mentions", func(t *testing.T) { checkUnread(t, d) })
 	t.Run("notifications", func(t *testing.T) { checkNotifications(t, d) })
-	t.Run("walls", func(t *testing.T) { checkWalls(t, d) })
-	t.Run("a private channel ends for who is removed", func(t *testing.T) { checkRemoval(t, d) })
+	t.Run("workspaces and private channels are isolated", func(t *testing.T) { checkIsolation(t, d) })
+	t.Run("a removed member loses a private channel", func(t *testing.T) { checkRemoval(t, d) })
 	t.Run("errors are problem documents", func(t *testing.T) { checkErrors(t, d) })
-	t.Run("people come and go", func(t *testing.T) { checkPeople(t, d) })
+	t.Run("users are created and deactivated", func(t *testing.T) { checkPeople(t, d) })
+	t.Parallel() // only now, because the subtests above check latencies
 	t.Run("operators", func(t *testing.T) { checkOperators(t, d) })
 	t.Run("a workspace is deleted", func(t *testing.T) { checkDelete(t, d) })
 	t.Run("seed", func(t *testing.T) { checkSeed(t, d) })
 	t.Run("import", func(t *testing.T) { checkImport(t, d) })
-	t.Run("import goes on", func(t *testing.T) { checkImportGoesOn(t, d) })
+	t.Run("an import resumes", func(t *testing.T) { checkImportResumes(t, d) })
 
 	talk := openTalk(t, d)
 	t.Run("chat in two terminals", func(t *testing.T) { checkChat(t, d, talk) })
@@ -53,17 +55,17 @@ func TestWholePath(t *testing.T) {
 
 	general := d.info.Workspaces[0].Channels[0].ID
 	before := history(t, d.as(t, 0, 0, 0), general)
-	d.stop(t)
-	t.Run("chat without a cluster", func(t *testing.T) { talk.checkAway(t) })
+	d.stop()
+	t.Run("chat without a cluster", func(t *testing.T) { talk.checkDisconnected(t) })
 	d = start(t, dir)
-	t.Run("chat comes back", func(t *testing.T) { talk.checkBack(t) })
-	t.Run("chat is left", func(t *testing.T) { talk.checkLeave(t) })
+	t.Run("chat reconnects", func(t *testing.T) { talk.checkReconnected(t) })
+	t.Run("chat quits", func(t *testing.T) { talk.checkLeave(t) })
 	t.Run("a second start finds everything", func(t *testing.T) {
 		if diff := cmp.Diff(before, history(t, d.as(t, 0, 0, 1), general)); diff != "" {
 			t.Error(diff)
 		}
 	})
-	t.Run("acked is kept over kill -9", func(t *testing.T) { checkKill(t, d, dir) })
+	t.Run("acknowledged posts survive SIGKILL", func(t *testing.T) { checkKill(t, d, dir) })
 }
 
 func checkInfo(t *testing.T, d *dev) {
@@ -369,7 +371,7 @@ func checkUnread(t *testing.T, d *dev) {
 	}
 }
 
-func checkWalls(t *testing.T, d *dev) {
+func checkIsolation(t *testing.T, d *dev) {
 	t.Helper()
 	ctx := step(t)
 	acme, globex := d.info.Workspaces[0].Channels[0].ID, d.info.Workspaces[1].Channels[0].ID

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -40,17 +41,17 @@ func checkPresenceAcrossProcesses(t *testing.T, d *dev) {
 	expect("offline")
 	socket := watchPresence(t, subject, id, &seen[0])
 	expect("online")
-	noError(t, subject.SetAway(step(t), true))
+	clustertest.Must(t, subject.SetAway(step(t), true))
 	expect("away")
 	_, err := subject.SetDND(step(t), chat.DNDRequest{SnoozeUntilTS: new(chat.Timestamp(time.Now().Add(time.Hour).UnixMicro()))})
-	noError(t, err)
+	clustertest.Must(t, err)
 	expect("dnd")
 	eventually(t, "16 users, dnd true, error <nil>", func() string {
 		page, err := subject.Presence(step(t), "")
 		dnd := slices.ContainsFunc(page.Users, func(u chat.UserPresence) bool { return u.UserID == id && u.Status == "dnd" })
 		return fmt.Sprintf("%d users, dnd %v, error %v", len(page.Users), dnd, err)
 	})
-	noError(t, socket.Close())
+	clustertest.Must(t, socket.Close())
 	expect("offline")
 }
 
@@ -58,9 +59,9 @@ func checkPresenceAcrossProcesses(t *testing.T, d *dev) {
 func watchPresence(t *testing.T, c *client.Client, user topology.UserID, status *atomic.Value) *client.Socket {
 	t.Helper()
 	socket, err := c.Dial(step(t), false)
-	noError(t, err)
+	clustertest.Must(t, err)
 	t.Cleanup(func() { _ = socket.Close() })
-	noError(t, socket.SubscribePresence(user))
+	clustertest.Must(t, socket.SubscribePresence(user))
 	go func() {
 		for {
 			var batch chat.PresenceBatchEvent

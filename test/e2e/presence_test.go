@@ -14,6 +14,7 @@ import (
 
 // A subscription, a profile and do not disturb survive a move.
 func TestPresence_AcrossAMove(t *testing.T) {
+	t.Parallel()
 	d := start(t, t.TempDir())
 	must := func(err error) {
 		t.Helper()

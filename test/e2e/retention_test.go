@@ -18,6 +18,7 @@ import (
 // TestRetention sets a period with the CLI, and checks that old messages and their files disappear
 // and stay gone after a move.
 func TestRetention(t *testing.T) {
+	t.Parallel()
 	d := start(t, t.TempDir())
 	var service struct{ Token string }
 	d.must(t, &service, "workspace", "token", "acme", "--role", "admin", "-o", "json")

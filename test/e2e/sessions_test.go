@@ -105,6 +105,7 @@ func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 
 // TestSessions signs several users in to one browser with links, and signs them out again.
 func TestSessions(t *testing.T) {
+	t.Parallel()
 	d := start(t, t.TempDir())
 	eu, us := d.info.Edges[0].URL, d.info.Edges[1].URL
 	b := newBrowser(t, eu)

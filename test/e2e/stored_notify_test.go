@@ -26,7 +26,7 @@ func checkStoredNotifications(t *testing.T, d *dev, want stored) {
 	var emails []mailtest.Email
 	eventually(t, "true", func() string {
 		var err error
-		if emails, err = mailtest.ReadFolder(filepath.Join(d.dir, "mail")); err != nil {
+		if emails, err = mailtest.ReadFolder(filepath.Join(d.Dir, "mail")); err != nil {
 			return err.Error()
 		}
 		return strconv.FormatBool(len(emails) > 0)

@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"archive/tar"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -54,6 +53,7 @@ type storedMessage struct {
 
 // TestStoredData checks that all data written by earlier builds is still readable.
 func TestStoredData(t *testing.T) {
+	t.Parallel()
 	archives, err := filepath.Glob("testdata/format-*.tar.zst")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("%v: no stored data", err)
@@ -61,14 +61,8 @@ func TestStoredData(t *testing.T) {
 	for _, archive := range archives {
 		name := strings.TrimSuffix(archive, ".tar.zst")
 		t.Run(filepath.Base(name), func(t *testing.T) {
-			var want stored
-			b, err := os.ReadFile(name + ".json")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := json.Unmarshal(b, &want); err != nil {
-				t.Fatal(err)
-			}
+			t.Parallel()
+			want := readJSON[stored](t, name+".json")
 			dir := t.TempDir()
 			unpack(t, archive, dir)
 			d := start(t, dir, "--email-delay", "200ms")

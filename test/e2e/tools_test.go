@@ -176,7 +176,7 @@ func checkImport(t *testing.T, d *dev) {
 	file := makeExport(t, 20_000)
 	for n := range 3 {
 		ctx, cancel := context.WithTimeout(step(t), time.Duration(n+1)*700*time.Millisecond)
-		err := d.command(ctx, t, "import", "slack", file, "--workspace", "globex").Run() // gets SIGKILL when ctx expires
+		err := d.CLI.Command(ctx, "import", "slack", file, "--workspace", "globex").Run() // gets SIGKILL when ctx expires
 		cancel()
 		t.Logf("import %d ended with %v", n, err)
 	}
@@ -228,7 +228,7 @@ func checkKill(t *testing.T, d *dev, dir string) {
 	case <-time.After(stepMax):
 		t.Fatal("posts are too slow")
 	}
-	d.kill()
+	d.Kill()
 	cancel()
 	wg.Wait()
 	d = start(t, dir)
@@ -249,5 +249,5 @@ func checkKill(t *testing.T, d *dev, dir string) {
 			t.Errorf("acknowledged message %s %q: ID appears %d times, text %d times", id, text, found[id], texts[text])
 		}
 	}
-	d.stop(t)
+	d.stop()
 }

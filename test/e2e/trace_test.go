@@ -10,14 +10,11 @@ import (
 	"parley/internal/tracing/tracingtest"
 )
 
-// traces starts a collector. Clusters that the test starts afterwards export every trace to it.
-func traces(t *testing.T) *tracingtest.Collector {
+// traces starts a collector. A cluster with the environment env exports every trace to it.
+func traces(t *testing.T) (c *tracingtest.Collector, env []string) {
 	t.Helper()
-	c := tracingtest.Start(t)
-	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", c.URL)
-	t.Setenv("OTEL_TRACES_SAMPLER", "always_on")
-	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "500")
-	return c
+	c = tracingtest.Start(t)
+	return c, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL, "OTEL_TRACES_SAMPLER=always_on", "OTEL_BSP_SCHEDULE_DELAY=500"}
 }
 
 // checkPostTraces checks that a post, over a socket or HTTP, produces one trace from the edge to
@@ -41,7 +38,7 @@ func wholePost(all []tracingtest.Span, by string) []tracingtest.Span {
 		if s.Name != "store" {
 			continue
 		}
-		way := wayUp(all, s)
+		way := ancestors(all, s)
 		if last := way[len(way)-1]; last.Facts["parley.by"] == by && names(way) == "store, channel server, gateway, post" {
 			return way
 		}
@@ -49,7 +46,7 @@ func wholePost(all []tracingtest.Span, by string) []tracingtest.Span {
 	return nil
 }
 
-func wayUp(all []tracingtest.Span, s tracingtest.Span) []tracingtest.Span {
+func ancestors(all []tracingtest.Span, s tracingtest.Span) []tracingtest.Span {
 	way := []tracingtest.Span{s}
 	for s.Parent != "" {
 		i := slices.IndexFunc(all, func(of tracingtest.Span) bool { return of.ID == s.Parent && of.Trace == s.Trace })
