@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"parley/internal/testcluster"
 )
 
 // TestBackupRestore_Corpus imports the Slack export that PARLEY_TEST_EXPORT names, moves the workspace
@@ -19,14 +21,14 @@ func TestBackupRestore_Corpus(t *testing.T) {
 	}
 	c := startCluster(t, shape{cells: 3})
 	w := &backedUp{c: c, key: c.path("backup.key"), location: c.path("backups")}
-	c.parley("backup", "keygen", w.key)
+	c.Parley("backup", "keygen", w.key)
 	c.createWorkspace("acme", "eu-1")
-	c.eventually("user", "list", "--workspace", "acme")
-	c.parley("import", "slack", corpus, "--workspace", "acme")
+	c.Eventually("user", "list", "--workspace", "acme")
+	c.Parley("import", "slack", corpus, "--workspace", "acme")
 	timed := func(args ...string) time.Duration {
 		awaitIdleWorkers(c)
 		began := time.Now()
-		c.parley(args...)
+		c.Parley(args...)
 		return time.Since(began)
 	}
 	backup := timed("backup", "create", "--workspace", "acme", "--to", w.location, "--key", w.key)
@@ -35,16 +37,16 @@ func TestBackupRestore_Corpus(t *testing.T) {
 	t.Logf("backup %.1f s, move %.1f s, restore %.1f s; restore / move = %.2f (target: at most 1.5)",
 		backup.Seconds(), move.Seconds(), restore.Seconds(), restore.Seconds()/move.Seconds())
 	w.unlock()
-	c.parley("import", "check", corpus, "--workspace", "acme")
+	c.Parley("import", "check", corpus, "--workspace", "acme")
 }
 
 // awaitIdleWorkers waits until no cell is still deriving history or indexing.
 func awaitIdleWorkers(c *cluster) {
 	c.t.Helper()
 	busy := regexp.MustCompile(`(?m)^parley_(worker_lag_events|channel_lag_changes)\S* [1-9]`)
-	for _, cell := range c.role("cell") {
-		c.until(cell.name+" is idle", func() bool {
-			_, metrics := cell.admin("/metrics")
+	for _, cell := range c.Nodes(testcluster.Cell) {
+		c.until(cell.Name+" is idle", func() bool {
+			_, metrics := c.admin(cell, "/metrics")
 			return !busy.MatchString(metrics)
 		})
 	}

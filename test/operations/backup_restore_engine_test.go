@@ -10,8 +10,8 @@ func TestSecureEngines_RestoreFromEmbedded(t *testing.T) {
 	w := testRestoreIntoNewCluster(t, startCluster(t, shape{}), func() *cluster {
 		c := newCluster(t)
 		c.addNodes(shape{})
-		e, cell := newSecureEngines(c), c.node("eu-1")
-		cell.config["stores"], cell.config["files"] = e.stores(), e.files()
+		e, cell := newSecureEngines(c), c.Node("eu-1")
+		cell.Config["stores"], cell.Config["files"] = e.stores(), e.files()
 		c.startNodes()
 		return c
 	})

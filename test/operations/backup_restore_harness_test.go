@@ -18,6 +18,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -41,9 +42,9 @@ func newBackedUp(c *cluster, cell string) *backedUp {
 	c.t.Helper()
 	dir, ctx := c.t.TempDir(), c.t.Context()
 	w := &backedUp{c: c, key: filepath.Join(dir, "backup.key"), location: filepath.Join(dir, "backups"), users: map[string]topology.UserID{}}
-	c.parley("backup", "keygen", w.key)
+	c.Parley("backup", "keygen", w.key)
 	c.createWorkspace("acme", cell)
-	c.eventually("user", "list", "--workspace", "acme")
+	c.Eventually("user", "list", "--workspace", "acme")
 	admin := w.client("")
 	users, err := admin.PutUsers(ctx, []chat.NewUser{{Name: "ann", Admin: true, Owner: true}, {Name: "bob", Email: "bob@example.com"}, {Name: "cat"}, {Name: "dan"}})
 	c.must(err)
@@ -133,7 +134,7 @@ func (w *backedUp) token(name string) string {
 	if name != "" {
 		who = []string{"--user", name}
 	}
-	return strings.TrimSpace(w.c.eventually(append([]string{"workspace", "token", "acme"}, who...)...).stdout)
+	return strings.TrimSpace(w.c.Eventually(append([]string{"workspace", "token", "acme"}, who...)...).Stdout)
 }
 
 func (w *backedUp) client(name string) *client.Client {
@@ -143,7 +144,7 @@ func (w *backedUp) client(name string) *client.Client {
 
 func (w *backedUp) clientWith(token string) *client.Client {
 	w.c.t.Helper()
-	user, err := client.New(client.Config{URL: w.c.urls("edge")[0], Token: token})
+	user, err := client.New(client.Config{URL: w.c.URLs(testcluster.Edge)[0], Token: token})
 	w.c.must(err)
 	w.c.t.Cleanup(user.Close)
 	return user
@@ -151,7 +152,7 @@ func (w *backedUp) clientWith(token string) *client.Client {
 
 func (w *backedUp) backUp(flags ...string) {
 	w.c.t.Helper()
-	w.c.parley(append([]string{"backup", "create", "--workspace", "acme", "--to", w.location, "--key", w.key}, flags...)...)
+	w.c.Parley(append([]string{"backup", "create", "--workspace", "acme", "--to", w.location, "--key", w.key}, flags...)...)
 }
 
 func (w *backedUp) restoreArgs(flags ...string) []string {
@@ -173,7 +174,7 @@ type restoreOutcome struct {
 // restore restores the workspace and unlocks it.
 func (w *backedUp) restore(flags ...string) (out restoreOutcome) {
 	w.c.t.Helper()
-	w.c.decode(&out, w.restoreArgs(flags...)...)
+	w.c.Decode(&out, w.restoreArgs(flags...)...)
 	if !out.Restore.Ended || out.Restore.Timeline == 0 {
 		w.c.t.Fatalf("the restore returned %+v", out)
 	}
@@ -183,8 +184,8 @@ func (w *backedUp) restore(flags ...string) (out restoreOutcome) {
 
 func (w *backedUp) unlock() {
 	w.c.t.Helper()
-	w.c.eventually("workspace", "review", "acme")
-	w.c.parley("workspace", "unlock", "acme")
+	w.c.Eventually("workspace", "review", "acme")
+	w.c.Parley("workspace", "unlock", "acme")
 }
 
 // revField matches the JSON fields that hold a rev, which differs between timelines.

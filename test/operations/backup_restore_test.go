@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,19 +34,19 @@ func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *clus
 	old.must(err)
 	w.post(ann, doomed.ID, chat.PostRequest{Text: "a doomed zeppelin"})
 	w.backUp()
-	old.parley("channel", "delete", "doomed", "--workspace", "acme", "--yes")
+	old.Parley("channel", "delete", "doomed", "--workspace", "acme", "--yes")
 	view, before := w.settledView(ann), w.publicHistory(ann)
 	w.backUp()
 	users.Verify()
 	after := w.publicHistory(ann)
-	for _, n := range slices.Clone(old.nodes) {
-		n.wipe()
+	for _, n := range old.Nodes() {
+		old.must(n.Wipe())
 	}
 
 	w.c = startNew()
-	w.c.parley(w.restoreArgs("--dry-run")...)
-	w.c.fails("not found", "workspace", "show", "acme")
-	w.c.parley(w.restoreArgs()...)
+	w.c.Parley(w.restoreArgs("--dry-run")...)
+	w.c.Fails("not found", "workspace", "show", "acme")
+	w.c.Parley(w.restoreArgs()...)
 	if w.signInBob() == nil {
 		t.Error("a member signed in before the review")
 	}
@@ -66,7 +65,7 @@ func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *clus
 	w.post(ann, w.general, chat.PostRequest{Text: "we are back"})
 	w.ok(ann.RemoveMember(t.Context(), w.general, w.users["cat"]))
 	w.backUp() // continues in the same location
-	w.c.parley("backup", "verify", "--from", w.location, "--key", w.key)
+	w.c.Parley("backup", "verify", "--from", w.location, "--key", w.key)
 	return w
 }
 
@@ -105,9 +104,9 @@ func TestBackupRestore_RollBack(t *testing.T) {
 		t.Errorf("the timeline went from %d to %d", got.Restore.Timeline, again.Restore.Timeline)
 	}
 	w.requireView(w.client("ann"), view)
-	c.fails("discard-copy", w.restoreArgs("--replace", "--cell", "eu-1")...)
-	c.parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
-	c.eventually("workspace", "move", "acme", "--to", "eu-1")
+	c.Fails("discard-copy", w.restoreArgs("--replace", "--cell", "eu-1")...)
+	c.Parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
+	c.Eventually("workspace", "move", "acme", "--to", "eu-1")
 	w.requireView(w.client("ann"), view)
 }
 
@@ -140,38 +139,38 @@ func TestBackupRestore_LostOrDeleted(t *testing.T) {
 	view := w.settledView(w.client("ann"))
 	w.backUp()
 
-	c.parley("workspace", "delete", "acme", "--yes")
+	c.Parley("workspace", "delete", "acme", "--yes")
 	w.restore("--cell", "eu-1")
 	w.requireView(w.client("ann"), view)
 
-	c.node("eu-1").kill()
+	c.must(c.Node("eu-1").Kill())
 	if got := w.restore("--replace"); got.Restore.Cell != "eu-2" {
 		t.Fatalf("the restore chose %s", got.Restore.Cell)
 	}
-	start(c.node("eu-1"))
-	c.parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
+	c.start(c.Node("eu-1"))
+	c.Parley("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
 	w.requireView(w.client("ann"), view)
 
-	cell := c.node("eu-2")
+	cell := c.Node("eu-2")
 	awaitStoreID(c, "eu-2", "")
-	cell.wipe()
-	cell.launch()
+	c.must(cell.Wipe())
+	c.must(cell.Launch())
 	awaitStatus(c, "cell eu-2 is lost")
-	c.fails("lost its data", w.restoreArgs("--replace", "--cell", "eu-2")...)
+	c.Fails("lost its data", w.restoreArgs("--replace", "--cell", "eu-2")...)
 	c.until("the lost cell is removed", func() bool {
 		var losses struct {
 			ID string `json:"list_id"`
 		}
-		c.decode(&losses, "cell", "remove-lost", "eu-2", "--dry-run")
-		return c.run("cell", "remove-lost", "eu-2", "--confirm", losses.ID).code == 0
+		c.Decode(&losses, "cell", "remove-lost", "eu-2", "--dry-run")
+		return c.Run("cell", "remove-lost", "eu-2", "--confirm", losses.ID).Code == 0
 	})
-	cell.wipe()
-	c.parley("cell", "create", "eu-2", "--region", region)
-	start(cell)
-	c.eventually(w.restoreArgs("--cell", "eu-2", "--dry-run")...)
+	c.must(cell.Wipe())
+	c.Parley("cell", "create", "eu-2", "--region", region)
+	c.start(cell)
+	c.Eventually(w.restoreArgs("--cell", "eu-2", "--dry-run")...)
 	w.restore("--cell", "eu-2")
 	w.requireView(w.client("ann"), view)
-	c.eventually("status")
+	c.Eventually("status")
 }
 
 // TestBackupRestore_Standby checks that the restored workspace gets a new standby, which can take over.
@@ -180,12 +179,12 @@ func TestBackupRestore_Standby(t *testing.T) {
 	c := startCluster(t, shape{cells: 2})
 	w := newBackedUp(c, "eu-1")
 	view := w.settledView(w.client("ann"))
-	c.parley("workspace", "update", "acme", "--standby", "eu-2")
+	c.Parley("workspace", "update", "acme", "--standby", "eu-2")
 	w.backUp()
 	w.post(w.client("ann"), w.general, chat.PostRequest{Text: "only in the old standby"})
-	c.fails("has the standby", w.restoreArgs("--replace", "--cell", "eu-2")...)
+	c.Fails("has the standby", w.restoreArgs("--replace", "--cell", "eu-2")...)
 	w.restore("--replace")
-	c.eventually("workspace", "failover", "acme")
+	c.Eventually("workspace", "failover", "acme")
 	w.requireView(w.client("ann"), view)
 }
 
@@ -197,13 +196,13 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	view := w.settledView(ann)
 	w.backUp()
 	record := func() string {
-		return c.parley("workspace", "list").stdout + c.parley("audit", "--action", "workspace").stdout
+		return c.Parley("workspace", "list").Stdout + c.Parley("audit", "--action", "workspace").Stdout
 	}
 	before := record()
 	refused := func(code int, want string, flags ...string) {
 		t.Helper()
-		if r := c.fails(want, w.restoreArgs(flags...)...); r.code != code {
-			t.Errorf("%s: exit code %d, want %d", want, r.code, code)
+		if r := c.Fails(want, w.restoreArgs(flags...)...); r.Code != code {
+			t.Errorf("%s: exit code %d, want %d", want, r.Code, code)
 		}
 	}
 	refused(4, "--replace")
@@ -212,10 +211,10 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	refused(3, "no restore point at or before", "--replace", "--at", "24h")
 	refused(3, "not found", "--replace", "--cell", "eu-9")
 	refused(2, "invalid time", "--replace", "--at", "noonish")
-	c.fails("not being restored", "backup", "restore", "--workspace", "acme", "--abort")
-	c.parley("backup", "keygen", "other.key")
-	c.fails("wrong key", "backup", "restore", "--workspace", "acme", "--from", w.location, "--key", "other.key", "--replace")
-	limited := strings.TrimSpace(c.parley("token", "create", "limited", "--scope", "place").stdout)
+	c.Fails("not being restored", "backup", "restore", "--workspace", "acme", "--abort")
+	c.Parley("backup", "keygen", "other.key")
+	c.Fails("wrong key", "backup", "restore", "--workspace", "acme", "--from", w.location, "--key", "other.key", "--replace")
+	limited := strings.TrimSpace(c.Parley("token", "create", "limited", "--scope", "place").Stdout)
 	refused(1, "lacks the required scope", "--replace", "--token", limited)
 
 	for _, file := range filesIn(c, w.location, "data") {
@@ -243,12 +242,12 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	}
 	w.requireView(ann, view) // with the same token
 
-	c.parley("workspace", "delete", "acme", "--yes")
+	c.Parley("workspace", "delete", "acme", "--yes")
 	c.createWorkspace("acme", "eu-1")
 	refused(4, "belongs to another workspace", "--replace")
 	refused(4, "must stay in", "--slug", "acme-old", "--residency", "us")
-	c.parley(w.restoreArgs("--slug", "acme-old")...)
-	c.eventually("workspace", "review", "acme-old")
+	c.Parley(w.restoreArgs("--slug", "acme-old")...)
+	c.Eventually("workspace", "review", "acme-old")
 }
 
 // filesIn returns the files below root that are in a directory with the given name.

@@ -15,11 +15,11 @@ import (
 func TestBackUpAWorkspace(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	public := strings.TrimSpace(c.parley("backup", "keygen", "backup.key").stdout)
-	c.fails("exists", "backup", "keygen", "backup.key")
-	c.parley("backup", "keygen", "other.key")
+	public := strings.TrimSpace(c.Parley("backup", "keygen", "backup.key").Stdout)
+	c.Fails("exists", "backup", "keygen", "backup.key")
+	c.Parley("backup", "keygen", "other.key")
 	c.addNodes(shape{cells: 2})
-	c.node("eu-1").config["backup"] = map[string]any{"to": c.path("continuous"), "recipients": []string{public}, "interval": "1s"}
+	c.Node("eu-1").Config["backup"] = map[string]any{"to": c.path("continuous"), "recipients": []string{public}, "interval": "1s"}
 	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
@@ -27,7 +27,7 @@ func TestBackUpAWorkspace(t *testing.T) {
 
 	create := func(flags ...string) string {
 		var out struct{ Kind string }
-		c.decode(&out, append([]string{"backup", "create", "--workspace", "acme", "--to", "manual", "--recipient", public}, flags...)...)
+		c.Decode(&out, append([]string{"backup", "create", "--workspace", "acme", "--to", "manual", "--recipient", public}, flags...)...)
 		return out.Kind
 	}
 	create("--dry-run")
@@ -37,35 +37,35 @@ func TestBackUpAWorkspace(t *testing.T) {
 	if kinds := strings.Join([]string{create(), create(), create("--full")}, " "); kinds != "base increment base" {
 		t.Errorf("the backups were: %s", kinds)
 	}
-	if audit := c.parley("audit").stdout; !strings.Contains(audit, "workspace.backup") {
+	if audit := c.Parley("audit").Stdout; !strings.Contains(audit, "workspace.backup") {
 		t.Error("the audit log lacks the backups")
 	}
 	c.until("the cell has written increments", func() bool {
-		return strings.Count(c.run("backup", "list", "--from", "continuous", "--points").stdout, "increment") >= 2
+		return strings.Count(c.Run("backup", "list", "--from", "continuous", "--points").Stdout, "increment") >= 2
 	})
-	c.eventually("backup", "status")
-	if status := c.eventually("status").stdout; !strings.Contains(status, c.path("continuous")) {
+	c.Eventually("backup", "status")
+	if status := c.Eventually("status").Stdout; !strings.Contains(status, c.path("continuous")) {
 		t.Errorf("the status lacks the backups:\n%s", status)
 	}
-	c.parley("workspace", "move", "acme", "--to", "eu-2")
+	c.Parley("workspace", "move", "acme", "--to", "eu-2")
 	if kind := create(); kind != "base" {
 		t.Errorf("the first backup after a move is an %s", kind)
 	}
 	users.Verify()
 
-	for _, n := range c.nodes {
-		n.kill()
+	for _, n := range c.Nodes() {
+		c.must(n.Kill())
 	}
 	for _, from := range []string{"manual", "continuous"} {
-		c.parley("backup", "list", "--from", from, "--key", "backup.key", "--workspace", "acme")
-		c.parley("backup", "verify", "--from", from, "--key", "backup.key", "--all")
+		c.Parley("backup", "list", "--from", from, "--key", "backup.key", "--workspace", "acme")
+		c.Parley("backup", "verify", "--from", from, "--key", "backup.key", "--all")
 	}
-	c.fails("wrong key", "backup", "verify", "--from", "manual", "--key", "other.key")
-	if r := c.fails("no restore point", "backup", "verify", "--from", "manual", "--key", "backup.key", "--workspace", "initech"); r.code != cli.ExitNotFound {
-		t.Errorf("exit code %d for an unknown workspace", r.code)
+	c.Fails("wrong key", "backup", "verify", "--from", "manual", "--key", "other.key")
+	if r := c.Fails("no restore point", "backup", "verify", "--from", "manual", "--key", "backup.key", "--workspace", "initech"); r.Code != cli.ExitNotFound {
+		t.Errorf("exit code %d for an unknown workspace", r.Code)
 	}
 	segments, err := filepath.Glob(c.path("manual", "W*", "*", "data", "*"))
 	c.must(err)
 	c.must(os.Truncate(segments[len(segments)-1], 10))
-	c.fails("truncated", "backup", "verify", "--from", "manual", "--key", "backup.key")
+	c.Fails("truncated", "backup", "verify", "--from", "manual", "--key", "backup.key")
 }

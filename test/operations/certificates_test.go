@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"parley/internal/pki"
+	"parley/internal/testcluster"
 )
 
 // trustCA returns a TLS config that verifies a server's certificate for host against the cluster's
@@ -33,16 +34,16 @@ func (c *cluster) readPEM(path string) []byte {
 
 // mountAsSecret copies a node's certificate into a directory that has the file names of
 // cert-manager, and updates it as the kubelet does, by replacing a symlink.
-func (n *node) mountAsSecret() (dir string) {
-	n.c.t.Helper()
-	dir, version := n.path("secret"), n.c.t.TempDir()
-	n.c.must(os.MkdirAll(dir, 0o700))
+func (c *cluster) mountAsSecret(n *node) (dir string) {
+	c.t.Helper()
+	dir, version := n.Path("secret"), c.t.TempDir()
+	c.must(os.MkdirAll(dir, 0o700))
 	for from, to := range map[string]string{"ca.pem": "ca.crt", "cert.pem": "tls.crt", "key.pem": "tls.key"} {
-		n.c.must(os.WriteFile(filepath.Join(version, to), n.c.readPEM(n.path("certs", from)), 0o600))
+		c.must(os.WriteFile(filepath.Join(version, to), c.readPEM(filepath.Join(n.CertDir, from)), 0o600))
 		_ = os.Symlink(filepath.Join("..data", to), filepath.Join(dir, to)) // exists after the first call
 	}
-	n.c.must(os.Symlink(version, filepath.Join(dir, "..data_tmp")))
-	n.c.must(os.Rename(filepath.Join(dir, "..data_tmp"), filepath.Join(dir, "..data")))
+	c.must(os.Symlink(version, filepath.Join(dir, "..data_tmp")))
+	c.must(os.Rename(filepath.Join(dir, "..data_tmp"), filepath.Join(dir, "..data")))
 	return dir
 }
 
@@ -52,61 +53,61 @@ func TestRotateCA(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.addNodes(shape{controls: 3, edges: 2})
-	etcd := c.role("etcd")[0]
-	roles := slices.Concat(c.role("control"), c.role("cell"), c.role("edge"))
+	etcd := c.Nodes(testcluster.Etcd)[0]
+	roles := c.Nodes(testcluster.Control, testcluster.Cell, testcluster.Edge)
 	for _, n := range roles {
-		n.config["cert_dir"] = n.mountAsSecret()
+		n.Config["cert_dir"] = c.mountAsSecret(n)
 	}
 	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 
-	for _, n := range c.nodes {
-		id, _, err := pki.ReadCertificate(c.readPEM(n.path("certs", "cert.pem")))
+	for _, n := range c.Nodes() {
+		id, _, err := pki.ReadCertificate(c.readPEM(filepath.Join(n.CertDir, "cert.pem")))
 		c.must(err)
-		c.parley("pki", "issue", "--ca", "new-ca", "--role", string(id.Role), "--name", id.Name, "--region", string(id.Region), "--cell", string(id.Cell),
-			"--host", n.host+",127.0.0.1", "--out", n.path("new"))
+		c.Parley("pki", "issue", "--ca", "new-ca", "--role", string(id.Role), "--name", id.Name, "--region", string(id.Region), "--cell", string(id.Cell),
+			"--host", n.Machine.IP+",127.0.0.1", "--out", n.Path("new"))
 	}
 	reload := func() {
 		for _, n := range roles {
-			before := strings.Count(n.log(), "reloaded certificate")
-			n.mountAsSecret()
-			c.must(n.process.Signal(syscall.SIGHUP))
-			c.until(n.name+" reloads its certificate", func() bool {
-				c.must(n.process.Alive())
-				return strings.Count(n.log(), "reloaded certificate") > before
+			before := strings.Count(n.Output(), "reloaded certificate")
+			c.mountAsSecret(n)
+			c.must(n.Signal(syscall.SIGHUP))
+			c.until(n.Name+" reloads its certificate", func() bool {
+				c.must(n.Alive())
+				return strings.Count(n.Output(), "reloaded certificate") > before
 			})
 		}
 	}
 	trust := func(cas []byte) {
 		c.must(os.WriteFile(c.path("ca", "ca.pem"), cas, 0o600)) // for the CLI
-		for _, n := range c.nodes {
-			c.must(os.WriteFile(n.path("certs", "ca.pem"), cas, 0o600))
+		for _, n := range c.Nodes() {
+			c.must(os.WriteFile(filepath.Join(n.CertDir, "ca.pem"), cas, 0o600))
 		}
 		reload()
-		etcd.kill()
-		start(etcd)
+		c.must(etcd.Kill())
+		c.start(etcd)
 	}
 	oldCA, newCA := c.readPEM(c.path("ca", "ca.pem")), c.readPEM(c.path("new-ca", "ca.pem"))
 	trust(slices.Concat(oldCA, newCA))
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		for _, file := range []string{"cert.pem", "key.pem"} {
-			c.must(os.Rename(n.path("new", file), n.path("certs", file)))
+			c.must(os.Rename(n.Path("new", file), filepath.Join(n.CertDir, file)))
 		}
 	}
 	reload()
 	trust(newCA)
 
 	// Connections that open after the rotation work, including requests that followers forward.
-	for _, url := range c.urls("control") {
-		c.eventually("cell", "list", "--control", url)
+	for _, url := range c.URLs(testcluster.Control) {
+		c.Eventually("cell", "list", "--control", url)
 	}
-	restarted := c.node("eu-edge-1")
-	restarted.stop()
-	start(restarted)
+	restarted := c.Node("eu-edge-1")
+	c.must(restarted.Stop())
+	c.start(restarted)
 	c.createWorkspace("initech", "eu-1")
 	for _, workspace := range []string{"acme", "initech"} {
-		c.eventually("user", "list", "--workspace", workspace, "--edge", restarted.url())
+		c.Eventually("user", "list", "--workspace", workspace, "--edge", restarted.URL())
 	}
 	users.Verify()
 }

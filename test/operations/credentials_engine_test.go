@@ -21,6 +21,7 @@ import (
 
 	"parley/client"
 	"parley/internal/credential/credentialtest"
+	"parley/internal/testcluster"
 	"parley/internal/wire/chat"
 )
 
@@ -29,16 +30,17 @@ import (
 func TestSecureEngines_RotateCredentials(t *testing.T) {
 	c := newCluster(t)
 	c.addNodes(shape{})
-	e, cell := newSecureEngines(c), c.node("eu-1")
-	cell.config["stores"], cell.config["files"] = e.stores(), e.files()
+	e, cell := newSecureEngines(c), c.Node("eu-1")
+	cell.Config["stores"], cell.Config["files"] = e.stores(), e.files()
 
 	// The cell starts while Postgres is down.
 	e.control("down", "postgres")
-	start(c.role("etcd")...)
-	cell.launch()
-	c.until("the cell logs a retry", func() bool { return strings.Contains(cell.log(), "database is not ready; retrying") })
+	c.start(c.Nodes(testcluster.Etcd)...)
+	c.must(cell.Launch())
+	c.until("the cell logs a retry", func() bool { return strings.Contains(cell.Output(), "database is not ready; retrying") })
 	e.control("start", "postgres")
-	first := cell.process
+	first, err := cell.PID()
+	c.must(err)
 	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
@@ -48,7 +50,7 @@ func TestSecureEngines_RotateCredentials(t *testing.T) {
 	e.setPassword("second-password")
 	e.secrets.Set("password", "second-password\n", "access-key", e.env("S3_ACCESS_KEY")+"-next", "secret-key", e.env("S3_SECRET_KEY")+"-next")
 	e.secrets.Set("ca", oldCA+credentialtest.Read(t, newCA.File()))
-	c.eventually("cell", "--config", cell.configFile(), "--check-config")
+	c.Eventually("cell", "--config", c.configFile(cell), "--check-config")
 	e.redis("ACL", "SETUSER", e.name, "<first-password")
 	users.AwaitPosts()
 
@@ -56,7 +58,7 @@ func TestSecureEngines_RotateCredentials(t *testing.T) {
 	e.reconnect(newCA)
 	useEveryEngine(c, "after")
 	users.Verify()
-	if cell.process != first || !cell.running() || !strings.Contains(cell.log(), "reloaded credentials") {
+	if pid, _ := cell.PID(); pid != first || !strings.Contains(cell.Output(), "reloaded credentials") {
 		t.Error("the cell did not reload its credentials in the same process")
 	}
 }
@@ -66,9 +68,9 @@ func TestSecureEngines_RotateCredentials(t *testing.T) {
 func useEveryEngine(c *cluster, word string) {
 	c.t.Helper()
 	ctx := c.t.Context()
-	c.eventually("user", "create", word, "--workspace", "acme")
-	token := strings.TrimSpace(c.eventually("workspace", "token", "acme", "--user", word).stdout)
-	user, err := client.New(client.Config{URL: c.urls("edge")[0], Token: token})
+	c.Eventually("user", "create", word, "--workspace", "acme")
+	token := strings.TrimSpace(c.Eventually("workspace", "token", "acme", "--user", word).Stdout)
+	user, err := client.New(client.Config{URL: c.URLs(testcluster.Edge)[0], Token: token})
 	c.must(err)
 	defer user.Close()
 	channel, err := user.CreateChannel(ctx, chat.CreateChannelRequest{Name: word})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"parley/client"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -36,14 +37,14 @@ func TestDataLoss(t *testing.T) {
 	t.Parallel()
 	c := &lossScenario{cluster: startCluster(t, shape{cells: 2})}
 	c.prepare()
-	c.node("eu-2").kill()
-	c.until("the standby is degraded", func() bool { return strings.Contains(c.run("workspace", "show", "acme").stdout, "degraded") })
+	c.must(c.Node("eu-2").Kill())
+	c.until("the standby is degraded", func() bool { return strings.Contains(c.Run("workspace", "show", "acme").Stdout, "degraded") })
 	c.writeLostChanges()
-	c.node("eu-1").kill()
-	start(c.node("eu-2"))
-	c.eventually("workspace", "failover", "acme", "--force", "--yes")
+	c.must(c.Node("eu-1").Kill())
+	c.start(c.Node("eu-2"))
+	c.Eventually("workspace", "failover", "acme", "--force", "--yes")
 
-	review := c.eventually("workspace", "review", "acme").stdout
+	review := c.Eventually("workspace", "review", "acme").Stdout
 	if !strings.Contains(review, "forced failover") || !strings.Contains(review, "bob") {
 		t.Errorf("the review does not show the loss and the readmitted user:\n%s", review)
 	}
@@ -57,29 +58,29 @@ func TestDataLoss(t *testing.T) {
 	c.resumeOnNewTimeline()
 
 	file := c.path("lost.jsonl")
-	c.fails("its copy may still change", "workspace", "export-lost", "acme", "--to", file)
-	start(c.node("eu-1"))
-	c.eventually("workspace", "export-lost", "acme", "--to", file)
+	c.Fails("its copy may still change", "workspace", "export-lost", "acme", "--to", file)
+	c.start(c.Node("eu-1"))
+	c.Eventually("workspace", "export-lost", "acme", "--to", file)
 	c.checkExport(file)
-	if audit := c.parley("audit").stdout; !strings.Contains(audit, "workspace.export_lost") {
+	if audit := c.Parley("audit").Stdout; !strings.Contains(audit, "workspace.export_lost") {
 		t.Errorf("the export is not audited:\n%s", audit)
 	}
 
-	c.parley("user", "deactivate", "bob", "--workspace", "acme")
-	c.parley("workspace", "unlock", "acme", "--dry-run")
-	c.parley("workspace", "unlock", "acme")
+	c.Parley("user", "deactivate", "bob", "--workspace", "acme")
+	c.Parley("workspace", "unlock", "acme", "--dry-run")
+	c.Parley("workspace", "unlock", "acme")
 	if status, body := c.callWebhook(); status != http.StatusOK {
 		t.Errorf("the webhook after the unlock: %d %s", status, body)
 	}
-	c.eventually("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
-	c.fails("no retained copy", "workspace", "export-lost", "acme", "--to", file)
+	c.Eventually("workspace", "discard-copy", "acme", "--cell", "eu-1", "--yes")
+	c.Fails("no retained copy", "workspace", "export-lost", "acme", "--to", file)
 	c.checkExport(file) // a failed export leaves the file alone
 }
 
 func (c *lossScenario) clientOf(user string) *client.Client {
 	c.t.Helper()
-	token := strings.TrimSpace(c.eventually("workspace", "token", "acme", "--user", user).stdout)
-	api, err := client.New(client.Config{URL: c.urls("edge")[0], Token: token})
+	token := strings.TrimSpace(c.Eventually("workspace", "token", "acme", "--user", user).Stdout)
+	api, err := client.New(client.Config{URL: c.URLs(testcluster.Edge)[0], Token: token})
 	c.must(err)
 	c.t.Cleanup(api.Close)
 	return api
@@ -102,15 +103,15 @@ func (c *lossScenario) newChannel(name string, private bool) topology.ChannelID 
 func (c *lossScenario) prepare() {
 	c.t.Helper()
 	c.createWorkspace("acme", "eu-1")
-	c.eventually("user", "create", "ann", "--workspace", "acme")
-	c.parley("user", "create", "bob", "--workspace", "acme")
+	c.Eventually("user", "create", "ann", "--workspace", "acme")
+	c.Parley("user", "create", "bob", "--workspace", "acme")
 	c.ann = c.clientOf("ann")
 	c.general = c.newChannel("town", false)
 	c.post(c.newChannel("quiet", false), chat.PostRequest{Text: "unchanged"})
 	var hook struct{ URL string }
-	c.decode(&hook, "webhook", "create", "--channel", "quiet", "--workspace", "acme")
+	c.Decode(&hook, "webhook", "create", "--channel", "quiet", "--workspace", "acme")
 	c.webhook = hook.URL
-	c.eventually("workspace", "update", "acme", "--standby", "eu-2")
+	c.Eventually("workspace", "update", "acme", "--standby", "eu-2")
 	c.kept = c.post(c.general, chat.PostRequest{Text: "kept"})
 }
 
@@ -125,7 +126,7 @@ func (c *lossScenario) writeLostChanges() {
 	_, err = c.clientOf("bob").Join(ctx, c.general)
 	c.must(err)
 	c.post(c.newChannel("plans", true), chat.PostRequest{Text: "lost plan"})
-	c.parley("user", "deactivate", "bob", "--workspace", "acme")
+	c.Parley("user", "deactivate", "bob", "--workspace", "acme")
 }
 
 // resumeOnNewTimeline posts messages that reuse the lost revs, and resumes from a cursor among them.

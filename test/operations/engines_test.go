@@ -17,28 +17,28 @@ func TestEngineOutageAtStartup(t *testing.T) {
 	}))
 	defer proxy.Close()
 	c := newCluster(t)
-	c.addEtcd("etcd-eu-1")
-	cell := c.addCell("eu-1")
-	cell.config["stores"] = map[string]any{"start_timeout": "3s", "elasticsearch": map[string]any{"addresses": []string{proxy.URL}}}
-	r := c.fails("stores.start_timeout", "cell", "--config", cell.configFile())
-	if r.code != 5 || !strings.Contains(r.stderr, "503 Service Unavailable") {
-		t.Errorf("exit code %d; want 5 and the proxy's status", r.code)
+	c.AddEtcd(region, "etcd-eu-1")
+	cell := c.AddCell(region, "eu-1")
+	cell.Config["stores"] = map[string]any{"start_timeout": "3s", "elasticsearch": map[string]any{"addresses": []string{proxy.URL}}}
+	r := c.Fails("stores.start_timeout", "cell", "--config", c.configFile(cell))
+	if r.Code != 5 || !strings.Contains(r.Stderr, "503 Service Unavailable") {
+		t.Errorf("exit code %d; want 5 and the proxy's status", r.Code)
 	}
 
-	cell.config["stores"].(map[string]any)["start_timeout"] = "1h"
-	cell.launch()
-	c.until("the cell logs a retry", func() bool { return strings.Contains(cell.log(), "database is not ready; retrying") })
-	cell.stop()
+	cell.Config["stores"].(map[string]any)["start_timeout"] = "1h"
+	c.must(cell.Launch())
+	c.until("the cell logs a retry", func() bool { return strings.Contains(cell.Output(), "database is not ready; retrying") })
+	c.must(cell.Stop())
 
 	// Chat does not need S3, so the cell starts without it.
-	delete(cell.config, "stores")
-	cell.config["files"] = map[string]any{"s3": map[string]any{
+	delete(cell.Config, "stores")
+	cell.Config["files"] = map[string]any{"s3": map[string]any{
 		"endpoint": proxy.URL, "bucket": "parley", "access_key": "parley", "secret_key_file": c.path("operator-token"),
 	}}
-	start(c.node("etcd-eu-1"))
-	cell.launch()
+	c.start(c.Node("etcd-eu-1"))
+	c.must(cell.Launch())
 	c.until("the cell reports the S3 outage", func() bool {
-		c.must(cell.process.Alive())
-		return strings.Contains(cell.log(), "uploads and downloads will fail")
+		c.must(cell.Alive())
+		return strings.Contains(cell.Output(), "uploads and downloads will fail")
 	})
 }

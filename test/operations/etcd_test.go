@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"parley/internal/testcluster"
 )
 
 // These tests follow docs/operations/etcd.md.
@@ -15,39 +17,39 @@ func etcdCommand(verb string, args ...string) []string {
 }
 
 func etcdAddCommand(n *node) []string {
-	return etcdCommand("add-member", n.name, "--peer-url", "https://"+n.addr(etcdPeerPort))
+	return etcdCommand("add-member", n.Name, "--peer-url", "https://"+n.Addr(testcluster.EtcdPeerPort))
 }
 
 // joinEtcd adds a member and starts it with the settings that the command prints.
 func (c *cluster) joinEtcd(n *node) {
 	c.t.Helper()
-	settings := c.parley(append(etcdAddCommand(n), "--no-wait")...).stdout
+	settings := c.Parley(append(etcdAddCommand(n), "--no-wait")...).Stdout
 	for line := range strings.Lines(settings) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		n.config[strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, "ETCD_")), "_", "-")] = value
+		n.Config[strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, "ETCD_")), "_", "-")] = value
 	}
-	start(n)
-	c.parley(etcdAddCommand(n)...) // a repeated command continues where the first one stopped
+	c.start(n)
+	c.Parley(etcdAddCommand(n)...) // a repeated command continues where the first one stopped
 }
 
 func (c *cluster) guardEtcd() {
 	c.t.Helper()
-	c.eventually("region", "guard-etcd", "--etcd", strings.Join(c.etcdEndpoints(), ","), "--cert-dir", c.node("control-1").path("certs"), "--certs", c.dir)
+	c.Eventually("region", "guard-etcd", "--etcd", strings.Join(c.EtcdEndpoints(region), ","), "--cert-dir", c.Node("control-1").CertDir, "--certs", c.Dir)
 }
 
 // checkRoutesArrive creates a workspace, which works only if the cell is registered in etcd and the
 // edge receives routes from it.
 func (c *cluster) checkRoutesArrive(slug string) {
 	c.t.Helper()
-	c.eventually("workspace", "create", "--slug", slug, "--region", region)
+	c.Eventually("workspace", "create", "--slug", slug, "--region", region)
 	c.startUsers(slug).Verify()
 }
 
-func (n *node) awaitRegistryGauge(name string, want int) {
-	n.c.t.Helper()
+func (c *cluster) awaitRegistryGauge(n *node, name string, want int) {
+	c.t.Helper()
 	line := fmt.Sprintf("\nparley_registry_%s %d\n", name, want)
-	n.c.until(n.name+" exports"+line, func() bool {
-		_, metrics := n.admin("/metrics")
+	c.until(n.Name+" exports"+line, func() bool {
+		_, metrics := c.admin(n, "/metrics")
 		return strings.Contains(metrics, line)
 	})
 }
@@ -60,43 +62,43 @@ func TestEtcdMembership(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	c.guardEtcd()
-	first := c.node("etcd-eu-1")
-	c.fails("only voting member", etcdCommand("remove-member", first.name)...)
+	first := c.Node("etcd-eu-1")
+	c.Fails("only voting member", etcdCommand("remove-member", first.Name)...)
 
-	second := c.addEtcd("etcd-eu-2")
-	c.parley(append(etcdAddCommand(second), "--dry-run")...)
-	c.parley(etcdCommand("list")...) // fails if the dry run added a learner
-	c.fails("has not started", append(etcdAddCommand(second), "--wait", "1ms")...)
+	second := c.AddEtcd(region, "etcd-eu-2")
+	c.Parley(append(etcdAddCommand(second), "--dry-run")...)
+	c.Parley(etcdCommand("list")...) // fails if the dry run added a learner
+	c.Fails("has not started", append(etcdAddCommand(second), "--wait", "1ms")...)
 	c.joinEtcd(second)
-	third := c.addEtcd("etcd-eu-3")
+	third := c.AddEtcd(region, "etcd-eu-3")
 	c.joinEtcd(third)
-	c.parley(etcdCommand("list")...)
+	c.Parley(etcdCommand("list")...)
 
-	third.wipe()
-	c.fails("etcd-eu-3 is unreachable", etcdCommand("list")...)
-	c.fails("would lose its quorum", etcdCommand("remove-member", second.name)...)
-	c.fails("if the data is lost", etcdAddCommand(third)...)
-	c.parley(etcdCommand("remove-member", third.name)...)
+	c.must(third.Wipe())
+	c.Fails("etcd-eu-3 is unreachable", etcdCommand("list")...)
+	c.Fails("would lose its quorum", etcdCommand("remove-member", second.Name)...)
+	c.Fails("if the data is lost", etcdAddCommand(third)...)
+	c.Parley(etcdCommand("remove-member", third.Name)...)
 	c.joinEtcd(third)
 
 	for range 2 {
-		c.parley(etcdCommand("remove-member", first.name)...)
+		c.Parley(etcdCommand("remove-member", first.Name)...)
 	}
-	c.remove(first)
-	c.parley(etcdCommand("list")...)
-	if got, want := c.parley("region", "show", region).stdout, strings.Join(c.etcdEndpoints(), ","); !strings.Contains(got, " "+want+" ") {
+	c.must(c.Remove(first))
+	c.Parley(etcdCommand("list")...)
+	if got, want := c.Parley("region", "show", region).Stdout, strings.Join(c.EtcdEndpoints(region), ","); !strings.Contains(got, " "+want+" ") {
 		t.Errorf("the region's endpoints are not %s", want)
 	}
-	if got := strings.Count(c.parley("audit").stdout, "region.etcd_"); got != 8 {
+	if got := strings.Count(c.Parley("audit").Stdout, "region.etcd_"); got != 8 {
 		t.Errorf("%d membership changes were audited, want 8", got)
 	}
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}
 
-	c.node("eu-edge-1").kill()
-	c.node("eu-1").stop()
-	start(c.node("eu-1"), c.node("eu-edge-1"))
+	c.must(c.Node("eu-edge-1").Kill())
+	c.must(c.Node("eu-1").Stop())
+	c.start(c.Node("eu-1"), c.Node("eu-edge-1"))
 	c.checkRoutesArrive("later")
 }
 
@@ -108,32 +110,32 @@ func TestEtcdLostQuorum(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	c.guardEtcd()
-	members, edge := c.role("etcd"), c.node("eu-edge-1")
-	members[1].wipe()
-	members[2].wipe()
-	if r := c.fails("no quorum", etcdCommand("list")...); !strings.Contains(r.stderr, "member etcd-eu-2 is unreachable") {
+	members, edge := c.Nodes(testcluster.Etcd), c.Node("eu-edge-1")
+	c.must(members[1].Wipe())
+	c.must(members[2].Wipe())
+	if r := c.Fails("no quorum", etcdCommand("list")...); !strings.Contains(r.Stderr, "member etcd-eu-2 is unreachable") {
 		t.Error("the list does not name the members that are down")
 	}
 	users.AwaitPosts()
 
-	members[0].wipe()
-	members[0].config["initial-cluster"], members[0].config["initial-cluster-token"] = etcdCluster(members[0]), "rebuilt"
-	start(members[0])
-	c.parley("region", "update", region, "--etcd", members[0].addr(etcdClientPort))
-	c.eventually(etcdCommand("list")...)
+	c.must(members[0].Wipe())
+	members[0].Config["initial-cluster"], members[0].Config["initial-cluster-token"] = testcluster.InitialCluster(members[0]), "rebuilt"
+	c.start(members[0])
+	c.Parley("region", "update", region, "--etcd", members[0].Addr(testcluster.EtcdClientPort))
+	c.Eventually(etcdCommand("list")...)
 	c.guardEtcd()
 	c.checkRoutesArrive("rebuilt")
 
-	members[1].config["initial-cluster"] = etcdCluster(members[1])
-	start(members[1])
-	c.parley("region", "update", region, "--etcd", members[0].addr(etcdClientPort)+","+members[1].addr(etcdClientPort))
-	edge.awaitRegistryGauge("etcd_split", 1)
-	c.fails("2 different etcd clusters", etcdCommand("list")...)
-	c.fails("2 different etcd clusters", "edge", "--config", edge.configFile(), "--check-config")
-	members[1].wipe()
+	members[1].Config["initial-cluster"] = testcluster.InitialCluster(members[1])
+	c.start(members[1])
+	c.Parley("region", "update", region, "--etcd", members[0].Addr(testcluster.EtcdClientPort)+","+members[1].Addr(testcluster.EtcdClientPort))
+	c.awaitRegistryGauge(edge, "etcd_split", 1)
+	c.Fails("2 different etcd clusters", etcdCommand("list")...)
+	c.Fails("2 different etcd clusters", "edge", "--config", c.configFile(edge), "--check-config")
+	c.must(members[1].Wipe())
 	c.joinEtcd(members[1])
-	edge.awaitRegistryGauge("etcd_split", 0)
-	c.parley(etcdCommand("list")...)
+	c.awaitRegistryGauge(edge, "etcd_split", 0)
+	c.Parley(etcdCommand("list")...)
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}
@@ -146,35 +148,35 @@ func TestEtcdOfAnotherCluster(t *testing.T) {
 	c := startCluster(t, shape{})
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
-	control, processes := c.node("control-1"), []*node{c.node("eu-1"), c.node("eu-edge-1")}
-	control.wipe()
-	start(control)
-	c.eventually("region", "create", region, "--etcd", c.etcdEndpoints()[0])
-	c.until("the control plane has refused", func() bool { return strings.Contains(control.log(), "not publishing to it") })
-	c.fails("belongs to Parley cluster", etcdCommand("list")...)
-	c.fails("--yes is required", etcdCommand("claim")...)
+	control, processes := c.Node("control-1"), []*node{c.Node("eu-1"), c.Node("eu-edge-1")}
+	c.must(control.Wipe())
+	c.start(control)
+	c.Eventually("region", "create", region, "--etcd", c.EtcdEndpoints(region)[0])
+	c.until("the control plane has refused", func() bool { return strings.Contains(control.Output(), "not publishing to it") })
+	c.Fails("belongs to Parley cluster", etcdCommand("list")...)
+	c.Fails("--yes is required", etcdCommand("claim")...)
 	var claim struct {
 		ClusterID     string `json:"cluster_id"`
 		UnknownRoutes string `json:"unknown_routes"`
 	}
-	if c.decode(&claim, etcdCommand("claim", "--dry-run")...); claim.UnknownRoutes != "1" {
+	if c.Decode(&claim, etcdCommand("claim", "--dry-run")...); claim.UnknownRoutes != "1" {
 		t.Errorf("the claim would delete %s routes, want 1", claim.UnknownRoutes)
 	}
 
-	c.parley(etcdCommand("claim", "--yes")...)
+	c.Parley(etcdCommand("claim", "--yes")...)
 	for _, n := range processes {
-		n.awaitRegistryGauge("cluster_mismatch", 1)
+		c.awaitRegistryGauge(n, "cluster_mismatch", 1)
 	}
-	c.parley(etcdCommand("list")...)
+	c.Parley(etcdCommand("list")...)
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}
 
-	c.parley("cell", "create", "eu-1", "--region", region)
+	c.Parley("cell", "create", "eu-1", "--region", region)
 	for _, n := range processes {
-		n.stop()
-		n.config["accept_cluster_id"] = claim.ClusterID
-		start(n)
+		c.must(n.Stop())
+		n.Config["accept_cluster_id"] = claim.ClusterID
+		c.start(n)
 	}
 	c.checkRoutesArrive("new")
 }

@@ -19,7 +19,7 @@ func awaitStandby(c *cluster, workspace, status string) (w shownWorkspace) {
 	c.t.Helper()
 	c.until("the standby of "+workspace+" is "+status, func() bool {
 		w = shownWorkspace{}
-		c.decode(&w, "workspace", "show", workspace)
+		c.Decode(&w, "workspace", "show", workspace)
 		return w.Standby.Status == status
 	})
 	return w
@@ -32,48 +32,48 @@ func TestFailover(t *testing.T) {
 	c := startCluster(t, shape{cells: 3})
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
-	if out := c.eventually("status").stdout; !strings.Contains(out, "UNPROTECTED WORKSPACE") {
+	if out := c.Eventually("status").Stdout; !strings.Contains(out, "UNPROTECTED WORKSPACE") {
 		t.Errorf("status does not list the workspace as unprotected:\n%s", out)
 	}
-	c.fails("it has no standby", "workspace", "failover", "acme")
+	c.Fails("it has no standby", "workspace", "failover", "acme")
 
-	c.parley("workspace", "update", "acme", "--standby", "eu-2", "--dry-run")
-	c.parley("workspace", "update", "acme", "--standby", "eu-2")
-	if out := c.eventually("status").stdout; strings.Contains(out, "UNPROTECTED WORKSPACE") {
+	c.Parley("workspace", "update", "acme", "--standby", "eu-2", "--dry-run")
+	c.Parley("workspace", "update", "acme", "--standby", "eu-2")
+	if out := c.Eventually("status").Stdout; strings.Contains(out, "UNPROTECTED WORKSPACE") {
 		t.Errorf("status lists the workspace as unprotected:\n%s", out)
 	}
 	users.AwaitPosts()
 
-	c.node("eu-2").kill()
+	c.must(c.Node("eu-2").Kill())
 	awaitStandby(c, "acme", "degraded")
 	users.AwaitPosts()
-	c.fails("its standby's cell eu-2 is unavailable", "workspace", "failover", "acme")
-	start(c.node("eu-2"))
+	c.Fails("its standby's cell eu-2 is unavailable", "workspace", "failover", "acme")
+	c.start(c.Node("eu-2"))
 	awaitStandby(c, "acme", "ready")
 
-	c.eventually("cell", "failover", "eu-1", "--dry-run")
+	c.Eventually("cell", "failover", "eu-1", "--dry-run")
 	if w := awaitStandby(c, "acme", "ready"); w.Cell != "eu-1" {
 		t.Fatalf("a refused or dry-run failover moved the workspace to %s", w.Cell)
 	}
-	users.Failover(func() { c.eventually("workspace", "failover", "acme") })
+	users.Failover(func() { c.Eventually("workspace", "failover", "acme") })
 	if w := awaitStandby(c, "acme", "ready"); w.Cell != "eu-2" || w.Standby.Cell != "eu-1" || w.Timeline != "0" || len(w.Retained) > 0 {
 		t.Fatalf("after the failover, the workspace is %+v", w)
 	}
-	c.parley("workspace", "show", "acme")
-	c.parley("cell", "show", "eu-2")
+	c.Parley("workspace", "show", "acme")
+	c.Parley("cell", "show", "eu-2")
 
-	c.eventually("workspace", "move", "acme", "--to", "eu-1")
+	c.Eventually("workspace", "move", "acme", "--to", "eu-1")
 	users.AwaitPosts()
 	if w := awaitStandby(c, "acme", "ready"); w.Cell != "eu-1" || w.Standby.Cell != "eu-2" {
 		t.Fatalf("after the failback, the workspace is %+v", w)
 	}
 
-	c.parley("cell", "drain", "eu-2")
+	c.Parley("cell", "drain", "eu-2")
 	if w := awaitStandby(c, "acme", "ready"); w.Standby.Cell != "eu-3" {
 		t.Fatalf("after the drain, the workspace is %+v", w)
 	}
-	c.eventually("cell", "delete", "eu-2")
-	c.parley("workspace", "update", "acme", "--standby", "none")
+	c.Eventually("cell", "delete", "eu-2")
+	c.Parley("workspace", "update", "acme", "--standby", "none")
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}

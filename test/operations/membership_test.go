@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"parley/internal/testcluster"
 )
 
 // controlMembers is the output of raft list-peers.
@@ -20,21 +22,21 @@ type controlMembers struct {
 // awaitControlVoters waits until the cluster's control nodes are exactly its healthy voters.
 func (c *cluster) awaitControlVoters() (list controlMembers) {
 	c.t.Helper()
-	want := c.role("control")
-	start(want...)
-	c.eventually("raft", "list-peers")
-	c.decode(&list, "raft", "list-peers")
+	want := c.Nodes(testcluster.Control)
+	c.start(want...)
+	c.Eventually("raft", "list-peers")
+	c.Decode(&list, "raft", "list-peers")
 	for _, p := range list.Peers {
-		if len(list.Peers) != len(want) || !slices.ContainsFunc(want, func(n *node) bool { return n.name == p.ID && n.addr(raftPort) == p.Address }) {
+		if len(list.Peers) != len(want) || !slices.ContainsFunc(want, func(n *node) bool { return n.Name == p.ID && n.Addr(testcluster.RaftPort) == p.Address }) {
 			c.t.Fatalf("the members are %+v", list.Peers)
 		}
 	}
 	return list
 }
 
-func (c *cluster) addControlPeer(n *node, more ...string) result {
+func (c *cluster) addControlPeer(n *node, more ...string) testcluster.Result {
 	c.t.Helper()
-	return c.parley(append([]string{"raft", "add-peer", n.name, "--raft-addr", n.addr(raftPort), "--api-url", n.url()}, more...)...)
+	return c.Parley(append([]string{"raft", "add-peer", n.Name, "--raft-addr", n.Addr(testcluster.RaftPort), "--api-url", n.URL()}, more...)...)
 }
 
 // TestControlPlaneMembership follows membership.md: it grows the control plane from one node to
@@ -46,39 +48,39 @@ func TestControlPlaneMembership(t *testing.T) {
 	users := c.startUsers("acme")
 	id := c.awaitControlVoters().ClusterID
 
-	second, third := c.addControl("control-2"), c.addControl("control-3")
-	second.config["peers"], third.config["manual_join"] = peers(c.role("control")...), true
-	second.launch()
-	third.launch()
+	second, third := c.AddControl("control-2"), c.AddControl("control-3")
+	second.Config["peers"], third.Config["manual_join"] = testcluster.Peers(c.Nodes(testcluster.Control)...), true
+	c.must(second.Launch())
+	c.must(third.Launch())
 	c.addControlPeer(second)
-	c.eventually("raft", "add-peer", third.name, "--raft-addr", third.addr(raftPort), "--api-url", third.url(), "--dry-run")
+	c.Eventually("raft", "add-peer", third.Name, "--raft-addr", third.Addr(testcluster.RaftPort), "--api-url", third.URL(), "--dry-run")
 	c.addControlPeer(third)
-	if out := c.parley("raft", "peers").output(); !strings.Contains(out, "control-1 started with a peers list that omits control-2") {
+	if out := c.Parley("raft", "peers").Output(); !strings.Contains(out, "control-1 started with a peers list that omits control-2") {
 		t.Error("no warning about the outdated config of control-1")
 	}
 	c.awaitControlVoters()
 
-	c.remove(third)
-	c.fails("would lose quorum", "raft", "remove-peer", "control-2")
-	replacement := c.addControl("control-3")
-	replacement.launch()
+	c.must(c.Remove(third))
+	c.Fails("would lose quorum", "raft", "remove-peer", "control-2")
+	replacement := c.AddControl("control-3")
+	c.must(replacement.Launch())
 	c.addControlPeer(replacement)
 	users.AwaitPosts()
 
 	for range 2 {
 		for _, p := range c.awaitControlVoters().Peers {
 			if p.Leader {
-				c.parley("raft", "remove-peer", p.ID, "--dry-run")
-				c.parley("raft", "remove-peer", p.ID)
-				c.remove(c.node(p.ID))
-				c.parley("raft", "remove-peer", p.ID, "--if-exists")
+				c.Parley("raft", "remove-peer", p.ID, "--dry-run")
+				c.Parley("raft", "remove-peer", p.ID)
+				c.must(c.Remove(c.Node(p.ID)))
+				c.Parley("raft", "remove-peer", p.ID, "--if-exists")
 			}
 		}
 	}
 	if got := c.awaitControlVoters().ClusterID; got != id || id == "" {
 		t.Errorf("the cluster ID changed from %q to %q", id, got)
 	}
-	c.parley("cell", "drain", "eu-1")
+	c.Parley("cell", "drain", "eu-1")
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}
@@ -91,26 +93,26 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	id := c.awaitControlVoters().ClusterID
-	survivor := c.node("control-1")
-	recovery := []string{"raft", "recover", "--config", survivor.configFile()}
-	c.fails(survivor.dataDir(), append(recovery, "--yes")...) // the node is running
-	survivor.stop()
-	c.fails("has not lost quorum", append(recovery, "--yes")...)
-	c.eventually("cell", "drain", "eu-1")
-	c.node("control-2").wipe()
-	c.node("control-3").wipe()
+	survivor := c.Node("control-1")
+	recovery := []string{"raft", "recover", "--config", c.configFile(survivor)}
+	c.Fails(survivor.DataDir, append(recovery, "--yes")...) // the node is running
+	c.must(survivor.Stop())
+	c.Fails("has not lost quorum", append(recovery, "--yes")...)
+	c.Eventually("cell", "drain", "eu-1")
+	c.must(c.Node("control-2").Wipe())
+	c.must(c.Node("control-3").Wipe())
 	users.AwaitPosts()
 
-	c.parley(append(recovery, "--dry-run")...)
-	c.fails("--yes is required", recovery...)
-	c.parley(append(recovery, "--yes")...)
+	c.Parley(append(recovery, "--dry-run")...)
+	c.Fails("--yes is required", recovery...)
+	c.Parley(append(recovery, "--yes")...)
 	if got := c.awaitControlVoters().ClusterID; got != id {
 		t.Errorf("the cluster ID changed from %q to %q", id, got)
 	}
-	c.eventually("raft", "reconcile", "--status")
+	c.Eventually("raft", "reconcile", "--status")
 	c.until("the workspace is listed in the cell that has it", func() bool {
-		return strings.Contains(c.parley("workspace", "list").stdout, "eu-2")
+		return strings.Contains(c.Parley("workspace", "list").Stdout, "eu-2")
 	})
-	c.eventually("cell", "drain", "eu-2")
+	c.Eventually("cell", "drain", "eu-2")
 	users.Verify()
 }

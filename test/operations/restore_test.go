@@ -16,6 +16,7 @@ import (
 	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/migration"
@@ -29,7 +30,7 @@ type placedWorkspace struct{ ID, Cell string }
 func (c *cluster) placementOf(slug string) placedWorkspace {
 	c.t.Helper()
 	var out placedWorkspace
-	c.decode(&out, "workspace", "show", slug)
+	c.Decode(&out, "workspace", "show", slug)
 	if out.ID == "" {
 		c.t.Fatalf("workspace %s has no ID", slug)
 	}
@@ -46,18 +47,18 @@ func (c *cluster) expectPlacement(slug, cell string) {
 // replaceControlPlane wipes all control nodes and starts them as a new, empty control plane.
 func (c *cluster) replaceControlPlane() {
 	c.t.Helper()
-	for _, n := range c.role("control") {
-		n.wipe()
+	for _, n := range c.Nodes(testcluster.Control) {
+		c.must(n.Wipe())
 	}
-	start(c.role("control")...)
-	c.eventually("region", "list")
+	c.start(c.Nodes(testcluster.Control)...)
+	c.Eventually("region", "list")
 }
 
-func expectRestoreOutput(t *testing.T, r result, patterns ...string) {
+func expectRestoreOutput(t *testing.T, r testcluster.Result, patterns ...string) {
 	t.Helper()
 	for _, p := range patterns {
-		if !regexp.MustCompile(p).MatchString(r.output()) {
-			t.Errorf("the output does not match %q:\n%s", p, r.output())
+		if !regexp.MustCompile(p).MatchString(r.Output()) {
+			t.Errorf("the output does not match %q:\n%s", p, r.Output())
 		}
 	}
 }
@@ -68,11 +69,11 @@ func TestRestoreAfterLosingTheControlPlane(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.addNodes(shape{cells: 2})
-	c.node("control-1").config["snapshots"] = map[string]any{"dir": c.path("backups"), "interval": "1s", "keep": 1000}
+	c.Node("control-1").Config["snapshots"] = map[string]any{"dir": c.path("backups"), "interval": "1s", "keep": 1000}
 	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	c.createWorkspace("gone", "eu-1")
-	c.parley("token", "create", "leaked")
+	c.Parley("token", "create", "leaked")
 	list := func() []string {
 		files, err := filepath.Glob(c.path("backups", "control-1-*.snap"))
 		c.must(err)
@@ -83,35 +84,35 @@ func TestRestoreAfterLosingTheControlPlane(t *testing.T) {
 	snapshot := list()[before+1]
 
 	var keys struct{ Keys []struct{ ID string } }
-	c.decode(&keys, "key", "list")
-	c.parley("key", "drop", keys.Keys[0].ID)
-	c.parley("cell", "create", "eu-3", "--region", region)
-	start(c.addCell("eu-3"))
+	c.Decode(&keys, "key", "list")
+	c.Parley("key", "drop", keys.Keys[0].ID)
+	c.Parley("cell", "create", "eu-3", "--region", region)
+	c.start(c.AddCell(region, "eu-3"))
 	c.awaitReport("eu-3")
 	c.createWorkspace("late", "eu-3")
 	users := []*workload.Users{c.startUsers("acme"), c.startUsers("late")}
-	c.parley("workspace", "move", "acme", "--to", "eu-2")
-	c.parley("workspace", "delete", "gone", "--yes")
-	c.until("the deletion has finished", func() bool { return c.run("workspace", "show", "gone").code != 0 })
+	c.Parley("workspace", "move", "acme", "--to", "eu-2")
+	c.Parley("workspace", "delete", "gone", "--yes")
+	c.until("the deletion has finished", func() bool { return c.Run("workspace", "show", "gone").Code != 0 })
 
 	c.replaceControlPlane()
-	expectRestoreOutput(t, c.parley("raft", "snapshot", "restore", snapshot, "--dry-run"), `WARNING: revocations .* leaked`)
-	restored := c.parley("raft", "snapshot", "restore", snapshot, "--yes")
+	expectRestoreOutput(t, c.Parley("raft", "snapshot", "restore", snapshot, "--dry-run"), `WARNING: revocations .* leaked`)
+	restored := c.Parley("raft", "snapshot", "restore", snapshot, "--yes")
 	expectRestoreOutput(t, restored, `WARNING: revocations .* leaked`)
-	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"),
+	expectRestoreOutput(t, c.Eventually("raft", "reconcile", "--status"),
 		`workspace acme: recorded in cell eu-1`, `workspace late: .*adopted in cell eu-3`, `cell eu-3: .*adopted`, `workspace gone: .*stays deleted`,
 		`signing key \w+: .*adopted`, `signing key `+keys.Keys[0].ID+`: .*stays dropped`)
 	c.expectPlacement("acme", "eu-2")
 	c.expectPlacement("late", "eu-3")
-	c.fails("not found", "workspace", "show", "gone")
+	c.Fails("not found", "workspace", "show", "gone")
 
-	c.parley("cell", "drain", "eu-2")
+	c.Parley("cell", "drain", "eu-2")
 	c.expectPlacement("acme", "eu-1")
 	var moves struct{ Migrations []struct{ Number string } }
-	c.decode(&moves, "migration", "list")
-	expectRestoreOutput(t, c.parley("migration", "finalize", moves.Migrations[1].Number), `nothing is deleted`)
-	expectRestoreOutput(t, c.parley("migration", "finalize", moves.Migrations[0].Number), `cell eu-2 will delete the old copy`, `finished`)
-	c.eventually("status")
+	c.Decode(&moves, "migration", "list")
+	expectRestoreOutput(t, c.Parley("migration", "finalize", moves.Migrations[1].Number), `nothing is deleted`)
+	expectRestoreOutput(t, c.Parley("migration", "finalize", moves.Migrations[0].Number), `cell eu-2 will delete the old copy`, `finished`)
+	c.Eventually("status")
 	for _, u := range users {
 		u.AwaitPosts()
 		if n := u.Verify(); n > 0 {
@@ -128,30 +129,31 @@ func TestRestoreWaitsForACell(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	c.createWorkspace("idle", "eu-3")
 	users := c.startUsers("acme")
-	leaked := strings.TrimSpace(c.parley("token", "create", "leaked").stdout)
-	c.parley("raft", "snapshot", "save", "control.snap")
-	c.parley("workspace", "move", "acme", "--to", "eu-2")
-	id := regexp.MustCompile(`(?m)^(\S+) +leaked`).FindStringSubmatch(c.parley("token", "list").stdout)[1]
-	c.parley("token", "revoke", id)
-	c.node("eu-3").kill()
+	leaked := strings.TrimSpace(c.Parley("token", "create", "leaked").Stdout)
+	c.Parley("raft", "snapshot", "save", "control.snap")
+	c.Parley("workspace", "move", "acme", "--to", "eu-2")
+	id := regexp.MustCompile(`(?m)^(\S+) +leaked`).FindStringSubmatch(c.Parley("token", "list").Stdout)[1]
+	c.Parley("token", "revoke", id)
+	c.must(c.Node("eu-3").Kill())
 
-	expectRestoreOutput(t, c.parley("raft", "snapshot", "restore", "control.snap", "--yes"), `operator token leaked: .*stays revoked`, `still reconciling`)
+	expectRestoreOutput(t, c.Parley("raft", "snapshot", "restore", "control.snap", "--yes"), `operator token leaked: .*stays revoked`, `still reconciling`)
 	c.until("eu-3 is awaited", func() bool {
-		return strings.Contains(c.run("raft", "reconcile", "--status").stderr, "waiting for cell eu-3")
+		return strings.Contains(c.Run("raft", "reconcile", "--status").Stderr, "waiting for cell eu-3")
 	})
 	c.expectPlacement("acme", "eu-2")
-	c.fails("waiting for cell eu-3", "cell", "drain", "eu-2")
-	c.fails("waiting for cell eu-3", "cell", "delete", "eu-1")
-	c.fails("waiting for cell eu-3", "workspace", "delete", "acme", "--yes")
-	c.token = leaked
-	c.fails("revoked", "region", "list")
-	c.token = bootstrapToken
-	c.parley("raft", "transfer-leader")
+	c.Fails("waiting for cell eu-3", "cell", "drain", "eu-2")
+	c.Fails("waiting for cell eu-3", "cell", "delete", "eu-1")
+	c.Fails("waiting for cell eu-3", "workspace", "delete", "acme", "--yes")
+	bootstrapToken := c.Token
+	c.Token = leaked
+	c.Fails("revoked", "region", "list")
+	c.Token = bootstrapToken
+	c.Parley("raft", "transfer-leader")
 	users.AwaitPosts()
 
-	start(c.node("eu-3"))
-	c.eventually("raft", "reconcile", "--status")
-	expectRestoreOutput(t, c.parley("raft", "reconcile", "--dry-run"), `dry run: 0 findings`)
+	c.start(c.Node("eu-3"))
+	c.Eventually("raft", "reconcile", "--status")
+	expectRestoreOutput(t, c.Parley("raft", "reconcile", "--dry-run"), `dry run: 0 findings`)
 	if n := users.Verify(); n > 0 {
 		t.Errorf("%d sockets closed", n)
 	}
@@ -165,21 +167,21 @@ func TestRestoreDuringCutover(t *testing.T) {
 	for _, slug := range []string{"fenced", "committed"} {
 		c.createWorkspace(slug, "eu-1")
 	}
-	c.parley("raft", "snapshot", "save", "control.snap")
-	identity, err := pki.LoadBundle(c.node("control-1").path("certs"))
+	c.Parley("raft", "snapshot", "save", "control.snap")
+	identity, err := pki.LoadBundle(c.Node("control-1").CertDir)
 	c.must(err)
 	requests := link.NewRequests(identity.Client(pki.RoleGateway), network.Network{})
 	defer func() { c.must(requests.Close()) }()
 	orders := controlplane.NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
 		out := map[topology.CellID][]regions.Gateway{}
-		for _, n := range c.role("cell") {
-			out[topology.CellID(n.name)] = []regions.Gateway{{Cell: topology.CellID(n.name), APIAddr: n.addr(gatewayPort)}}
+		for _, n := range c.Nodes(testcluster.Cell) {
+			out[topology.CellID(n.Name)] = []regions.Gateway{{Cell: topology.CellID(n.Name), APIAddr: n.Addr(testcluster.GatewayPort)}}
 		}
 		return out
 	})
 	seeds := map[string][]byte{}
 	for i, slug := range []string{"fenced", "committed"} {
-		seeds[slug] = []byte(c.eventually(append(workload.SeedArgs(slug), "-o", "json")...).stdout)
+		seeds[slug] = []byte(c.Eventually(append(workload.SeedArgs(slug), "-o", "json")...).Stdout)
 		// The number is beyond the gap that a restore leaves in any case.
 		m := migration.Move{Number: uint64(1_000_000 + i), Workspace: c.placementOf(slug).ID, From: "eu-1", To: "eu-2"}
 		step := func(cell, step string, epoch topology.Epoch, owner topology.CellID, level cellapi.CopyLevel) {
@@ -205,19 +207,19 @@ func TestRestoreDuringCutover(t *testing.T) {
 	// Only etcd has learned that the first move was committed.
 	route := "/parley/v1/routes/" + c.placementOf("fenced").ID
 	c.replaceControlPlane()
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: c.etcdEndpoints(), TLS: identity.Client(pki.RoleEtcd), Logger: zap.NewNop()})
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: c.EtcdEndpoints(region), TLS: identity.Client(pki.RoleEtcd), Logger: zap.NewNop()})
 	c.must(err)
 	defer func() { c.must(etcd.Close()) }()
 	_, err = etcd.Put(t.Context(), route, "2 eu-2")
 	c.must(err)
-	c.parley("raft", "snapshot", "restore", "control.snap", "--yes")
-	expectRestoreOutput(t, c.eventually("raft", "reconcile", "--status"),
+	c.Parley("raft", "snapshot", "restore", "control.snap", "--yes")
+	expectRestoreOutput(t, c.Eventually("raft", "reconcile", "--status"),
 		`workspace fenced: .*rolled back`, `workspace fenced: .*skips from 1 to 3`, `workspace committed: move 1000001 was committed`)
 	c.expectPlacement("fenced", "eu-1")
 	c.expectPlacement("committed", "eu-2")
-	users := []*workload.Users{workload.Start(t, seeds["fenced"], c.urls("edge")...), workload.Start(t, seeds["committed"], c.urls("edge")...)}
+	users := []*workload.Users{workload.Start(t, seeds["fenced"], c.URLs(testcluster.Edge)...), workload.Start(t, seeds["committed"], c.URLs(testcluster.Edge)...)}
 	c.awaitReport("eu-2")
-	c.parley("workspace", "move", "fenced", "--to", "eu-2") // the cells accept only a higher move number
+	c.Parley("workspace", "move", "fenced", "--to", "eu-2") // the cells accept only a higher move number
 	for _, u := range users {
 		u.Verify()
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"parley/app/cli"
+	"parley/internal/testcluster"
 )
 
 // documentedCommands returns the commands that security.md lists for a scope, with command groups
@@ -44,7 +45,7 @@ type scopedOperator struct {
 // withScope calls use with a new token, and checks that it ran every command of the scope.
 func (c *cluster) withScope(scope string, use func(*scopedOperator)) {
 	c.t.Helper()
-	o := &scopedOperator{c, strings.TrimSpace(c.parley("token", "create", "only-"+scope, "--scope", scope).stdout), documentedCommands(c.t, scope)}
+	o := &scopedOperator{c, strings.TrimSpace(c.Parley("token", "create", "only-"+scope, "--scope", scope).Stdout), documentedCommands(c.t, scope)}
 	use(o)
 	if len(o.unused) > 0 {
 		c.t.Errorf("security.md lists commands for scope %s that the test did not run: %q", scope, o.unused)
@@ -56,13 +57,13 @@ func (o *scopedOperator) can(lines ...string) (stdout string) {
 	o.c.t.Helper()
 	for _, line := range lines {
 		o.unused = slices.DeleteFunc(o.unused, func(command string) bool { return strings.HasPrefix(line+" ", command+" ") })
-		r := o.c.run(append(strings.Fields(line), "--token", o.token)...)
-		if r.code == cli.ExitConflict || r.code == cli.ExitUnavailable || line == "status" && r.code != 0 { // the cluster may still be finishing the previous command
-			o.c.t.Logf("retrying parley %s: %s", line, r.stderr)
-			r = o.c.eventually(append(strings.Fields(line), "--token", o.token)...)
+		r := o.c.Run(append(strings.Fields(line), "--token", o.token)...)
+		if r.Code == cli.ExitConflict || r.Code == cli.ExitUnavailable || line == "status" && r.Code != 0 { // the cluster may still be finishing the previous command
+			o.c.t.Logf("retrying parley %s: %s", line, r.Stderr)
+			r = o.c.Eventually(append(strings.Fields(line), "--token", o.token)...)
 		}
-		if stdout = r.stdout; r.code != 0 {
-			o.c.t.Fatalf("parley %s: %s", line, r.output())
+		if stdout = r.Stdout; r.Code != 0 {
+			o.c.t.Fatalf("parley %s: %s", line, r.Output())
 		}
 	}
 	return stdout
@@ -71,7 +72,7 @@ func (o *scopedOperator) can(lines ...string) (stdout string) {
 func (o *scopedOperator) cannot(lines ...string) {
 	o.c.t.Helper()
 	for _, line := range lines {
-		o.c.fails("lacks the required scope", append(strings.Fields(line), "--token", o.token)...)
+		o.c.Fails("lacks the required scope", append(strings.Fields(line), "--token", o.token)...)
 	}
 }
 
@@ -94,11 +95,10 @@ func TestScopes(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	writeSlackExport(c, "export.zip")
-	spareEtcd := c.addEtcd("etcd-ap-1")
-	c.remove(spareEtcd) // it belongs to another region
-	spareEtcd.config["initial-cluster"] = etcdCluster(spareEtcd)
-	t.Cleanup(spareEtcd.kill)
-	start(spareEtcd)
+	spareEtcd := c.AddEtcd(region, "etcd-ap-1")
+	c.must(c.Remove(spareEtcd)) // it belongs to another region
+	spareEtcd.Config["initial-cluster"] = testcluster.InitialCluster(spareEtcd)
+	c.start(spareEtcd)
 
 	c.withScope("issue", func(o *scopedOperator) {
 		for _, line := range []string{
@@ -129,22 +129,22 @@ func TestScopes(t *testing.T) {
 		last = o.move("--to eu-2")
 		o.can("migration watch "+last, "migration finalize "+last)
 		o.can("cell drain eu-2 --dry-run", "cell drain eu-2", "cell undrain eu-2", "region undrain eu")
-		c.parley("region", "create", "ap", "--etcd", spareEtcd.addr(etcdClientPort))
-		c.parley("cell", "create", "ap-1", "--region", "ap")
+		c.Parley("region", "create", "ap", "--etcd", spareEtcd.Addr(testcluster.EtcdClientPort))
+		c.Parley("cell", "create", "ap-1", "--region", "ap")
 		o.can("region drain ap", "region undrain ap", "cell failover ap-1", "region failover ap")
-		c.parley("workspace", "create", "--slug", "spare", "--region", region, "--standby", "auto")
+		c.Parley("workspace", "create", "--slug", "spare", "--region", region, "--standby", "auto")
 		o.can("workspace failover spare")
 		o.cannot("workspace failover spare --force --yes", "workspace discard-copy spare --cell eu-1 --yes")
 		o.cannot("cell delete ap-1", "workspace token acme --role admin", "audit", "token list", "console")
 	})
 	c.withScope("place", func(o *scopedOperator) {
 		o.can("cell update ap-1 --max-workspaces 5 --protected=false", "cell cordon ap-1", "cell uncordon ap-1", "cell delete ap-1", "region delete ap")
-		o.can("region create ap --etcd "+spareEtcd.addr(etcdClientPort), "region update ap --etcd "+spareEtcd.addr(etcdClientPort))
+		o.can("region create ap --etcd "+spareEtcd.Addr(testcluster.EtcdClientPort), "region update ap --etcd "+spareEtcd.Addr(testcluster.EtcdClientPort))
 		learner := "https://" + c.subnet + ".200:2380" // never started
 		o.can("region etcd add-member ap etcd-ap-2 --no-wait --peer-url "+learner, "region etcd remove-member ap "+learner, "region etcd promote ap etcd-ap-1", "region delete ap")
 		o.can("workspace create --slug initech --region eu", "workspace update initech --name Initech", "workspace delete initech --yes")
 		o.unused = slices.DeleteFunc(o.unused, func(command string) bool { return command == "workspace discard-copy" })
-		c.fails("has no retained copy", "workspace", "discard-copy", "spare", "--cell", "eu-1", "--yes", "--token", o.token) // the scope check comes first
+		c.Fails("has no retained copy", "workspace", "discard-copy", "spare", "--cell", "eu-1", "--yes", "--token", o.token) // the scope check comes first
 		o.can("cell create eu-3 --region eu", "cell delete eu-3")
 		o.cannot("workspace move acme --to eu-2", "workspace token acme --role admin", "audit", "key list")
 	})
@@ -152,7 +152,7 @@ func TestScopes(t *testing.T) {
 		o.can("status", "backup status", "region list", "region show eu", "region etcd list eu", "cell list", "cell show eu-1", "cell why eu-1", "workspace list", "workspace show acme", "workspace why acme")
 		o.can("migration list", "migration show "+last, "migration watch "+last, "policy show", "raft list-peers", "token list", "key list", "audit", "console")
 		o.cannot("cell cordon eu-1", "user list --workspace acme", "token create more", "raft snapshot save control.snap")
-		c.parley("backup", "keygen", "backup.key")
+		c.Parley("backup", "keygen", "backup.key")
 		o.cannot("backup create --workspace acme --to backups --key backup.key")
 	})
 	users.Verify()

@@ -15,6 +15,7 @@ import (
 	"parley/cell/notify/mail/mailtest"
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testcluster"
 	"parley/internal/wire/chat"
 )
 
@@ -25,16 +26,16 @@ func TestSignIn(t *testing.T) {
 	const password, newPassword = "seven maples by the harbour", "a quiet tram to the zoo"
 	ctx, c := t.Context(), newCluster(t)
 	c.addNodes(shape{cells: 2, edges: 2})
-	for _, n := range c.role("cell") {
-		n.config["notifications"] = map[string]any{"public_url": c.urls("edge")[0], "email": map[string]any{"from": "parley@example.com", "folder": c.path("mail")}}
+	for _, n := range c.Nodes(testcluster.Cell) {
+		n.Config["notifications"] = map[string]any{"public_url": c.URLs(testcluster.Edge)[0], "email": map[string]any{"from": "parley@example.com", "folder": c.path("mail")}}
 	}
 	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	first, second := anonymousClient(c, 0), anonymousClient(c, 1)
 
-	companyLink := strings.TrimSpace(c.eventually("invite", "create", "--workspace", "acme", "--reusable").stdout)
-	c.parley("sign-in-policy", "set", "--workspace", "acme", "--require-second-factor")
-	c.parley("invite", "create", "Ann <Ann@Example.com>", "--workspace", "acme", "--role", "owner")
+	companyLink := strings.TrimSpace(c.Eventually("invite", "create", "--workspace", "acme", "--reusable").Stdout)
+	c.Parley("sign-in-policy", "set", "--workspace", "acme", "--require-second-factor")
+	c.Parley("invite", "create", "Ann <Ann@Example.com>", "--workspace", "acme", "--role", "owner")
 	step, err := first.AcceptInvitation(ctx, chat.AcceptInvitation{Token: awaitMailedURL(c, chat.InvitationFragment), Password: password})
 	c.must(err)
 	code, err := totp.GenerateCode(step.TOTP.Secret, time.Now())
@@ -51,13 +52,13 @@ func TestSignIn(t *testing.T) {
 		guess(first, problem.Unauthentic)
 	}
 
-	c.eventually("workspace", "move", "acme", "--to", "eu-2")
+	c.Eventually("workspace", "move", "acme", "--to", "eu-2")
 	c.until("the second edge has the new route", func() bool {
 		_, err := second.PreviewInvitation(ctx, companyLink) // by ID
 		return err == nil
 	})
-	for _, n := range slices.Concat(c.role("control"), c.role("etcd"), []*node{c.node("eu-1")}) {
-		n.kill()
+	for _, n := range slices.Concat(c.Nodes(testcluster.Control), c.Nodes(testcluster.Etcd), []*node{c.Node("eu-1")}) {
+		c.must(n.Kill())
 	}
 
 	guess(second, problem.Unauthentic)
@@ -67,7 +68,7 @@ func TestSignIn(t *testing.T) {
 		c.must(err)
 		done, err := second.SignInWithCode(ctx, "acme", step.Challenge, code)
 		c.must(err)
-		res, err := http.Post(c.urls("edge")[1]+"/api/v1/sessions", "application/json", strings.NewReader(`{"link":"`+done.Link+`"}`)) //nolint:forbidigo // one request
+		res, err := http.Post(c.URLs(testcluster.Edge)[1]+"/api/v1/sessions", "application/json", strings.NewReader(`{"link":"`+done.Link+`"}`)) //nolint:forbidigo // one request
 		c.must(err)
 		if c.must(res.Body.Close()); res.StatusCode != http.StatusCreated || len(res.Cookies()) != 1 {
 			t.Fatalf("redeeming the link: %s with %d cookies", res.Status, len(res.Cookies()))
@@ -89,7 +90,7 @@ func TestSignIn(t *testing.T) {
 
 func anonymousClient(c *cluster, edge int) *client.Client {
 	c.t.Helper()
-	anonymous, err := client.New(client.Config{URL: c.urls("edge")[edge]})
+	anonymous, err := client.New(client.Config{URL: c.URLs(testcluster.Edge)[edge]})
 	c.must(err)
 	c.t.Cleanup(anonymous.Close)
 	return anonymous
