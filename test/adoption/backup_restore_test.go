@@ -8,14 +8,17 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -36,8 +39,8 @@ func newServedBackup(t *testing.T) *servedBackup {
 	general, users := s.createWorkspace("acme", "ann", "bob")
 	fillWorkspace(t, s.client("acme", ""), general.ID, users[0], users[1])
 	key, location := filepath.Join(dir, "backup.key"), filepath.Join(dir, "backups")
-	s.parley("backup", "keygen", key)
-	s.parley("backup", "create", "--workspace", "acme", "--to", location, "--key", key)
+	s.Parley("backup", "keygen", key)
+	s.Parley("backup", "create", "--workspace", "acme", "--to", location, "--key", key)
 	return &servedBackup{
 		installation: s, general: general.ID, ann: users[0], dump: dumpWorkspace(t, users[0], true),
 		restore: []string{"backup", "restore", "--workspace", "acme", "--from", location, "--key", key},
@@ -47,18 +50,18 @@ func newServedBackup(t *testing.T) *servedBackup {
 // requireRestored unlocks the workspace in an installation and compares it with the backup.
 func (b *servedBackup) requireRestored(s *installation) {
 	b.t.Helper()
-	s.parleyUntilOK("workspace", "unlock", "acme")
+	s.Eventually("workspace", "unlock", "acme")
 	requireSameDump(b.t, dumpWorkspace(b.t, s.client("acme", "ann"), true), b.dump)
 }
 
 func TestServe_RestoreOnNewMachine(t *testing.T) {
 	t.Parallel()
 	b := newServedBackup(t)
-	b.kill()
+	b.Kill()
 	fresh := startServe(t)
-	fresh.parley(b.restore...)
+	fresh.Parley(b.restore...)
 	b.requireRestored(fresh)
-	fresh.stop()
+	fresh.Stop()
 	fresh.start()
 	requireSameDump(t, dumpWorkspace(t, fresh.client("acme", "ann"), true), b.dump)
 }
@@ -70,19 +73,19 @@ func TestServe_InterruptedRestore(t *testing.T) {
 	b := newServedBackup(t)
 	for _, tc := range []struct {
 		name, lease string
-		interrupt   func(restore *process, p *stallingProxy)
+		interrupt   func(restore *clustertest.Process, p *stallingProxy)
 	}{
-		{"the command is killed", "10s", func(restore *process, _ *stallingProxy) { restore.kill() }},
-		{"Ctrl-C", "1h", func(restore *process, p *stallingProxy) {
-			orFail(t)(nil, restore.cmd.Process.Signal(os.Interrupt))
+		{"the command is killed", "10s", func(restore *clustertest.Process, _ *stallingProxy) { restore.Kill() }},
+		{"Ctrl-C", "1h", func(restore *clustertest.Process, p *stallingProxy) {
+			restore.Signal(syscall.SIGINT)
 			p.cut()
-			restore.awaitOutput("is unchanged")
+			restore.AwaitOutput("is unchanged")
 		}},
-		{"the server crashes and an operator aborts", "1h", func(restore *process, _ *stallingProxy) {
-			restore.kill()
-			b.kill()
+		{"the server crashes and an operator aborts", "1h", func(restore *clustertest.Process, _ *stallingProxy) {
+			restore.Kill()
+			b.Kill()
 			b.start()
-			b.parleyUntilOK("backup", "restore", "--workspace", "acme", "--abort")
+			b.Eventually("backup", "restore", "--workspace", "acme", "--abort")
 		}},
 	} {
 		orFail(t)(b.ann.Post(t.Context(), b.general, chat.PostRequest{Text: "before " + tc.name}))
@@ -101,7 +104,7 @@ func TestServe_InterruptedRestore(t *testing.T) {
 		t.Error("the workspace is served during the restore")
 	}
 	proxy.cut()
-	if code := restore.wait(); code != 0 {
+	if code := restore.Wait(); code != 0 {
 		t.Fatalf("the restore exited with code %d", code)
 	}
 	late := time.AfterFunc(workload.Timeout, func() { _ = socket.Close() })
@@ -123,20 +126,18 @@ func (b *servedBackup) serves() bool {
 }
 
 // startStalledRestore starts a restore whose connection stalls while it sends the files.
-func (b *servedBackup) startStalledRestore(lease string) (*process, *stallingProxy) {
+func (b *servedBackup) startStalledRestore(lease string) (*clustertest.Process, *stallingProxy) {
 	b.t.Helper()
 	var operator struct{ Control []string }
 	file, err := os.ReadFile(filepath.Join(b.dir, "operator.json"))
 	orFail(b.t)(nil, err)
 	orFail(b.t)(nil, json.Unmarshal(file, &operator))
 	p := startStallingProxy(b.t, strings.TrimPrefix(operator.Control[0], "https://"))
-	args := append([]string{"--data", b.dir, "--control", "https://" + p.addr}, b.restore...)
-	restore := startProcess(b.t, exec.Command(binary(b.t), append(args, "--replace", "--abandon-after", lease)...))
-	select {
-	case <-p.stalled:
-	case <-restore.done:
-		b.t.Fatal("the restore ended before its connection stalled")
-	}
+	restore := b.Background(slices.Concat([]string{"--control", "https://" + p.addr}, b.restore, []string{"--replace", "--abandon-after", lease})...)
+	workload.Until(b.t, "the restore's connection stalls", func() bool {
+		clustertest.Must(b.t, restore.Alive())
+		return p.stalled.Load()
+	})
 	return restore, p
 }
 
@@ -144,7 +145,7 @@ func (b *servedBackup) startStalledRestore(lease string) (*process, *stallingPro
 // bytes, until cut closes it.
 type stallingProxy struct {
 	addr    string
-	stalled chan struct{}
+	stalled atomic.Bool
 	cut     func()
 }
 
@@ -155,7 +156,7 @@ func startStallingProxy(t *testing.T, to string) *stallingProxy {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	orFail(t)(nil, err)
 	stall, cut := context.WithCancel(t.Context())
-	p := &stallingProxy{addr: l.Addr().String(), stalled: make(chan struct{}), cut: cut}
+	p := &stallingProxy{addr: l.Addr().String(), cut: cut}
 	var work sync.WaitGroup
 	t.Cleanup(func() { _ = l.Close(); work.Wait() })
 	forward := func(in net.Conn, first bool) {
@@ -169,7 +170,7 @@ func startStallingProxy(t *testing.T, to string) *stallingProxy {
 		if !first {
 			_, _ = io.Copy(out, in)
 		} else if _, err := io.CopyN(out, in, stallAfter); err == nil {
-			close(p.stalled)
+			p.stalled.Store(true)
 			<-stall.Done()
 		}
 	}

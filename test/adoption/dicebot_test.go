@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -23,16 +24,16 @@ func TestExampleBot(t *testing.T) {
 	s := startServe(t)
 	general, users := s.createWorkspace("acme", "ann", "dice")
 	var issued struct{ Token string }
-	s.parleyJSON(&issued, "workspace", "token", "acme", "--user", "dice")
+	s.Decode(&issued, "workspace", "token", "acme", "--user", "dice")
 	cmd := exec.Command(program)
 	cmd.Env = append(os.Environ(), "PARLEY_URL="+s.url, "PARLEY_TOKEN="+issued.Token)
-	bot := startProcess(t, cmd)
-	bot.awaitOutput("connected")
+	bot := clustertest.Start(t, cmd)
+	bot.AwaitOutput("connected")
 
 	orFail(t)(users[0].Post(t.Context(), general.ID, chat.PostRequest{Text: "roll"}))
 	workload.Until(t, "the bot answers", func() bool {
 		page, err := users[0].Before(t.Context(), general.ID, "", 1)
 		return err == nil && strings.Contains(page.Messages[0].Text, "rolled a ")
 	})
-	bot.stop()
+	bot.Stop()
 }

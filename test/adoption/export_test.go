@@ -195,24 +195,24 @@ func TestExport_RoundTrip(t *testing.T) {
 	fillWorkspace(t, s.client("acme", ""), general.ID, users[0], users[1])
 
 	for _, flags := range [][]string{{"--private"}, {"--private", "--as", "bob"}} {
-		if _, err := s.tryParley(append([]string{"export", "slack", file, "--workspace", "acme"}, flags...)...); err == nil || !strings.Contains(err.Error(), "owner") {
+		if _, err := s.Try(append([]string{"export", "slack", file, "--workspace", "acme"}, flags...)...); err == nil || !strings.Contains(err.Error(), "owner") {
 			t.Errorf("%v: got %v, want an error that asks for an owner", flags, err)
 		}
 	}
 	var totals map[string]int
-	s.parleyJSON(&totals, "export", "slack", file, "--workspace", "acme")
+	s.Decode(&totals, "export", "slack", file, "--workspace", "acme")
 	if totals["public_channels"] != 3 || totals["private_channels"]+totals["direct_conversations"] != 0 || totals["files"] != 4 {
 		t.Errorf("a public export has %v", totals)
 	}
-	s.parley("export", "slack", file, "--workspace", "acme", "--private", "--as", "ann")
+	s.Parley("export", "slack", file, "--workspace", "acme", "--private", "--as", "ann")
 	s.createWorkspace("copy")
-	s.parley("channel", "delete", "general", "--workspace", "copy", "--yes")
-	s.parley("import", "slack", file, "--workspace", "copy")
+	s.Parley("channel", "delete", "general", "--workspace", "copy", "--yes")
+	s.Parley("import", "slack", file, "--workspace", "copy")
 	requireSameDump(t, dumpWorkspace(t, s.client("copy", "ann"), true), dumpWorkspace(t, users[0], true))
 
 	// The download that the admin page offers is a valid export too.
 	var issued struct{ Token string }
-	s.parleyJSON(&issued, "workspace", "token", "acme", "--user", "ann", "--role", "admin")
+	s.Decode(&issued, "workspace", "token", "acme", "--user", "ann", "--role", "admin")
 	owner, err := client.New(client.Config{URL: s.url, Token: issued.Token})
 	orFail(t)(nil, err)
 	defer owner.Close()
@@ -229,7 +229,7 @@ func TestExport_RoundTrip(t *testing.T) {
 		t.Fatalf("download: %s, %v: %.200q", res.Status, err, body)
 	}
 	orFail(t)(nil, os.WriteFile(file, body, 0o600))
-	s.parley("import", "check", file, "--workspace", "copy")
+	s.Parley("import", "check", file, "--workspace", "copy")
 }
 
 // TestExport_Corpus imports the Slack export that PARLEY_TEST_EXPORT names, exports it and imports
@@ -242,10 +242,10 @@ func TestExport_Corpus(t *testing.T) {
 	s, file := startServe(t), filepath.Join(t.TempDir(), "first.zip")
 	for _, slug := range []string{"first", "second"} {
 		s.createWorkspace(slug)
-		s.parley("channel", "delete", "general", "--workspace", slug, "--yes")
+		s.Parley("channel", "delete", "general", "--workspace", slug, "--yes")
 	}
-	s.parley("import", "slack", corpus, "--workspace", "first")
-	s.parley("export", "slack", file, "--workspace", "first")
-	s.parley("import", "slack", file, "--workspace", "second")
+	s.Parley("import", "slack", corpus, "--workspace", "first")
+	s.Parley("export", "slack", file, "--workspace", "first")
+	s.Parley("import", "slack", file, "--workspace", "second")
 	requireSameDump(t, dumpWorkspace(t, s.client("second", ""), false), dumpWorkspace(t, s.client("first", ""), false))
 }

@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/sso/ssotest"
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -30,6 +31,7 @@ func readmeCommand(t *testing.T, prefix string, replacements ...string) []string
 
 // TestREADME follows the README from an empty directory to an export.
 func TestREADME(t *testing.T) {
+	t.Parallel()
 	alertmanager, sdks, dir, ctx := enginePath(t, "alertmanager"), enginePath(t, "slack-clients"), t.TempDir(), t.Context()
 	s, provider := startServe(t), ssotest.Start(t)
 	anonymous := valueOf(client.New(client.Config{URL: s.url}))
@@ -48,10 +50,10 @@ func TestREADME(t *testing.T) {
 	owner := signIn(valueOf(anonymous.AcceptInvitation(ctx, chat.AcceptInvitation{Token: tokenOf(setup.InvitationURL), Email: "olga@example.com", Password: password})).Link)
 
 	var invited chat.CreatedInvitations
-	s.parleyJSON(&invited, readmeCommand(t, "invite create")...)
+	s.Decode(&invited, readmeCommand(t, "invite create")...)
 	secret := filepath.Join(dir, "secret.txt")
 	orFail(t)(nil, os.WriteFile(secret, []byte(ssotest.ClientSecret+"\n"), 0o600))
-	s.parley(readmeCommand(t, "sso set", "https://id.example.com", provider.URL, "secret.txt", secret)...)
+	s.Parley(readmeCommand(t, "sso set", "https://id.example.com", provider.URL, "secret.txt", secret)...)
 	valueOf(anonymous.AcceptInvitation(ctx, chat.AcceptInvitation{Token: tokenOf(invited.Invitations[0].URL), Password: password}))
 	ann := signIn(valueOf(anonymous.SignInWithPassword(ctx, "acme", "Ann@Example.com", password)).Link)
 	flow := valueOf(anonymous.StartSSO(ctx, "acme"))
@@ -60,11 +62,11 @@ func TestREADME(t *testing.T) {
 	})).Link)
 	f := &slackFixture{installation: s, ann: ann, general: valueOf(owner.Channels(ctx, "", 1)).Channels[0].ID}
 
-	s.parleyJSON(&f.hook, readmeCommand(t, "webhook create")...)
-	s.parleyJSON(&f.bot, readmeCommand(t, "bot create")...)
-	config, addr := filepath.Join(dir, "alertmanager.yml"), freeAddr(t)
+	s.Decode(&f.hook, readmeCommand(t, "webhook create")...)
+	s.Decode(&f.bot, readmeCommand(t, "bot create")...)
+	config, addr := filepath.Join(dir, "alertmanager.yml"), clustertest.FreeAddr(t)
 	orFail(t)(nil, os.WriteFile(config, fmt.Appendf(nil, "route: {receiver: chat, group_by: [alertname], group_wait: 0s}\nreceivers: [{name: chat, slack_configs: [{api_url: %q}]}]", f.hook.URL), 0o600))
-	startProcess(t, exec.Command(alertmanager, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
+	clustertest.Start(t, exec.Command(alertmanager, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
 	workload.Until(t, "Alertmanager accepts the alert", func() bool {
 		res, err := (&http.Client{Timeout: workload.Timeout}).Post("http://"+addr+"/api/v2/alerts", "application/json", strings.NewReader(`[{"labels":{"alertname":"DiskFull"}}]`))
 		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
@@ -73,14 +75,14 @@ func TestREADME(t *testing.T) {
 
 	bolt := exec.Command(filepath.Join(sdks, "python/bin/python"), "testdata/socket/bot.py")
 	bolt.Env = []string{"SLACK_API_URL=" + f.bot.APIURL, "SLACK_BOT_TOKEN=" + f.bot.Token, "SLACK_APP_TOKEN=" + f.bot.AppToken}
-	startProcess(t, bolt).awaitOutput("connected\n")
+	clustertest.Start(t, bolt).AwaitOutput("connected\n")
 	asked := valueOf(bob.Post(ctx, f.general, chat.PostRequest{Text: "@deploybot are you there?"}))
 	workload.Until(t, "the bot answers bob", func() bool {
 		return len(valueOf(bob.Replies(ctx, f.general, asked.MessageID, "", 1)).Messages) == 1
 	})
 
 	var totals map[string]int
-	s.parleyJSON(&totals, readmeCommand(t, "export slack", "acme.zip", filepath.Join(dir, "acme.zip"))...)
+	s.Decode(&totals, readmeCommand(t, "export slack", "acme.zip", filepath.Join(dir, "acme.zip"))...)
 	if totals["users"] != 5 || totals["messages"] < 3 {
 		t.Errorf("the export has %v, want 3 users, 2 bots and their messages", totals)
 	}

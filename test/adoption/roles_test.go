@@ -17,6 +17,7 @@ import (
 // TestRoles_ApplyToAnOpenSession changes the role of a user whose session the edge has cached and
 // whose WebSocket is open.
 func TestRoles_ApplyToAnOpenSession(t *testing.T) {
+	t.Parallel()
 	s, ctx := startServe(t), t.Context()
 	general, users := s.createWorkspace("acme", "ann", "bob", "cid")
 	project := valueOf(users[0].CreateChannel(ctx, chat.CreateChannelRequest{Name: "project"}))
@@ -53,9 +54,9 @@ func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	send(chat.ClientFrame{Type: chat.TypePresenceSubscribe, UserIDs: []topology.UserID{session.User.ID}})
 	await(chat.TypePresenceBatch)
 
-	s.parley("user", "role", "Bob", "admin", "--workspace", "acme")
+	s.Parley("user", "role", "Bob", "admin", "--workspace", "acme")
 	valueOf(bob.SetRole(ctx, valueOf(users[2].Me(ctx)).ID, chat.RoleRequest{Role: chat.RoleGuest}))
-	s.parley("user", "role", "bob", "guest", "--channel", "#project", "--workspace", "acme")
+	s.Parley("user", "role", "bob", "guest", "--channel", "#project", "--workspace", "acme")
 	if _, err := bob.Channel(ctx, general.ID); !problem.Is(err, problem.NotFound) {
 		t.Errorf("a guest's former channel: %v", err)
 	}
@@ -71,15 +72,15 @@ func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	send(chat.ClientFrame{Type: chat.TypePost, ID: "1", ChannelID: general.ID, Text: "hello"})
 	await("no such channel")
 
-	if _, err := s.tryParley("user", "role", "ann", "member", "--workspace", "acme"); err == nil || !strings.Contains(err.Error(), "last active owner") {
+	if _, err := s.Try("user", "role", "ann", "member", "--workspace", "acme"); err == nil || !strings.Contains(err.Error(), "last active owner") {
 		t.Errorf("demoting the last owner: %v", err)
 	}
 	var log chat.AuditPage
-	s.parleyJSON(&log, "workspace", "audit", "acme", "--action", "user.set_role", "--actor", "bob", "--since", "1h ago")
+	s.Decode(&log, "workspace", "audit", "acme", "--action", "user.set_role", "--actor", "bob", "--since", "1h ago")
 	if len(log.Entries) != 1 || log.Entries[0].TargetName != "cid" || log.Entries[0].Address != "127.0.0.1" {
 		t.Errorf("audit log = %+v, want bob's change of cid's role from 127.0.0.1", log.Entries)
 	}
-	if out := s.parley("workspace", "audit", "acme", "--target", "bob"); !strings.Contains(out, "added to #project, removed from #general") {
+	if out := s.Parley("workspace", "audit", "acme", "--target", "bob").Stdout; !strings.Contains(out, "added to #project, removed from #general") {
 		t.Errorf("the audit log lacks the change of channels:\n%s", out)
 	}
 }

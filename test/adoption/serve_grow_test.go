@@ -3,8 +3,6 @@
 package adoption_test
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/test/workload"
 )
 
@@ -35,10 +35,10 @@ func TestServe_AddSecondMachine(t *testing.T) {
 	t.Parallel()
 	s, second := startServe(t), t.TempDir()
 	s.createWorkspace("acme")
-	seeded := s.parley(append(workload.SeedArgs("acme"), "-o", "json")...)
+	seeded := s.Parley(append(workload.SeedArgs("acme"), "-o", "json")...).Stdout
 	certs := filepath.Join(second, "certs")
 	steps := manualBlocks(t, "Add a second machine", strings.NewReplacer(
-		"10.0.0.", fmt.Sprintf("127.%d.%d.", 16+rand.IntN(224), rand.IntN(256)), "https://chat.example.com", s.url,
+		"10.0.0.", valueOf(testcluster.LoopbackSubnet(t.Context()))+".", "https://chat.example.com", s.url,
 		"/var/lib/parley/serve", s.dir, "/var/lib/parley", second, "/etc/parley/certs/main-2", certs, "--out main-2", "--out "+certs,
 	))
 	if len(steps) != 4 {
@@ -53,27 +53,27 @@ func TestServe_AddSecondMachine(t *testing.T) {
 	}
 	run := func(commands string) {
 		for line := range strings.Lines(strings.TrimSpace(commands)) {
-			s.parley(strings.Fields(line)[1:]...)
+			s.Parley(strings.Fields(line)[1:]...)
 		}
 	}
 
-	s.stop()
+	s.Stop()
 	advertised := configFile(steps[0])
 	s.start("--config", advertised)
 	users := workload.Start(t, []byte(seeded), s.url)
 	run(steps[1])
-	startProcess(t, exec.Command(binary(t), "cell", "--config", configFile(steps[2])))
-	s.parleyUntilOK(append(strings.Fields(steps[3])[1:], "--dry-run")...)
+	clustertest.Start(t, exec.Command(clustertest.Binary(t, "parley"), "cell", "--config", configFile(steps[2])))
+	s.Eventually(append(strings.Fields(steps[3])[1:], "--dry-run")...)
 	run(steps[3])
 	if closed := users.Verify(); closed != 0 {
 		t.Errorf("%d sockets closed during the move", closed)
 	}
-	if shown := s.parley("workspace", "show", "acme", "-o", "json"); !regexp.MustCompile(`"cell":\s*"main-2"`).MatchString(shown) {
+	if shown := s.Parley("workspace", "show", "acme", "-o", "json").Stdout; !regexp.MustCompile(`"cell":\s*"main-2"`).MatchString(shown) {
 		t.Errorf("the workspace is not in main-2: %s", shown)
 	}
 
-	s.stop()
+	s.Stop()
 	s.start("--config", advertised)
-	s.parleyUntilOK("user", "create", "ann", "--workspace", "acme")
-	s.parleyUntilOK("status")
+	s.Eventually("user", "create", "ann", "--workspace", "acme")
+	s.Eventually("status")
 }

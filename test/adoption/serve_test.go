@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -45,19 +46,6 @@ func (s *installation) callSetup(web *http.Client, path, link, name string) (r s
 	}
 	r.status = res.StatusCode
 	return r
-}
-
-// expectFailure waits for a process to exit, and checks its exit code and message.
-func expectFailure(t *testing.T, p *process, code int, texts ...string) {
-	t.Helper()
-	if got := p.wait(); got != code {
-		t.Errorf("exit code %d, want %d:\n%s", got, code, p.output())
-	}
-	for _, text := range texts {
-		if !strings.Contains(p.output(), text) {
-			t.Errorf("the output lacks %q:\n%s", text, p.output())
-		}
-	}
 }
 
 // fetch returns the response to a GET request and its body.
@@ -129,7 +117,7 @@ func TestServe_SetupLinkCreatesOneWorkspaceAndOneOwner(t *testing.T) {
 	}
 
 	// Crash, and forget everything that was saved after the workspace was created.
-	s.kill()
+	s.Kill()
 	s.editJSON("setup.json", func(o map[string]any) { delete(o, "workspace_id"); delete(o, "invitation") })
 	s.start()
 	if s.setupLink != link {
@@ -140,7 +128,7 @@ func TestServe_SetupLinkCreatesOneWorkspaceAndOneOwner(t *testing.T) {
 	}
 	again := s.callSetup(web, "", link, "Another name")
 	var list struct{ Workspaces []struct{ Name string } }
-	if s.parleyJSON(&list, "workspace", "list"); len(list.Workspaces) != 1 || again.Name != made.Name {
+	if s.Decode(&list, "workspace", "list"); len(list.Workspaces) != 1 || again.Name != made.Name {
 		t.Fatalf("got %+v and the workspaces %+v, want only %s", again, list, made.Name)
 	}
 
@@ -168,7 +156,7 @@ func TestServe_SetupLinkCreatesOneWorkspaceAndOneOwner(t *testing.T) {
 	if _, err := s.client(made.Slug, "ann").Post(t.Context(), general.ID, chat.PostRequest{Text: "hello"}); err != nil {
 		t.Errorf("the owner cannot post in #general: %v", err)
 	}
-	s.stop()
+	s.Stop()
 	if s.start(); s.setupLink != "" {
 		t.Errorf("the used link was printed again: %s", s.setupLink)
 	}
@@ -183,11 +171,11 @@ func TestServe_RestoresFromACopy(t *testing.T) {
 	if r := s.callSetup(&http.Client{}, "", s.setupLink, "Other"); r.status != 409 {
 		t.Errorf("setup link after workspace create: got %+v, want status 409", r)
 	}
-	expectFailure(t, s.launch(), 4, "is using this directory")
+	s.launch().Expect(4, "is using this directory")
 	if _, err := users[0].Post(t.Context(), general.ID, chat.PostRequest{Text: "before the crash"}); err != nil {
 		t.Fatal(err)
 	}
-	s.kill()
+	s.Kill()
 
 	restored := newInstallation(t)
 	if err := os.CopyFS(restored.dir, os.DirFS(s.dir)); err != nil {
@@ -198,14 +186,14 @@ func TestServe_RestoresFromACopy(t *testing.T) {
 			listenOn(t, addr.(string))
 		}
 	})
-	expectFailure(t, restored.launch(), 2, "this installation is at "+s.url, "--previous-url "+s.url)
-	metrics := freeAddr(t)
+	restored.launch().Expect(2, "this installation is at "+s.url, "--previous-url "+s.url)
+	metrics := clustertest.FreeAddr(t)
 	restored.start("--previous-url", s.url+"/", "--metrics-listen", metrics)
 	page, err := restored.client("acme", "ann").After(t.Context(), general.ID, "0", 10)
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].Text != "before the crash" {
 		t.Errorf("got %+v, %v; want the acknowledged message", page, err)
 	}
-	restored.parleyUntilOK("status")
+	restored.Eventually("status")
 
 	if status, _, body := fetch(t, &http.Client{}, "http://"+metrics+"/readyz"); status != 200 {
 		t.Errorf("readyz: %d %s", status, body)
@@ -226,23 +214,23 @@ func TestServe_StartsWithARevokedOperatorToken(t *testing.T) {
 	s := startServe(t)
 	general, users := s.createWorkspace("acme", "ann")
 	var list struct{ Tokens []struct{ ID string } }
-	s.parleyJSON(&list, "token", "list")
+	s.Decode(&list, "token", "list")
 	var next struct{ Secret string }
-	s.parleyJSON(&next, "token", "create", "next", "--scope", "all", "--ttl", "0")
-	s.parley("token", "revoke", list.Tokens[0].ID, "--token", next.Secret)
-	s.stop()
+	s.Decode(&next, "token", "create", "next", "--scope", "all", "--ttl", "0")
+	s.Parley("token", "revoke", list.Tokens[0].ID, "--token", next.Secret)
+	s.Stop()
 	s.start()
-	s.awaitOutput("the operator token has been revoked")
+	s.AwaitOutput("the operator token has been revoked")
 	if _, err := users[0].Post(t.Context(), general.ID, chat.PostRequest{Text: "hello"}); err != nil {
 		t.Error(err)
 	}
 
-	s.stop()
+	s.Stop()
 	if err := os.WriteFile(filepath.Join(s.dir, "operator-token"), []byte(next.Secret), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.start()
-	s.parley("user", "list", "--workspace", "acme")
+	s.Parley("user", "list", "--workspace", "acme")
 }
 
 func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
@@ -250,11 +238,11 @@ func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
 	s := newInstallation(t)
 	addr := strings.TrimPrefix(s.url, "http://")
 	listenOn(t, addr)
-	expectFailure(t, s.launch(), 4, addr+" (tcp) is in use", "choose another port")
+	s.launch().Expect(4, addr+" (tcp) is in use", "choose another port")
 
 	s.dir = filepath.Join(s.dir, "lock", "data") // below a file, which even root cannot write
-	expectFailure(t, s.launch(), 2, "cannot create "+s.dir, "choose another directory")
-	if _, err := s.tryParley("status"); err == nil || !strings.Contains(err.Error(), "is not the data directory") {
+	s.launch().Expect(2, "cannot create "+s.dir, "choose another directory")
+	if _, err := s.Try("status"); err == nil || !strings.Contains(err.Error(), "is not the data directory") {
 		t.Errorf("status in a wrong directory: %v", err)
 	}
 
@@ -262,17 +250,17 @@ func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.dir, "dev.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	expectFailure(t, s.launch(), 2, "is the data directory of", "use an empty directory")
+	s.launch().Expect(2, "is the data directory of", "use an empty directory")
 }
 
 func TestServe_SendsInvitationsThroughSMTP(t *testing.T) {
 	t.Parallel()
-	smtp, api := freeAddr(t), freeAddr(t)
-	startProcess(t, exec.Command(enginePath(t, "mailpit"), "--smtp", smtp, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"),
-		"--disable-version-check", "--smtp-disable-rdns")).awaitOutput("accessible via")
+	smtp, api := clustertest.FreeAddr(t), clustertest.FreeAddr(t)
+	clustertest.Start(t, exec.Command(enginePath(t, "mailpit"), "--smtp", smtp, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"),
+		"--disable-version-check", "--smtp-disable-rdns")).AwaitOutput("accessible via")
 	s := startServe(t, "--smtp", smtp, "--smtp-security", "none", "--mail-from", "Chat <chat@example.com>")
 	s.createWorkspace("acme")
-	s.parley("invite", "create", "bob@example.com", "--workspace", "acme")
+	s.Parley("invite", "create", "bob@example.com", "--workspace", "acme")
 	var mail string
 	workload.Until(t, "the invitation arrives", func() bool {
 		var status int

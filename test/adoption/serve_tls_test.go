@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"parley/internal/pki"
+	"parley/internal/testcluster/clustertest"
 	"parley/test/workload"
 )
 
@@ -76,10 +77,10 @@ func awaitNextCert(t *testing.T, addr string, c *tls.Config, old *x509.Certifica
 
 func TestServe_CertificateFilesAndRedirect(t *testing.T) {
 	t.Parallel()
-	s, ca, dir, addr, plain := newInstallation(t), newAuthority(t), t.TempDir(), freeAddr(t), freeAddr(t)
+	s, ca, dir, addr, plain := newInstallation(t), newAuthority(t), t.TempDir(), clustertest.FreeAddr(t), clustertest.FreeAddr(t)
 	s.url = "https://" + addr
 	issueServerCert(t, ca, dir, "other.example.com")
-	expectFailure(t, s.launch("--public-cert-dir", dir), 2, "does not match url")
+	s.launch("--public-cert-dir", dir).Expect(2, "does not match url")
 
 	issueServerCert(t, ca, dir, "127.0.0.1")
 	s.start("--public-cert-dir", dir, "--http-listen", plain)
@@ -90,21 +91,19 @@ func TestServe_CertificateFilesAndRedirect(t *testing.T) {
 	if r := s.callSetup(web, "", s.setupLink, "Acme"); r.status != 200 {
 		t.Fatalf("setup: %+v", r)
 	}
-	s.parley("user", "list", "--workspace", "acme") // the command does not trust the public certificate
+	s.Parley("user", "list", "--workspace", "acme") // the command does not trust the public certificate
 
 	trust := &tls.Config{RootCAs: ca.CAPool()}
 	old := awaitNextCert(t, addr, trust, nil)
 	issueServerCert(t, ca, dir, "127.0.0.1")
-	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	s.Signal(syscall.SIGHUP)
 	awaitNextCert(t, addr, trust, old)
-	s.stop()
+	s.Stop()
 }
 
 func TestServe_BehindAProxy(t *testing.T) {
 	t.Parallel()
-	s, listen := newInstallation(t), freeAddr(t)
+	s, listen := newInstallation(t), clustertest.FreeAddr(t)
 	proxy := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: listen}))
 	defer proxy.Close()
 	s.url = proxy.URL
@@ -113,15 +112,15 @@ func TestServe_BehindAProxy(t *testing.T) {
 		t.Fatalf("setup: %+v", r)
 	}
 	proxy.Close() // operator commands do not need it
-	s.parley("user", "create", "ann", "--workspace", "acme")
-	if link := s.parley("user", "link", "ann", "--workspace", "acme"); !strings.HasPrefix(link, s.url+"/#in=") {
+	s.Parley("user", "create", "ann", "--workspace", "acme")
+	if link := s.Parley("user", "link", "ann", "--workspace", "acme").Stdout; !strings.HasPrefix(link, s.url+"/#in=") {
 		t.Errorf("got the link %q, want one at %s", link, s.url)
 	}
 }
 
 // pebble is a running ACME server.
 type pebble struct {
-	*process
+	*clustertest.Process
 	flags []string // for parley serve
 	roots *x509.CertPool
 }
@@ -129,7 +128,7 @@ type pebble struct {
 // startPebble starts an ACME server that validates challenges at the given loopback ports.
 func startPebble(t *testing.T, httpPort, tlsPort int, lifetime time.Duration) *pebble {
 	t.Helper()
-	dir, ca, api, management := t.TempDir(), newAuthority(t), freeAddr(t), freeAddr(t)
+	dir, ca, api, management := t.TempDir(), newAuthority(t), clustertest.FreeAddr(t), clustertest.FreeAddr(t)
 	issueServerCert(t, ca, dir, "127.0.0.1")
 	config, _ := json.Marshal(map[string]any{"pebble": map[string]any{ // plain values always encode
 		"listenAddress": api, "managementListenAddress": management, "httpPort": httpPort, "tlsPort": tlsPort, "keyAlgorithm": "ecdsa",
@@ -142,7 +141,7 @@ func startPebble(t *testing.T, httpPort, tlsPort int, lifetime time.Duration) *p
 	cmd := exec.Command(enginePath(t, "pebble"), "-config", filepath.Join(dir, "pebble.json"))
 	cmd.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
 	p := &pebble{
-		process: startProcess(t, cmd), roots: x509.NewCertPool(),
+		Process: clustertest.Start(t, cmd), roots: x509.NewCertPool(),
 		flags: []string{"--acme-ca", "https://" + api + "/dir", "--acme-ca-file", filepath.Join(dir, "ca.pem")},
 	}
 	for _, addr := range []string{api, management} {
@@ -159,15 +158,15 @@ func TestServe_ACMEFailedChallenge(t *testing.T) {
 	s, httpPort := newInstallation(t), freePort(t)
 	s.url = fmt.Sprintf("https://localhost:%d", freePort(t))
 	ca := startPebble(t, httpPort, freePort(t), 90*24*time.Hour)
-	expectFailure(t, s.launch(ca.flags...), 2, "the CA refused a certificate for localhost", "Failed to connect", "ports 80 and 443")
+	s.launch(ca.flags...).Expect(2, "the CA refused a certificate for localhost", "Failed to connect", "ports 80 and 443")
 
 	s.start(append(ca.flags, "--http-listen", fmt.Sprintf("127.0.0.1:%d", httpPort))...)
 	if status, _, body := fetch(t, browserTrusting(ca.roots), s.url+"/readyz"); status != 200 {
 		t.Errorf("readyz: %d %s", status, body)
 	}
 
-	s.stop()
-	ca.kill()
+	s.Stop()
+	ca.Kill()
 	s.start(ca.flags...) // with the stored certificate
 	if status, _, body := fetch(t, browserTrusting(ca.roots), s.url+"/readyz"); status != 200 {
 		t.Errorf("readyz while the CA is down: %d %s", status, body)
@@ -185,9 +184,9 @@ func TestServe_ACMERenewal(t *testing.T) {
 	trust := &tls.Config{RootCAs: ca.roots}
 	awaitNextCert(t, addr, trust, awaitNextCert(t, addr, trust, nil))
 
-	ca.kill()
-	s.awaitOutput("failed to renew the public certificate")
-	s.stop()
+	ca.Kill()
+	s.AwaitOutput("failed to renew the public certificate")
+	s.Stop()
 }
 
 func TestServe_RenewsInternalCertificates(t *testing.T) {
@@ -213,10 +212,10 @@ func TestServe_RenewsInternalCertificates(t *testing.T) {
 	awaitNextCert(t, addrs["etcd"].(string), trust, nil)
 	awaitNextCert(t, addrs["control"].(string), trust, first)
 	// The edge sends its first request to the cell now. On a busy machine a renewal can be late.
-	s.parleyUntilOK("workspace", "create", "--slug", "acme", "--region", "main")
-	s.parleyUntilOK("user", "create", "ann", "--workspace", "acme")
+	s.Eventually("workspace", "create", "--slug", "acme", "--region", "main")
+	s.Eventually("user", "create", "ann", "--workspace", "acme")
 
-	s.stop()
+	s.Stop()
 	b, err := pki.LoadBundle(filepath.Join(s.dir, "certs", "control-1"))
 	if err != nil {
 		t.Fatal(err)
@@ -224,5 +223,5 @@ func TestServe_RenewsInternalCertificates(t *testing.T) {
 	expiry, _ := b.Ends()
 	awaitExpiry(expiry)
 	s.start()
-	s.parley("user", "link", "ann", "--workspace", "acme")
+	s.Parley("user", "link", "ann", "--workspace", "acme")
 }

@@ -15,9 +15,9 @@ import (
 
 	"github.com/pquerna/otp/totp"
 
-	"parley/app/devcluster"
 	"parley/cell/sso/ssotest"
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -29,7 +29,7 @@ type terminal struct {
 }
 
 func (u terminal) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(binary(u.t), args...)
+	cmd := exec.Command(clustertest.Binary(u.t, "parley"), args...)
 	cmd.Dir, cmd.Env = u.dir, []string{"PARLEY_CONFIG_DIR=" + u.dir}
 	return cmd
 }
@@ -39,10 +39,7 @@ func (u terminal) expect(input string, code int, text string, args ...string) {
 	u.t.Helper()
 	cmd := u.command(args...)
 	cmd.Stdin = strings.NewReader(input)
-	p := startProcess(u.t, cmd)
-	if got := p.wait(); got != code || !strings.Contains(p.output(), text) {
-		u.t.Fatalf("parley %v: exit %d, want %d and %q\n%s", args, got, code, text, p.output())
-	}
+	clustertest.Start(u.t, cmd).Expect(code, text)
 }
 
 // signInWithSSO signs a user in through a mock provider and returns a client for the new session.
@@ -68,6 +65,7 @@ func signInWithSSO(t *testing.T, url, workspace string, provider *ssotest.Provid
 }
 
 func TestLogin_ReplacesTokens(t *testing.T) {
+	t.Parallel()
 	const password = "plum kettle orbit lantern"
 	s, ctx := startServe(t), t.Context()
 	_, users := s.createWorkspace("acme", "ann")
@@ -95,10 +93,10 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	ann.expect(ssotest.ClientSecret, 0, s.url+"/sso/", "sso", "set", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", "-", "--join-domain", "acme.test")
 	browser := valueOf(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "bob@acme.test")))
 	bob := terminal{t, t.TempDir()}
-	login := startProcess(t, bob.command("login", s.url))
-	login.awaitOutput("Waiting")
-	if err := browser.ApproveTerminal(ctx, regexp.MustCompile(`\w{4}-\w{4}-\w{4}`).FindString(login.output())); err != nil || login.wait() != 0 {
-		t.Fatalf("%v\n%s", err, login.output())
+	login := clustertest.Start(t, bob.command("login", s.url))
+	login.AwaitOutput("Waiting")
+	if err := browser.ApproveTerminal(ctx, regexp.MustCompile(`\w{4}-\w{4}-\w{4}`).FindString(login.Output())); err != nil || login.Wait() != 0 {
+		t.Fatalf("%v\n%s", err, login.Output())
 	}
 	valueOf(s.client("acme", "").SetSignInPolicy(ctx, chat.SignInPolicy{RequireSSO: true}, false))
 	bob.expect("", 0, "", "search", "hello")
@@ -113,7 +111,7 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	bob.expect("", 2, "parley login", "chat")
 	bob.expect("", 2, "parley login", "user", "list")
 
-	s.parley("user", "sign-out", "ann", "--workspace", "acme")
+	s.Parley("user", "sign-out", "ann", "--workspace", "acme")
 	for _, args := range [][]string{{"chat"}, {"search", "hello"}, {"user", "list"}} {
 		ann.expect("", 1, "parley login "+s.url, args...)
 	}
@@ -122,6 +120,7 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 
 // The edge retries other idempotent requests after 2 s, which would send the code twice.
 func TestSSO_WaitsForASlowProvider(t *testing.T) {
+	t.Parallel()
 	s, provider := startServe(t), ssotest.Start(t)
 	s.createWorkspace("acme", "ann")
 	provider.Intercept(ssotest.PathToken, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -130,7 +129,7 @@ func TestSSO_WaitsForASlowProvider(t *testing.T) {
 			<-time.After(2500 * time.Millisecond)
 		}
 	})
-	s.parley("sso", "set", "--workspace", "acme", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret)
+	s.Parley("sso", "set", "--workspace", "acme", "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret)
 	valueOf(signInWithSSO(t, s.url, "acme", provider, ssotest.User("1", "ann@example.com")))
 
 	provider.Intercept(ssotest.PathToken, ssotest.Hang)
@@ -142,18 +141,17 @@ func TestSSO_WaitsForASlowProvider(t *testing.T) {
 
 // The source cell exchanges the code, which works only once, and the target cell creates the user.
 func TestSSO_SurvivesAMoveDuringTheExchange(t *testing.T) {
-	dev, provider := &installation{t: t, dir: t.TempDir()}, ssotest.Start(t)
-	startProcess(t, exec.Command(binary(t), "dev", "--data", dev.dir, "--port-base", "0", "--regions", "eu")).awaitOutput("Parley is up")
-	info := valueOf(devcluster.LoadInfo(filepath.Join(dev.dir, devcluster.InfoFile)))
-	ws := info.Workspaces[0]
-	dev.parleyUntilOK("sso", "set", "--workspace", ws.Slug, "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret, "--join-domain", "acme.test")
+	t.Parallel()
+	dev, _, info := startDev(t)
+	ws, provider := info.Workspaces[0], ssotest.Start(t)
+	dev.Eventually("sso", "set", "--workspace", ws.Slug, "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret, "--join-domain", "acme.test")
 	cells, moves := [2]string{"eu-2", "eu-1"}, new(atomic.Int32)
 	if ws.Cell == "eu-2" {
 		cells = [2]string{"eu-1", "eu-2"}
 	}
 	provider.Intercept(ssotest.PathToken, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if r.PostFormValue("client_secret") != "" {
-			if _, err := dev.tryParley("workspace", "move", ws.Slug, "--to", cells[moves.Load()%2]); err == nil {
+			if _, err := dev.Try("workspace", "move", ws.Slug, "--to", cells[moves.Load()%2]); err == nil {
 				moves.Add(1)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/slack-go/slack"
 
 	"parley/client"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -39,8 +40,8 @@ func newSlackFixture(t *testing.T) *slackFixture {
 	f := &slackFixture{installation: startServe(t)}
 	general, users := f.createWorkspace("acme", "ann", "bob")
 	f.ann, f.general = users[0], general.ID
-	f.parleyJSON(&f.bot, "bot", "create", "deploy", "--workspace", "acme")
-	f.parleyJSON(&f.hook, "webhook", "create", "--workspace", "acme", "--channel", "general")
+	f.Decode(&f.bot, "bot", "create", "deploy", "--workspace", "acme")
+	f.Decode(&f.hook, "webhook", "create", "--workspace", "acme", "--channel", "general")
 	return f
 }
 
@@ -60,6 +61,7 @@ func (f *slackFixture) find(ch topology.ChannelID, text string) *chat.Message {
 // TestSlackClients runs Slack's SDKs against the binary. The tests of edge/slackapi call the other
 // methods with slack-go.
 func TestSlackClients(t *testing.T) {
+	t.Parallel()
 	sdks := enginePath(t, "slack-clients")
 	f := newSlackFixture(t)
 	for name, args := range map[string][]string{
@@ -71,7 +73,7 @@ func TestSlackClients(t *testing.T) {
 			"PATH=" + os.Getenv("PATH"), "NODE_PATH=" + filepath.Join(sdks, "node_modules"),
 			"SLACK_API_URL=" + f.bot.APIURL, "SLACK_BOT_TOKEN=" + f.bot.Token, "SLACK_WEBHOOK_URL=" + f.hook.URL,
 		}
-		if code := startProcess(t, cmd).wait(); code != 0 {
+		if code := clustertest.Start(t, cmd).Wait(); code != 0 {
 			t.Fatalf("%s exited with code %d", name, code)
 		}
 		dms, err := f.ann.DMs(t.Context(), true, "", 10)
@@ -112,14 +114,15 @@ receivers:
 `
 
 func TestAlertmanager(t *testing.T) {
+	t.Parallel()
 	program := enginePath(t, "alertmanager")
 	f := newSlackFixture(t)
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), clustertest.FreeAddr(t)
 	config := filepath.Join(dir, "alertmanager.yml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, alertmanagerConfig, f.hook.URL, f.bot.APIURL, f.bot.Token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	manager := startProcess(t, exec.Command(program, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
+	manager := clustertest.Start(t, exec.Command(program, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
 	for _, step := range []struct {
 		status, color string
 		endsIn        time.Duration
@@ -144,16 +147,17 @@ func TestAlertmanager(t *testing.T) {
 			t.Errorf("posted as %q with %s", m.Rich.Username, m.Rich.Attachments)
 		}
 	}
-	if page, err := f.ann.Before(t.Context(), f.general, "", 50); err != nil || len(page.Messages) != 4 || strings.Contains(manager.output(), "level=error") {
+	if page, err := f.ann.Before(t.Context(), f.general, "", 50); err != nil || len(page.Messages) != 4 || strings.Contains(manager.Output(), "level=error") {
 		t.Errorf("%d messages, want 4: %v", len(page.Messages), err)
 	}
 }
 
 func TestBotCommands(t *testing.T) {
+	t.Parallel()
 	f := newSlackFixture(t)
 	run := func(want string, args ...string) {
 		t.Helper()
-		out, err := f.tryParley(append(args, "--workspace", "acme")...)
+		out, err := f.Try(append(args, "--workspace", "acme")...)
 		if got := fmt.Sprint(out, err); !strings.Contains(got, want) {
 			t.Errorf("parley %s: %s; want %q", args, got, want)
 		}
@@ -165,7 +169,7 @@ func TestBotCommands(t *testing.T) {
 	run("chat:write,users:read", "bot", "scopes", "ops", "--add", "users:read", "--remove", "commands")
 	run("[service]", "bot", "command", "add", "deploy", "ship", "--usage", "[service]")
 	run("/page", "bot", "command", "list")
-	f.parley("bot", "command", "remove", "/ship", "--workspace", "acme")
+	f.Parley("bot", "command", "remove", "/ship", "--workspace", "acme")
 	run("#general", "webhook", "list")
 
 	wantError := func(token, want string) {
@@ -175,18 +179,18 @@ func TestBotCommands(t *testing.T) {
 		}
 	}
 	old := f.bot.Token
-	f.parleyJSON(&f.bot, "bot", "rotate", "deploy", "--workspace", "acme")
+	f.Decode(&f.bot, "bot", "rotate", "deploy", "--workspace", "acme")
 	wantError(old, "invalid_auth")
-	f.stop()
+	f.Stop()
 	f.start()
 	wantError(f.bot.Token, "<nil>")
-	f.parley("bot", "revoke", "@deploy", "--workspace", "acme")
+	f.Parley("bot", "revoke", "@deploy", "--workspace", "acme")
 	wantError(f.bot.Token, "token_revoked")
-	f.parley("webhook", "revoke", f.hook.URL, "--workspace", "acme")
+	f.Parley("webhook", "revoke", f.hook.URL, "--workspace", "acme")
 	if err := slack.PostWebhook(f.hook.URL, &slack.WebhookMessage{Text: "x"}); !strings.Contains(fmt.Sprint(err), "404") {
 		t.Errorf("a revoked webhook: %v", err)
 	}
-	if list := f.parley("bot", "list", "--workspace", "acme"); strings.Contains(list, "deploy") || !strings.Contains(list, "ops") {
+	if list := f.Parley("bot", "list", "--workspace", "acme").Stdout; strings.Contains(list, "deploy") || !strings.Contains(list, "ops") {
 		t.Errorf("bot list:\n%s", list)
 	}
 }

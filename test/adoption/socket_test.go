@@ -23,6 +23,8 @@ import (
 
 	"parley/app/devcluster"
 	"parley/client"
+	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -31,19 +33,15 @@ import (
 // socketCluster is `parley dev` with two cells. Its embedded installation runs operator commands.
 type socketCluster struct {
 	*installation
+	dev        *clustertest.Dev
 	info       devcluster.Info
 	ann, admin *client.Client
 }
 
 func startSocketCluster(t *testing.T) *socketCluster {
 	t.Helper()
-	c := &socketCluster{installation: &installation{t: t, dir: filepath.Join(t.TempDir(), "data")}}
-	c.process = startProcess(t, exec.Command(binary(t), "dev", "--data", c.dir, "--port-base", "0", "--regions", "eu", "--cells", "2", "--gateways", "2", "--admin"))
-	c.awaitOutput("Parley is up")
-	if err := json.Unmarshal(valueOf(os.ReadFile(filepath.Join(c.dir, "dev.json"))), &c.info); err != nil {
-		t.Fatal(err)
-	}
-	c.url = c.info.Edges[0].URL
+	c := &socketCluster{}
+	c.installation, c.dev, c.info = startDev(t, "--cells", "2", "--gateways", "2", "--admin")
 	c.ann, c.admin = c.client("acme", "ann"), c.client("acme", "")
 	return c
 }
@@ -58,20 +56,20 @@ type socketBot struct {
 func (c *socketCluster) createBot(name string) *socketBot {
 	ctx := c.t.Context()
 	b := &socketBot{channel: valueOf(c.ann.CreateChannel(ctx, chat.CreateChannelRequest{Name: name})).ID}
-	c.parleyJSON(&b.BotTokens, "bot", "create", name, "--workspace", "acme", "--command", name)
+	c.Decode(&b.BotTokens, "bot", "create", name, "--workspace", "acme", "--command", name)
 	valueOf(c.ann.AddMembers(ctx, b.channel, []topology.UserID{b.ID}))
 	return b
 }
 
 // runScript runs a Bolt bot from testdata.
-func (c *socketCluster) runScript(b *socketBot, sdks string, args ...string) *process {
+func (c *socketCluster) runScript(b *socketBot, sdks string, args ...string) *clustertest.Process {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = []string{ // without proxy settings
 		"PATH=" + os.Getenv("PATH"), "NODE_PATH=" + filepath.Join(sdks, "node_modules"),
 		"SLACK_API_URL=" + c.admin.SlackAPIURL(), "SLACK_BOT_TOKEN=" + b.Token, "SLACK_APP_TOKEN=" + b.AppToken,
 	}
-	p := startProcess(c.t, cmd)
-	b.output = p.output
+	p := clustertest.Start(c.t, cmd)
+	b.output = p.Output
 	return p
 }
 
@@ -238,19 +236,20 @@ func (c *socketCluster) switchPart(part, order string) {
 }
 
 func (c *socketCluster) moveTo(cell string) {
-	c.parleyUntilOK("workspace", "move", "acme", "--to", cell)
+	c.Eventually("workspace", "move", "acme", "--to", cell)
 }
 
 // TestSocketMode runs bots that are written with Slack's three SDKs and changed only by their URL.
 func TestSocketMode(t *testing.T) {
+	t.Parallel()
 	sdks := enginePath(t, "slack-clients")
 	c := startSocketCluster(t)
 	bots := []*socketBot{c.createBot("python"), c.createBot("node"), c.createBot("go")}
 	python := c.runScript(bots[0], sdks, filepath.Join(sdks, "python/bin/python"), "testdata/socket/bot.py")
 	node := c.runScript(bots[1], sdks, "node", "testdata/socket/bot.cjs")
 	new(goBot).connect(t, bots[2], c.url)
-	python.awaitOutput("connected\n")
-	node.awaitOutput("connected\n")
+	python.AwaitOutput("connected\n")
+	node.AwaitOutput("connected\n")
 	for _, b := range bots {
 		c.converse(b)
 	}
@@ -277,23 +276,10 @@ func TestSocketMode(t *testing.T) {
 }
 
 // startEdge starts an additional edge in its own process.
-func (c *socketCluster) startEdge(name string) (p *process, url string) {
+func (c *socketCluster) startEdge(name string) (p *clustertest.Process, url string) {
 	c.t.Helper()
-	var ports map[string]int
-	if err := json.Unmarshal(valueOf(os.ReadFile(filepath.Join(c.dir, "ports.json"))), &ports); err != nil {
-		c.t.Fatal(err)
-	}
-	dir, addr := c.t.TempDir(), freeAddr(c.t)
-	certs, config := filepath.Join(dir, "certs"), filepath.Join(dir, "edge.yaml")
-	c.parley("pki", "issue", "--ca", filepath.Join(c.dir, "ca"), "--role", "edge", "--name", name, "--region", "eu", "--out", certs)
-	url = "http://" + addr
-	if err := os.WriteFile(config, valueOf(json.Marshal(map[string]any{ // JSON is valid YAML
-		"id": name, "region": "eu", "dir": filepath.Join(dir, "data"), "cert_dir": certs, "etcd": []string{fmt.Sprint("127.0.0.1:", ports["eu/etcd"])},
-		"admin": freeAddr(c.t), "listen": addr, "url": url, "plain_http": true,
-	})), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
-	p = startProcess(c.t, exec.Command(binary(c.t), "edge", "--config", config))
+	p, edge := c.dev.StartNode(c.t, time.Minute, func(nodes *testcluster.Cluster) *testcluster.Node { return nodes.AddEdge("eu", name, 2*time.Second) })
+	url = edge.URL()
 	user := valueOf(client.New(client.Config{URL: url, Token: c.info.Workspaces[0].Users[0].Token}))
 	defer user.Close()
 	workload.Until(c.t, "the edge serves the workspace", func() bool { _, err := user.Me(c.t.Context()); return err == nil })
@@ -303,13 +289,14 @@ func (c *socketCluster) startEdge(name string) (p *process, url string) {
 // TestSocketMode_EdgeFailure ends the edge that delivers a bot's events, while the bot has a second
 // socket on another edge.
 func TestSocketMode_EdgeFailure(t *testing.T) {
+	t.Parallel()
 	c := startSocketCluster(t)
 	for _, name := range []string{"drain", "crash"} {
 		edge, url := c.startEdge("eu-" + name)
 		b, g := c.createBot(name), new(goBot)
 		g.connect(t, b, url)
 		g.connect(t, b, c.url)
-		c.underLoad(name, []*socketBot{b}, map[string]func(){"drain": edge.stop, "crash": edge.kill}[name])
+		c.underLoad(name, []*socketBot{b}, map[string]func(){"drain": edge.Stop, "crash": edge.Kill}[name])
 	}
 }
 
