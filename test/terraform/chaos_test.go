@@ -3,13 +3,10 @@
 package terraform_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -17,62 +14,16 @@ import (
 	"syscall"
 	"testing"
 
+	"parley/internal/testcluster/clustertest"
 	"parley/test/workload"
 )
 
-// background is a parley command whose output goes to a file.
-type background struct {
-	*exec.Cmd
-
-	t   *testing.T
-	log string
-}
-
 // begin starts a command in the cluster's directory, without --edge.
-func (c *cluster) begin(t *testing.T, args ...string) *background {
+func (c *cluster) begin(t *testing.T, args ...string) *clustertest.Process {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*stepMax)
-	log, err := os.CreateTemp(c.Dir, "command-*.log")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.CommandContext(ctx, filepath.Join(c.binaries, "parley"), args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.Dir, append(c.environment(), "PARLEY_EDGE=", "TMPDIR="+c.Dir), log, log
-	if err := errors.Join(cmd.Start(), log.Close()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cancel(); _ = cmd.Wait() })
-	return &background{cmd, t, log.Name()}
-}
-
-func (b *background) output() string {
-	out, _ := os.ReadFile(b.log) // a missing file shows as missing output
-	return string(out)
-}
-
-func (b *background) await(text string) {
-	b.t.Helper()
-	defer func() {
-		if b.t.Failed() {
-			b.t.Log(b.output())
-		}
-	}()
-	workload.Until(b.t, "the command prints "+text, func() bool { return strings.Contains(b.output(), text) })
-}
-
-// expect waits for the command, and checks its exit code and its output.
-func (b *background) expect(code int, texts ...string) {
-	b.t.Helper()
-	_ = b.Wait() // the exit code is checked next
-	b.t.Logf("$ parley %s\n%s", strings.Join(b.Args[1:], " "), b.output())
-	if got := b.ProcessState.ExitCode(); got != code {
-		b.t.Fatalf("exit code %d, want %d", got, code)
-	}
-	for _, text := range texts {
-		if !strings.Contains(b.output(), text) {
-			b.t.Fatalf("the output lacks %q", text)
-		}
-	}
+	cli := c.cli()
+	cli.Dir, cli.Env = c.Dir, append(cli.Env, "PARLEY_EDGE=", "TMPDIR="+c.Dir)
+	return clustertest.Start(t, cli.Command(t.Context(), args...))
 }
 
 func (c *cluster) save(t *testing.T, name, content string) {
@@ -83,10 +34,10 @@ func (c *cluster) save(t *testing.T, name, content string) {
 }
 
 // drill starts a small drill on cell eu-1.
-func (c *cluster) drill(t *testing.T, name, body string) *background {
+func (c *cluster) drill(t *testing.T, name, body string) *clustertest.Process {
 	t.Helper()
 	c.save(t, name+".yaml", "name: "+name+"\nconfig_dir: .\nload: {cells: [eu-1], users: 4, channels: 2}\nsteady_state: {for: 1s, max_latency: 40s}\n"+body)
-	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == nil })
+	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
 	return c.begin(t, "chaos", "run", name+".yaml", "--yes", "--dir", name)
 }
 
@@ -107,28 +58,25 @@ func TestChaos(t *testing.T) {
 	m := c.newModule(t)
 	m.examples(t, "provider")
 	m.write(t, "places", c.regionModule(t, "eu")+c.regionModule(t, "us")+c.cellModule(t, "eu", "eu-1")+c.cellModule(t, "us", "us-1"))
-	metrics := c.ports.TCP()
-	c.free(t)
+	metrics := c.FreeAddr()
 	m.get(t)
 	m.apply(t)
 	c.parley(t, nil, "workspace", "create", "--slug", "acme", "--region", "eu")
 	probe := c.begin(t, "chaos", "probe", "--listen", metrics, "--round", "5s", "--dir", "probe")
-	probe.await(`"cell":"us-1"`)
+	probe.AwaitOutput(`"cell":"us-1"`)
 
 	followTutorial(t, c)
 	refuseAndDoubt(t, c)
 	endBadly(t, c)
 
 	counter := func(name string) float64 { return scrape(t, metrics, name) }
-	if counter(`parley_probe_unavailable_seconds_total{cell="eu-1"}`) == 0 || counter(`parley_probe_rounds_total{cell="eu-1",verdict="ok"}`) == 0 || strings.Contains(probe.output(), "violated") {
-		t.Errorf("the probe must have seen the outages of eu-1, and no violation:\n%s", probe.output())
+	if counter(`parley_probe_unavailable_seconds_total{cell="eu-1"}`) == 0 || counter(`parley_probe_rounds_total{cell="eu-1",verdict="ok"}`) == 0 || strings.Contains(probe.Output(), "violated") {
+		t.Errorf("the probe must have seen the outages of eu-1, and no violation:\n%s", probe.Output())
 	}
 	loseMessages(t, c)
 	workload.Until(t, "the probe notices the loss", func() bool { return counter(`parley_probe_rounds_total{cell="eu-1",verdict="violated"}`) > 0 })
-	if err := probe.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	probe.expect(0, "cell is available again")
+	probe.Signal(syscall.SIGTERM)
+	probe.Expect(0, "cell is available again")
 	workload.Until(t, "only the real workspace remains", func() bool {
 		return strings.Count(string(c.parley(t, nil, "workspace", "list")), `"slug"`) == 1
 	})
@@ -157,14 +105,14 @@ func followTutorial(t *testing.T, c *cluster) {
 	}
 	source := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
 	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))
-	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == nil })
-	c.begin(t, "chaos", "validate", "drill.yaml").expect(0, "is valid")
-	c.begin(t, "chaos", "run", "drill.yaml", "--dry-run").expect(0, "target: edge eu-edge-1", "acme in eu-1")
-	c.begin(t, "chaos", "run", "drill.yaml").expect(2, "--yes is required", "No fault was injected")
+	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
+	c.begin(t, "chaos", "validate", "drill.yaml").Expect(0, "is valid")
+	c.begin(t, "chaos", "run", "drill.yaml", "--dry-run").Expect(0, "target: edge eu-edge-1", "acme in eu-1")
+	c.begin(t, "chaos", "run", "drill.yaml").Expect(2, "--yes is required", "No fault was injected")
 	if audit := string(c.parley(t, nil, "audit", "--action", "drill")); strings.Contains(audit, "drill.") {
 		t.Errorf("a drill that did not run is in the audit log: %s", audit)
 	}
-	c.begin(t, "chaos", "run", "drill.yaml", "--yes", "--dir", "first").expect(0, "drill first-drill passed", nothingBroken)
+	c.begin(t, "chaos", "run", "drill.yaml", "--yes", "--dir", "first").Expect(0, "drill first-drill passed", nothingBroken)
 	for _, suffix := range []string{".html", ".json", ".junit.xml"} {
 		if b, err := os.ReadFile(filepath.Join(c.Dir, "first", "first-drill"+suffix)); err != nil || !strings.Contains(string(b), "evidence") {
 			t.Errorf("report %s: %v\n%s", suffix, err, b)
@@ -184,40 +132,36 @@ func followTutorial(t *testing.T, c *cluster) {
 func refuseAndDoubt(t *testing.T, c *cluster) {
 	t.Helper()
 	c.drill(t, "no-match", "faults: [{do: kill, target: {role: edge, region: mars}}]\n").
-		expect(3, "line 5", "matches nothing", "edge eu-edge-1 in eu", "left nothing broken")
+		Expect(3, "line 5", "matches nothing", "edge eu-edge-1 in eu", "left nothing broken")
 	c.drill(t, "no-effect", "faults: [{do: command, target: {cell: us-1}, inject: [echo, '{name}'], revert: ['true'], for: 1s}]\n").
-		expect(6, "nothing shows that command on cell us-1 took effect", nothingBroken)
+		Expect(6, "nothing shows that command on cell us-1 took effect", nothingBroken)
 }
 
 func endBadly(t *testing.T, c *cluster) {
 	t.Helper()
 	c.drill(t, "bad-revert", "faults: [{do: command, inject: [touch, fault], verify: [test, -e, fault], revert: [mv, fault, trash/]}]\n").
-		expect(1, "STILL BROKEN", "may still be in effect", "mv fault trash/", "parley chaos revert")
-	c.begin(t, "chaos", "revert", "bad-revert").expect(1, "STILL BROKEN")
+		Expect(1, "STILL BROKEN", "may still be in effect", "mv fault trash/", "parley chaos revert")
+	c.begin(t, "chaos", "revert", "bad-revert").Expect(1, "STILL BROKEN")
 	if err := os.Mkdir(filepath.Join(c.Dir, "trash"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	c.begin(t, "chaos", "revert", "bad-revert").expect(0, "repaired", nothingBroken)
+	c.begin(t, "chaos", "revert", "bad-revert").Expect(0, "repaired", nothingBroken)
 
 	const pause = "faults: [{do: pause, target: {owner_of: canary}, for: 10m}]\n"
-	c.drill(t, "abort", pause+"abort: {pause: 4s}\n").expect(1, "was aborted: a canary user has waited more than 4s", nothingBroken)
+	c.drill(t, "abort", pause+"abort: {pause: 4s}\n").Expect(1, "was aborted: a canary user has waited more than 4s", nothingBroken)
 
 	runner := c.drill(t, "interrupt", pause)
 	workload.Until(t, "the cell is suspended", func() bool { return c.suspended("eu_1") })
-	c.begin(t, "chaos", "run", "abort.yaml", "--yes").expect(4, "another drill is running", "Drill interrupt")
-	if err := runner.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	runner.expect(1, "was aborted: it was interrupted", nothingBroken)
+	c.begin(t, "chaos", "run", "abort.yaml", "--yes").Expect(4, "another drill is running", "Drill interrupt")
+	runner.Signal(syscall.SIGINT)
+	runner.Expect(1, "was aborted: it was interrupted", nothingBroken)
 
 	runner = c.drill(t, "killed", "faults: [{do: pause, target: {cell: eu-1}, for: 10m}, {do: kill, at: 0s, target: {name: us-edge-1}, for: 10m}]\n")
-	runner.await("injecting kill")
+	runner.AwaitOutput("injecting kill")
 	workload.Until(t, "the cell is suspended", func() bool { return c.suspended("eu_1") })
-	if err := runner.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	runner.await(nothingBroken)
-	runner.expect(-1, "the runner was killed", "repaired: cell eu-1 is suspended", "repaired: canary workspace chaos-canary still exists")
+	runner.Kill()
+	workload.Until(t, "the watchdog has repaired everything", func() bool { return strings.Contains(runner.Output(), nothingBroken) })
+	runner.Expect(-1, "the runner was killed", "repaired: cell eu-1 is suspended", "repaired: canary workspace chaos-canary still exists")
 	if c.suspended("eu_1") {
 		t.Error("the watchdog left the cell suspended")
 	}
@@ -235,7 +179,7 @@ rm -r data
 mv old data
 setsid %q cell --config "$PWD/cell.yaml" < /dev/null >> log 2>&1 &
 echo $! > pid
-`, filepath.Join(c.binaries, "parley")))
+`, c.Binary))
 	c.drill(t, "loss", "faults: [{do: command, inject: [./copy.sh], verify: [test, -d, eu_1/old], revert: [./roll-back.sh], for: 4s}]\n").
-		expect(1, "drill loss failed: kept: acked message", "is not in history")
+		Expect(1, "drill loss failed: kept: acked message", "is not in history")
 }

@@ -149,13 +149,13 @@ func TestFaults(t *testing.T) {
 	t.Run("a workspace whose cell stands still", func(t *testing.T) {
 		m.write(t, "slow", "resource \"parley_workspace\" \"slow\" {\n slug = \"slow\"\n home_region = \"eu\"\n protected = false\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
 		for _, cell := range []string{"eu-1", "eu-2"} {
-			if err := c.procs[cell].Pause(); err != nil {
+			if err := c.Node(cell).Pause(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		out, err := m.run(t, "apply", "-auto-approve", "-no-color")
 		for _, cell := range []string{"eu-1", "eu-2"} {
-			if err := c.procs[cell].Continue(); err != nil {
+			if err := c.Node(cell).Continue(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -174,7 +174,7 @@ func TestFaults(t *testing.T) {
 			done <- fmt.Sprint(err, out)
 		}()
 		workload.Until(t, "some new workspaces exist", func() bool { return c.teams(t) > 15 })
-		p := c.procs["control-1"]
+		p := c.Node("control-1")
 		if err := p.Kill(); err != nil {
 			t.Fatal(err)
 		}

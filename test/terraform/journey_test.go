@@ -13,9 +13,7 @@ import (
 // thirdCell returns a module block that runs a third cell on this machine.
 func (c *cluster) thirdCell(t *testing.T) string {
 	t.Helper()
-	t.Cleanup(func() { c.endRunning(t) }) // in case the test ends before Terraform stops the cell
-	ports := fmt.Sprintf("{ link = %s, api = %s, admin = %s }", portOf(c.ports.UDP()), portOf(c.ports.UDP()), portOf(c.ports.TCP()))
-	c.free(t)
+	ports := fmt.Sprintf("{ link = %s, api = %s, admin = %s }", c.freePort(), c.freePort(), c.freePort())
 	return c.module(t, "eu_2", "cell/local", "  name   = \"eu-2\"\n  region = parley_region.eu.id\n  etcd   = var.etcd[\"eu\"]\n  ports  = "+ports)
 }
 
@@ -67,7 +65,7 @@ func TestJourney(t *testing.T) {
 	m.edit(t, "resources-parley_workspace", `slug        = "acme"`, "slug = \"acme\"\n  protected = false")
 	m.apply(t)
 	for _, region := range []string{"eu", "us"} { // a region with edges is in use
-		if err := c.procs[region+"-edge-1"].Stop(); err != nil {
+		if err := c.Node(region + "-edge-1").Stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -110,7 +108,7 @@ func (m *module) secretsStayOut(t *testing.T, c *cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []string{strings.TrimSpace(string(secret)), operatorToken} {
+	for _, s := range []string{strings.TrimSpace(string(secret)), c.Token} {
 		if strings.Contains(string(state), s) {
 			t.Error("a secret is in the state")
 		}

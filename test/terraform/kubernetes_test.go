@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"parley/internal/testcluster"
 )
 
 // onKubernetes uses each Kubernetes module once, as an operator would.
@@ -118,8 +120,8 @@ func (c *cluster) takes(t *testing.T, role, name, config string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, _ := exec.CommandContext(t.Context(), filepath.Join(c.binaries, "parley"), role, "--config", file, "--check-config").CombinedOutput() // fails because of the missing files
-	for line := range strings.SplitSeq(string(out), "\n") {
+	r, _ := testcluster.CLI{Binary: c.Binary}.Run(t.Context(), role, "--config", file, "--check-config") // fails because of the missing files
+	for line := range strings.SplitSeq(r.Output(), "\n") {
 		if !aboutFiles.MatchString(line) {
 			t.Errorf("%s: %s", name, line)
 		}

@@ -11,35 +11,22 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"parley/internal/process"
-	"parley/internal/rig"
 )
 
 // TestControlPlaneMembership resizes the control plane from 1 node to 3, 5 and 3 while users chat,
 // repairs a node that has lost its data, and resumes the cluster after a destroy.
 func TestControlPlaneMembership(t *testing.T) {
-	binaries, err := filepath.Abs("../../bin")
-	if err != nil {
-		t.Fatal(err)
-	}
-	place, err := rig.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{Place: place, ports: rig.NewPorts(t.Context()), procs: map[string]*process.Process{}, binaries: binaries, etcd: map[string]string{}, edges: map[string]string{}}
-	t.Cleanup(func() { c.endRunning(t) })
+	c := emptyCluster(t)
 	ports := map[string]string{}
 	for i := 1; i <= 5; i++ {
-		api := c.ports.TCP()
-		ports[fmt.Sprintf("control-%d", i)] = fmt.Sprintf("{ raft = %s, api = %s, admin = %s }", portOf(c.ports.TCP()), portOf(api), portOf(c.ports.TCP()))
+		api := c.FreeAddr()
+		ports[fmt.Sprintf("control-%d", i)] = fmt.Sprintf("{ raft = %s, api = %s, admin = %s }", c.freePort(), portOf(api), c.freePort())
 		if i == 1 {
 			c.api = api
 		}
 	}
 	places := c.regionModule(t, "eu") + c.cellModule(t, "eu", "eu-1")
 	c.edges["us"] = c.edges["eu"] // there is only one region
-	c.free(t)
 
 	base, clusterID := c.newModule(t), ""
 	check := func(names ...string) {
@@ -48,7 +35,7 @@ func TestControlPlaneMembership(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.token = strings.TrimSpace(string(token))
+		c.Token = strings.TrimSpace(string(token))
 		var list struct {
 			ClusterID string `json:"cluster_id"`
 			Peers     []struct {

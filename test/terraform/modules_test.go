@@ -10,9 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"parley/internal/process"
-	"parley/internal/rig"
 )
 
 // module returns a block that uses one of our modules, with its data directory under the cluster's.
@@ -23,24 +20,26 @@ func (c *cluster) module(t *testing.T, name, source, settings string) string {
 		t.Fatal(err)
 	}
 	return fmt.Sprintf("\nmodule %q {\n  source = %q\n  ca     = %q\n  dir    = %q\n  parley = %q\n%s\n}\n",
-		name, at+"//"+source, filepath.Dir(c.CAFile()), filepath.Join(c.Dir, name), filepath.Join(c.binaries, "parley"), settings)
+		name, at+"//"+source, filepath.Dir(c.CAFile()), filepath.Join(c.Dir, name), c.Binary, settings)
 }
 
 // portOf returns the port of an address.
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
+func (c *cluster) freePort() string { return portOf(c.FreeAddr()) }
+
 func (c *cluster) regionModule(t *testing.T, id string) string {
 	t.Helper()
-	edge := c.ports.TCP()
+	edge := c.FreeAddr()
 	c.edges[id] = "http://" + edge
 	return c.module(t, id, "region/local", fmt.Sprintf("  name   = %q\n  etcd   = %q\n  ports  = { etcd = %s, etcd_peer = %s, edge = %s, admin = %s, relay = %s }",
-		id, filepath.Join(c.binaries, "etcd"), portOf(c.ports.TCP()), portOf(c.ports.TCP()), portOf(edge), portOf(c.ports.TCP()), portOf(c.ports.TCP())))
+		id, filepath.Join(c.binaries, "etcd"), c.freePort(), c.freePort(), portOf(edge), c.freePort(), c.freePort()))
 }
 
 func (c *cluster) cellModule(t *testing.T, region, id string) string {
 	t.Helper()
 	return c.module(t, strings.ReplaceAll(id, "-", "_"), "cell/local", fmt.Sprintf("  name   = %q\n  region = module.%s.id\n  etcd   = module.%s.etcd\n  ports  = { link = %s, api = %s, admin = %s }",
-		id, region, region, portOf(c.ports.UDP()), portOf(c.ports.UDP()), portOf(c.ports.TCP())))
+		id, region, region, c.freePort(), c.freePort(), c.freePort()))
 }
 
 // running returns the directories of processes that modules have started and not stopped.
@@ -77,37 +76,20 @@ func (m *module) get(t *testing.T) {
 	}
 }
 
-// emptyCluster returns a cluster whose processes the modules start.
-func emptyCluster(t *testing.T) *cluster {
-	t.Helper()
-	binaries, err := filepath.Abs("../../bin")
-	if err != nil {
-		t.Fatal(err)
-	}
-	place, err := rig.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{Place: place, ports: rig.NewPorts(t.Context()), procs: map[string]*process.Process{}, binaries: binaries, etcd: map[string]string{}, edges: map[string]string{}}
-	t.Cleanup(func() { c.endRunning(t) }) // in case the test ends before Terraform stops the processes
-	return c
-}
-
 // deployControlPlane applies the control plane's module with one node, and reads its operator token.
 func (c *cluster) deployControlPlane(t *testing.T, settings string) *module {
 	t.Helper()
 	base := c.newModule(t)
-	c.api = c.ports.TCP()
+	c.api = c.FreeAddr()
 	base.write(t, "main", c.module(t, "control", "controlplane/local", fmt.Sprintf("  nodes  = { control-1 = { raft = %s, api = %s, admin = %s } }\n%s",
-		portOf(c.ports.TCP()), portOf(c.api), portOf(c.ports.TCP()), settings))+"output \"token_file\" { value = module.control.token_file }\n")
-	c.free(t)
+		c.freePort(), portOf(c.api), c.freePort(), settings))+"output \"token_file\" { value = module.control.token_file }\n")
 	base.get(t)
 	base.apply(t)
 	token, err := os.ReadFile(filepath.Join(c.Dir, "control", "operator-token"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.token = strings.TrimSpace(string(token))
+	c.Token = strings.TrimSpace(string(token))
 	return base
 }
 
@@ -119,7 +101,6 @@ func TestModules(t *testing.T) {
 	base := c.deployControlPlane(t, "  sites  = { control-1 = \"witness\" }\n  failover_after = \"30s\"\n  manual_failover = false")
 	places := c.regionModule(t, "eu") + c.regionModule(t, "us") + c.cellModule(t, "eu", "eu-1") + c.cellModule(t, "us", "us-1")
 	third := c.cellModule(t, "eu", "eu-2")
-	c.free(t)
 	if peers := c.parley(t, nil, "raft", "list-peers"); !strings.Contains(string(peers), `"witness"`) {
 		t.Errorf("the control node lacks its site: %s", peers)
 	}

@@ -9,32 +9,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"parley/internal/process"
-	"parley/internal/rig"
 )
 
 // TestRegionEtcdMembers grows a region's etcd from one member to three and shrinks it again while
 // users chat. The first member, the edge and the cell must not restart.
 func TestRegionEtcdMembers(t *testing.T) {
-	binaries, err := filepath.Abs("../../bin")
-	if err != nil {
-		t.Fatal(err)
-	}
-	place, err := rig.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{Place: place, ports: rig.NewPorts(t.Context()), procs: map[string]*process.Process{}, binaries: binaries, etcd: map[string]string{}, edges: map[string]string{}, token: operatorToken}
-	t.Cleanup(c.stop)
-	t.Cleanup(func() { c.endRunning(t) })
+	c := emptyCluster(t)
 	c.startControl(t)
 	places := c.regionModule(t, "eu") + c.cellModule(t, "eu", "eu-1")
 	c.edges["us"] = c.edges["eu"] // the CLI is given the edges of both regions
 	one := `module "eu" {`
 	three := fmt.Sprintf("%s\n  etcd_members = { b = { etcd = %s, etcd_peer = %s }, c = { etcd = %s, etcd_peer = %s } }",
-		one, portOf(c.ports.TCP()), portOf(c.ports.TCP()), portOf(c.ports.TCP()), portOf(c.ports.TCP()))
-	c.free(t)
+		one, c.freePort(), c.freePort(), c.freePort(), c.freePort())
 
 	m := c.newModule(t)
 	m.examples(t, "provider")
@@ -72,11 +58,7 @@ func TestRegionEtcdMembers(t *testing.T) {
 	}
 
 	// Members can be added again, one that lost its data is replaced, and destroy stops all of them.
-	tokenFile, err := c.Secret("terraform-token", operatorToken)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.edit(t, "places", one, fmt.Sprintf("%s\n  control = { endpoints = [%q], token_file = %q }", three, "https://"+c.api, tokenFile))
+	m.edit(t, "places", one, fmt.Sprintf("%s\n  control = { endpoints = [%q], token_file = %q }", three, "https://"+c.api, c.TokenFile))
 	m.apply(t)
 	if err := os.RemoveAll(filepath.Join(c.Dir, "eu", "etcd-members", "etcd-eu-b", "data")); err != nil {
 		t.Fatal(err)

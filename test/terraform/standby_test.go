@@ -57,7 +57,7 @@ func TestStandby(t *testing.T) {
 	m.expectOutput(t, "listed", "us-1 us-1 ready true off true") //nolint:dupword // two attributes have the same value
 	m.drop(t, "reader")
 
-	if err := c.procs["eu-1"].Kill(); err != nil {
+	if err := c.Node("eu-1").Kill(); err != nil {
 		t.Fatal(err)
 	}
 	c.parley(t, nil, "workspace", "failover", "acme")
