@@ -18,6 +18,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/sleep"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -30,7 +31,7 @@ func (w *cluster) connectAPI() error {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	w.api, err = operator.New(operator.Config{URLs: w.controlURLs(), Token: w.token, TLS: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}})
+	w.api, err = operator.New(operator.Config{URLs: w.URLs(testcluster.Control), Token: w.Token, TLS: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}})
 	return err
 }
 

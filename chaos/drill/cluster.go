@@ -1,25 +1,19 @@
 package drill
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
 	"parley/chaos/check"
 	"parley/chaos/fault"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
-	"parley/internal/process"
 	"parley/internal/sleep"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 )
 
@@ -28,14 +22,9 @@ import (
 type cluster struct {
 	*layout
 	cfg     Config
-	procs   map[string]*process.Process
 	relays  map[topology.GatewayID]*fault.Relay
 	proxies map[string]*fault.Wire // by node name, such as cassandra-1
-	web     *http.Client
-
-	procConfigs map[string]process.Config // of the parley processes, for a restart with another binary
-	cliBinary   string
-	api         controlv1connect.ControlServiceClient
+	api     controlv1connect.ControlServiceClient
 
 	mu         sync.Mutex
 	swarm      *workload      // the current drill's workload
@@ -48,7 +37,7 @@ type cluster struct {
 const (
 	drainTimeout = 15 * time.Second
 	drainSpread  = 6 * time.Second
-	startTimeout = 3 * time.Minute // three new Cassandra nodes need a minute to create their tables on a busy machine
+	startTimeout = testcluster.Timeout
 	adminTimeout = 30 * time.Second
 )
 
@@ -86,8 +75,8 @@ func (w *cluster) reportNote(format string, args ...any) {
 	w.notes = append(w.notes, fmt.Sprintf(format, args...))
 }
 
-func (w *cluster) proc(name string) (*process.Process, error) {
-	p := w.procs[name]
+func (w *cluster) proc(name string) (*testcluster.Node, error) {
+	p := w.Node(name)
 	if p == nil {
 		return nil, fmt.Errorf("unknown process %s", name)
 	}
@@ -128,24 +117,15 @@ func (w *cluster) servingNames() (out []string) {
 	return out
 }
 
-// start starts stopped processes concurrently, because some become ready only when the others are
-// running.
-func (w *cluster) start(ctx context.Context, names ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	errs := make([]error, len(names))
-	var all sync.WaitGroup
-	for i, n := range names {
-		all.Go(func() {
-			p, err := w.proc(n)
-			if err == nil {
-				err = p.Start(ctx)
-			}
-			errs[i] = err
-		})
+// start starts stopped processes and waits until all are ready.
+func (w *cluster) start(ctx context.Context, names ...string) (err error) {
+	nodes := make([]*testcluster.Node, len(names))
+	for i, name := range names {
+		if nodes[i], err = w.proc(name); err != nil {
+			return err
+		}
 	}
-	all.Wait()
-	return errors.Join(errs...)
+	return testcluster.Start(ctx, nodes...)
 }
 
 // killAndRestart kills processes and restarts them after the given delay.
@@ -171,22 +151,10 @@ func (w *cluster) whileDown(ctx context.Context, names []string, do func() error
 	return errors.Join(err, w.start(ctx, names...))
 }
 
-func (w *cluster) controlNames() (out []string) {
-	for _, n := range w.control {
-		out = append(out, n.id)
-	}
-	return out
-}
+func (w *cluster) controlNames() []string { return testcluster.Names(w.Nodes(testcluster.Control)) }
 
-func (w *cluster) etcdNames(region topology.RegionID) (out []string) {
-	for _, r := range w.regions {
-		for _, m := range r.etcd {
-			if r.id == region {
-				out = append(out, m.Name)
-			}
-		}
-	}
-	return out
+func (w *cluster) etcdNames(region topology.RegionID) []string {
+	return testcluster.Names(w.Members(string(region)))
 }
 
 // killAndWipe kills a process and deletes its data directory. It keeps a cell's append log, which only
@@ -204,52 +172,14 @@ func (w *cluster) killAndWipe(name string) error {
 	return err
 }
 
-// adminURL returns the base URL of a process's admin listener.
-func (w *cluster) adminURL(name string) string {
-	for _, c := range w.cells() {
-		for _, u := range c.processes {
-			if u.name == name {
-				return "http://" + u.admin
-			}
-		}
-	}
-	for _, r := range w.regions {
-		if string(r.edge.id) == name {
-			return "http://" + r.edge.admin
-		}
-	}
-	for _, n := range w.control {
-		if n.id == name {
-			return "http://" + n.admin
-		}
-	}
-	return ""
-}
-
 // call sends a request to a process's admin listener and returns the response body.
 func (w *cluster) call(ctx context.Context, method, name, path string, body any) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
-	defer cancel()
-	var in bytes.Buffer
-	if body != nil {
-		if err := json.NewEncoder(&in).Encode(body); err != nil {
-			return nil, err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, w.adminURL(name)+path, &in)
+	n, err := w.proc(name)
 	if err != nil {
 		return nil, err
 	}
-	res, err := w.web.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = res.Body.Close() }() // the body has been read
-	out, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
-	if err == nil && res.StatusCode >= http.StatusMultipleChoices {
-		err = fmt.Errorf("%s %s on %s: %s: %s", method, path, name, res.Status, out)
-	}
-	return out, err
+	res, err := n.Request(ctx, method, path, body)
+	return res.Body, err
 }
 
 func (w *cluster) crashAndRestart(ctx context.Context, part string, after time.Duration) error {
@@ -272,38 +202,18 @@ func (w *cluster) restartPart(ctx context.Context, part, action string, after ti
 
 // cli runs a parley command with operator credentials and returns its standard output.
 func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, w.cliBinary, args...) //nolint:gosec // the command comes from the drill configuration
-	var edges []string
-	for _, r := range w.regions {
-		edges = append(edges, r.edge.url())
-	}
-	cmd.Env = append(os.Environ(),
-		"PARLEY_CONTROL="+strings.Join(w.controlURLs(), ","), "PARLEY_TOKEN="+w.token,
-		"PARLEY_CA="+w.CAFile(), "PARLEY_EDGE="+strings.Join(edges, ","))
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("parley %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(stderr.String()))
-	}
-	return out, nil
+	return w.CLI().Output(ctx, args...)
 }
 
 // leader returns the name of the control plane's Raft leader.
 func (w *cluster) leader(ctx context.Context) (string, error) {
-	out, err := w.cli(ctx, "raft", "list-peers", "-o", "json")
-	if err != nil {
-		return "", err
-	}
 	var list struct {
 		Peers []struct {
 			ID     string `json:"id"`
 			Leader bool   `json:"leader"`
 		} `json:"peers"`
 	}
-	if err := json.Unmarshal(out, &list); err != nil {
+	if err := w.CLI().JSON(ctx, &list, "raft", "list-peers"); err != nil {
 		return "", err
 	}
 	for _, p := range list.Peers {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"strings"
 	"syscall"
 	"time"
 
@@ -59,8 +60,6 @@ func (w *cluster) waitForConsistentStores(ctx context.Context) error {
 // controlEngine applies an action of the engines script to an engine of the target cell, or to one
 // of its nodes. The proxy of a killed node refuses connections, as the node's own port would.
 func (w *cluster) controlEngine(ctx context.Context, action, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
-	defer cancel()
 	if action == "start" {
 		for _, to := range w.proxiesFor(target) {
 			if err := to.Accept(); err != nil {
@@ -68,17 +67,25 @@ func (w *cluster) controlEngine(ctx context.Context, action, target string) erro
 			}
 		}
 	}
-	cmd := exec.CommandContext(ctx, w.cfg.Engines, action, engineSets[0], target) //nolint:gosec // the command comes from the drill configuration
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }      // lets the script stop what it was starting
-	cmd.WaitDelay = adminTimeout
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s %s %s: %w: %s", action, engineSets[0], target, err, out)
+	if err := runEngineScript(ctx, w.cfg.Engines, action, engineSets[0], target); err != nil {
+		return err
 	}
 	if action == "kill" {
 		for _, to := range w.proxiesFor(target) {
 			to.Refuse()
 		}
+	}
+	return nil
+}
+
+func runEngineScript(ctx context.Context, script string, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, script, args...)                         //nolint:gosec // the command comes from the drill configuration
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets the script stop what it was starting
+	cmd.WaitDelay = adminTimeout
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func pausePrimary(ctx context.Context, w *cluster) error {
 
 // loseRegion kills all processes of the first site, after making its control node the leader.
 func loseRegion(ctx context.Context, w *cluster) error {
-	r, node := w.regions[0], w.control[0].id
+	r, node := w.regions[0], w.controlNames()[0]
 	if err := eventually(ctx, "make "+node+" the leader", func() error {
 		leader, err := w.leader(ctx)
 		if err != nil || leader == node {

@@ -60,7 +60,7 @@ func (w *cluster) adjusted(d Drill) *scenario.Drill {
 	if !d.lenient {
 		return &f
 	}
-	f.SteadyState.MaxLatency = hangThreshold
+	f.SteadyState.For, f.SteadyState.MaxLatency = w.steadyFor(f.SteadyState.For), hangThreshold
 	for _, limit := range []*time.Duration{&f.Budgets.Connect, &f.Budgets.ControlPlaneOutage} {
 		if *limit > 0 {
 			*limit = hangThreshold
@@ -148,16 +148,16 @@ func (h host) Find(n inject.Node) (out []inject.Process, _ error) {
 func (h host) Signal(_ context.Context, p inject.Process, a scenario.Action) error {
 	switch a {
 	case scenario.Pause:
-		return h.procs[p.Name].Pause()
+		return h.Node(p.Name).Pause()
 	case scenario.Terminate:
-		return h.procs[p.Name].Stop()
+		return h.Node(p.Name).Stop()
 	default:
-		return h.procs[p.Name].Kill()
+		return h.Node(p.Name).Kill()
 	}
 }
 
 // Resume implements inject.Host.
-func (h host) Resume(p inject.Process) error { return h.procs[p.Name].Continue() }
+func (h host) Resume(p inject.Process) error { return h.Node(p.Name).Continue() }
 
 // Restart implements inject.Host.
 func (h host) Restart(ctx context.Context, p inject.Process) error { return h.start(ctx, p.Name) }

@@ -1,19 +1,15 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
-	"time"
 
 	"parley/app/engineset"
 	"parley/app/roles"
 	"parley/cell/blob/s3"
 	"parley/internal/detour"
-	"parley/internal/pki"
-	"parley/internal/rig"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 )
 
@@ -22,28 +18,18 @@ import (
 // through a UDP proxy that can delay or block either direction. The first region's cell reaches its
 // engines through TCP proxies.
 type layout struct {
-	rig.Place
+	*testcluster.Cluster
 	regions []region
-	control []controlNode
 	mail    mailbox
-	token   string
-	quota   int64 // posts per second, per workspace and channel server
-
-	oldConfigs bool // the old binary must accept the config files
-
-	// These are set only in a cluster with three sites.
-	failoverAfter time.Duration
-	backup        *roles.Backup // of the first cell
+	backup  *roles.Backup // of the first cell; set only in a cluster with three sites
 }
 
 type region struct {
 	id    topology.RegionID
-	etcd  []rig.Member
+	etcd  []*testcluster.Node
 	cell  cell
 	spare []cell // one on embedded stores, none on engines; see startSpares
 	edge  edge
-	// etcdVia, if set, is the TCP proxy through which the control plane reaches the only etcd member.
-	etcdVia string
 }
 
 // cells returns all cells of the region, running or not.
@@ -61,11 +47,9 @@ type cell struct {
 
 // cellProcess describes one process of a cell and the components that it hosts.
 type cellProcess struct {
-	name, admin string
-	gateways    []gateway
-	servers     []topology.ServerID
-	workers     []string
-	serverAddr  string // channel server address for the cell's other processes; "" = none
+	name     string
+	gateways []gateway
+	servers  []topology.ServerID
 }
 
 // hosts reports whether a gateway or channel server is in the process.
@@ -91,12 +75,11 @@ type gateway struct {
 }
 
 type edge struct {
-	id            topology.EdgeID
-	listen, admin string
-	relay         string // "" = it does not relay
+	id   topology.EdgeID
+	node *testcluster.Node
 }
 
-type controlNode struct{ id, raft, api, admin, site string }
+func (e edge) url() string { return e.node.URL() }
 
 const (
 	raftMembers     = 3
@@ -104,158 +87,107 @@ const (
 	serversPerCell  = 2
 )
 
-// newLayout allocates ports and looks up the addresses of the cells' engines, if any.
-func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
-	engines := cfg.Engines
-	p := ports{rig.NewPorts(ctx)}
-	defer p.Release()
-	place, err := rig.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota(), oldConfigs: cfg.OldBinary != ""}
-	for _, id := range []topology.RegionID{"eu", "us"} {
-		r := region{id: id, cell: p.cell(topology.CellID(id + "-1"))}
-		for i := range raftMembers {
-			r.etcd = append(r.etcd, rig.Member{Name: fmt.Sprintf("etcd-%s-%d", id, i+1), Client: p.TCP(), Peer: p.TCP()})
+// layOutShared defines the cluster that drills share. It looks up the addresses of the cells' engines, if any.
+func (l *layout) layOutShared(ctx context.Context, cfg Config) error {
+	l.AddControlPlane(raftMembers)
+	for i, id := range []topology.RegionID{"eu", "us"} {
+		r := l.newRegion(id, raftMembers)
+		if cfg.Engines == "" {
+			r.spare = []cell{l.newCell(id, 2)}
+		} else if err := l.useEngines(ctx, &r.cell, engineset.Set{Script: cfg.Engines, Name: engineSets[i]}); err != nil {
+			return err
 		}
-		if engines == "" {
-			r.spare = []cell{p.cell(topology.CellID(id + "-2"))}
-		} else if len(l.regions) == 0 {
-			r.cell.processes = p.split(r.cell)
-		}
-		r.edge = edge{id: topology.EdgeID(id + "-edge-1"), listen: p.TCP(), admin: p.TCP()}
 		l.regions = append(l.regions, r)
 	}
-	for i := range raftMembers {
-		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP(), ""})
+	if cfg.Engines == "" {
+		return nil
 	}
-	for i := range l.regions {
-		if engines == "" {
-			continue
-		}
-		if err := l.useEngines(ctx, &l.regions[i].cell, engineset.Set{Script: engines, Name: engineSets[i]}); err != nil {
-			return nil, err
-		}
+	c := &l.regions[0].cell
+	proxies, err := l.engineProxies(c.stores)
+	c.processes, c.proxies, c.stores.Via = c.split(), proxies, detour.Map{}
+	for _, p := range proxies {
+		c.stores.Via[p.target] = p.listen
 	}
-	if c := &l.regions[0].cell; engines != "" {
-		c.proxies = p.engineProxies(c.stores)
-		c.stores.Via = detour.Map{}
-		for _, w := range c.proxies {
-			c.stores.Via[w.target] = w.listen
-		}
-	}
-	return l, p.Err
+	return err
 }
 
-// ports allocates free ports for the cluster's components.
-type ports struct{ *rig.Ports }
+// newRegion adds a region's etcd members and its edge, and lays out its first cell.
+func (l *layout) newRegion(id topology.RegionID, etcdMembers int) region {
+	etcd := l.AddEtcdCluster(string(id), etcdMembers, testcluster.EmbeddedEtcdSettings())
+	node := l.AddEdge(string(id), string(id)+"-edge-1", drainSpread)
+	return region{id: id, etcd: etcd, cell: l.newCell(id, 1), edge: edge{topology.EdgeID(node.Name), node}}
+}
 
-// cell lays out a single-process cell.
-func (p ports) cell(id topology.CellID) cell {
-	c := cell{id: id}
+// newCell lays out a single-process cell.
+func (l *layout) newCell(in topology.RegionID, number int) cell {
+	c := cell{id: topology.CellID(fmt.Sprintf("%s-%d", in, number))}
 	for i := range gatewaysPerCell {
 		c.gateways = append(c.gateways, gateway{
-			id: topology.GatewayID(fmt.Sprintf("%s-gw-%d", c.id, i+1)), link: p.UDP(), api: p.UDP(), linkVia: p.UDP(), apiVia: p.UDP(),
+			id: topology.GatewayID(fmt.Sprintf("%s-gw-%d", c.id, i+1)), link: l.FreeAddr(), api: l.FreeAddr(), linkVia: l.FreeAddr(), apiVia: l.FreeAddr(),
 		})
 	}
 	for i := range serversPerCell {
 		c.servers = append(c.servers, topology.ServerID(fmt.Sprintf("%s-cs-%d", c.id, i+1)))
 	}
-	c.processes = []cellProcess{{name: string(c.id), admin: p.TCP(), gateways: c.gateways, servers: c.servers, workers: roles.DefaultCell().Workers}}
+	c.processes = []cellProcess{{name: string(c.id), gateways: c.gateways, servers: c.servers}}
 	return c
 }
 
-// split lays out a cell with one process per gateway, one per channel server and one for all
-// workers.
-func (p ports) split(c cell) (out []cellProcess) {
+// split lays out a cell with one process per channel server, one per gateway and one for all workers.
+func (c cell) split() (out []cellProcess) {
 	for _, s := range c.servers {
-		out = append(out, cellProcess{name: string(s), admin: p.TCP(), servers: []topology.ServerID{s}, serverAddr: p.TCP()})
+		out = append(out, cellProcess{name: string(s), servers: []topology.ServerID{s}})
 	}
 	for _, g := range c.gateways {
-		out = append(out, cellProcess{name: string(g.id), admin: p.TCP(), gateways: []gateway{g}})
+		out = append(out, cellProcess{name: string(g.id), gateways: []gateway{g}})
 	}
-	return append(out, cellProcess{name: string(c.id) + "-workers", admin: p.TCP(), workers: roles.DefaultCell().Workers})
+	return append(out, cellProcess{name: string(c.id) + "-workers"})
 }
 
-func (l *layout) process(name, certs, admin string) roles.Process {
-	return roles.Process{Dir: filepath.Join(l.Dir, name), CertDir: certs, Admin: admin, DrainMax: drainTimeout}
-}
-
-func (l *layout) controlConfig(n controlNode) (string, error) {
-	certs, err := l.Certs(pki.Identity{Role: pki.RoleControl, Name: n.id})
-	if err != nil {
-		return "", err
-	}
-	tokens, err := l.Secret("operator-token", l.token)
-	if err != nil {
-		return "", err
-	}
-	c := roles.DefaultControl()
-	c.Process = l.process(n.id, certs, n.admin)
-	c.ID, c.RaftAddr, c.APIAddr, c.BootstrapTokenFile = n.id, n.raft, n.api, tokens
-	c.Site, c.FailoverAfter = n.site, cmp.Or(l.failoverAfter, c.FailoverAfter)
-	for _, p := range l.control {
-		c.Peers = append(c.Peers, roles.Peer{ID: p.id, RaftAddr: p.raft, APIURL: "https://" + p.api})
-	}
-	return l.writeConfig(n.id, c, roles.DefaultControl())
-}
-
-func (r region) etcdClients() (out []string) {
-	for _, m := range r.etcd {
-		out = append(out, m.Client)
-	}
-	return out
-}
-
-func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
-	certs, err := l.Certs(pki.Identity{Region: r.id, Cell: in.id, Role: pki.RoleGateway, Name: u.name})
-	if err != nil {
-		return "", err
-	}
-	c := roles.DefaultCell()
-	c.Process = l.process(u.name, certs, u.admin)
-	c.WorkspacePostsPerS = int(l.quota)
-	c.ID, c.Region, c.Etcd, c.Servers, c.Workers = in.id, r.id, r.etcdClients(), u.servers, u.workers
-	c.ProcessID, c.ServerAddr = u.name, u.serverAddr
-	if !l.oldConfigs {
-		c.Stores, c.Files.S3 = in.stores, in.s3
-		l.mail.configure(&c.Notifications, l.regions[0].edge.url())
-	}
-	if l.backup != nil && in.id == l.regions[0].cell.id {
-		c.Backup = *l.backup
-	}
-	for _, g := range u.gateways {
-		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
-	}
-	return l.writeConfig(u.name, c, roles.DefaultCell())
-}
-
-func (l *layout) edgeConfig(r region) (string, error) {
-	certs, err := l.Certs(pki.Identity{Region: r.id, Role: pki.RoleEdge, Name: string(r.edge.id)})
-	if err != nil {
-		return "", err
-	}
-	c := roles.DefaultEdge()
-	c.Process = l.process(string(r.edge.id), certs, r.edge.admin)
-	c.ID, c.Region, c.Listen, c.URL, c.PlainHTTP, c.Etcd = r.edge.id, r.id, r.edge.listen, r.edge.url(), true, r.etcdClients()
-	c.DrainSpread, c.RelayAddr = drainSpread, r.edge.relay
-	for _, other := range l.regions {
-		cold := roles.ColdCell{Cell: other.cell.id}
-		for _, g := range other.cell.gateways {
-			cold.APIAddrs = append(cold.APIAddrs, g.apiVia)
-			cold.LinkAddrs = append(cold.LinkAddrs, g.linkVia)
+// addCells adds the processes of all cells to the cluster, and tells the edges where to find the cells
+// after a cold start.
+func (l *layout) addCells(cfg Config) {
+	var coldCells []roles.ColdCell
+	for _, r := range l.regions {
+		for _, c := range r.cells() {
+			for _, u := range c.processes {
+				n := l.AddCellProcess(string(r.id), string(c.id), u.name, 0)
+				n.Spare = c.id != r.cell.id
+				n.Set(l.cellSettings(cfg, c, u))
+			}
 		}
-		c.ColdCells = append(c.ColdCells, cold)
+		cold := roles.ColdCell{Cell: r.cell.id}
+		for _, g := range r.cell.gateways {
+			cold.APIAddrs, cold.LinkAddrs = append(cold.APIAddrs, g.apiVia), append(cold.LinkAddrs, g.linkVia)
+		}
+		coldCells = append(coldCells, cold)
 	}
-	return l.writeConfig(string(r.edge.id), c, roles.DefaultEdge())
+	for _, r := range l.regions {
+		r.edge.node.Config["cold_cells"] = coldCells
+	}
 }
 
-func (e edge) url() string { return "http://" + e.listen }
-
-func (l *layout) controlURLs() (out []string) {
-	for _, n := range l.control {
-		out = append(out, "https://"+n.api)
+// cellSettings returns the settings of a cell's process. It omits those that an old binary would
+// reject.
+func (l *layout) cellSettings(cfg Config, c cell, u cellProcess) testcluster.Settings {
+	var gateways []roles.Gateway
+	for _, g := range u.gateways {
+		gateways = append(gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}
-	return out
+	s := testcluster.Settings{"process_id": u.name, "servers": u.servers, "gateways": gateways, "workspace_posts_per_s": cfg.quota()}
+	if u.dedicated() {
+		if s["workers"] = []string{}; len(u.servers) > 0 {
+			s["server_addr"] = l.FreeAddr()
+		}
+	}
+	if cfg.OldBinary == "" {
+		defaults := roles.DefaultCell()
+		defaults.Files.S3 = c.s3
+		l.mail.configure(&defaults.Notifications, l.regions[0].edge.url())
+		s["stores"], s["files"], s["notifications"] = c.stores, defaults.Files, defaults.Notifications
+	}
+	if l.backup != nil && c.id == l.regions[0].cell.id {
+		s["backup"] = *l.backup
+	}
+	return s
 }

@@ -35,7 +35,7 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "cassandra-2", outageDuration)
 			},
 		}, {
-			Name: "cassandra-node-stands", Title: "one of three Cassandra nodes hangs for 30 s", P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "cassandra-node-pause", Title: "one of three Cassandra nodes hangs for 30 s", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "cassandra-2") },
 		}, {
 			Name: "cassandra-quorum-gone", Title: "two of three Cassandra nodes are killed", P99: time.Minute, Max: time.Minute,
@@ -58,7 +58,7 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "redis", outageDuration)
 			},
 		}, {
-			Name: "redis-stands", Title: "Redis hangs for 30 s", P99: 5 * time.Second, Max: 12 * time.Second,
+			Name: "redis-pause", Title: "Redis hangs for 30 s", P99: 5 * time.Second, Max: 12 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "redis") },
 		}, {
 			Name: "redis-empty", Title: "Redis is killed and restarts without its data", P99: 5 * time.Second, Max: 12 * time.Second,
@@ -71,7 +71,7 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "postgres", outageDuration)
 			},
 		}, {
-			Name: "postgres-stands", Title: "Postgres hangs for 30 s", P99: postgresHangBudget, Max: 6 * time.Second,
+			Name: "postgres-pause", Title: "Postgres hangs for 30 s", P99: postgresHangBudget, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "postgres") },
 		}, {
 			Name: "elasticsearch-kill", Title: "Elasticsearch is killed", Short: true, P99: 2 * time.Second, Max: 2 * time.Second,
@@ -79,7 +79,7 @@ func engineOutageDrills() []Drill {
 				return w.searchDuring(ctx, true, func() error { return w.killAndRestartEngine(ctx, "elasticsearch", outageDuration) })
 			},
 		}, {
-			Name: "elasticsearch-stands", Title: "Elasticsearch hangs for 30 s", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "elasticsearch-pause", Title: "Elasticsearch hangs for 30 s", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
 				return w.searchDuring(ctx, true, func() error { return w.suspendEngine(ctx, "elasticsearch") })
 			},

@@ -32,7 +32,7 @@ func (w *cluster) block(c cell, blocks func(netip.AddrPort) bool) (unblock func(
 // sentBy returns a function that reports whether an address belongs to one of the named processes.
 func (w *cluster) sentBy(names ...string) func(netip.AddrPort) bool {
 	return func(from netip.AddrPort) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return w.procs[name].HasUDPPort(from.Port()) })
+		return slices.ContainsFunc(names, func(name string) bool { return w.Node(name).HasUDPPort(from.Port()) })
 	}
 }
 

@@ -19,16 +19,16 @@ type engineProxy struct{ node, target, listen string }
 
 // engineProxies allocates a proxy address for each engine node of a cell. Node names match those in
 // tools/engines.
-func (p ports) engineProxies(e roles.Engines) (out []engineProxy) {
+func (l *layout) engineProxies(e roles.Engines) (out []engineProxy, errs error) {
 	add := func(engine string, addrs ...string) {
 		for i, addr := range addrs {
-			out = append(out, engineProxy{fmt.Sprintf("%s-%d", engine, i+1), addr, p.TCP()})
+			out = append(out, engineProxy{fmt.Sprintf("%s-%d", engine, i+1), addr, l.FreeAddr()})
 		}
 	}
 	host := func(addr, port string) string {
 		u, err := url.Parse(addr)
 		if err != nil {
-			p.Err = errors.Join(p.Err, err)
+			errs = errors.Join(errs, err)
 			return ""
 		}
 		if u.Port() == "" {
@@ -43,7 +43,7 @@ func (p ports) engineProxies(e roles.Engines) (out []engineProxy) {
 	for _, addr := range e.Elasticsearch.Addresses {
 		add("elasticsearch", host(addr, "9200"))
 	}
-	return out
+	return out, errs
 }
 
 // proxiesFor returns the proxies of an engine, or of one of its nodes.

@@ -73,7 +73,7 @@ func WriteTable(out io.Writer, earlier string, results []Result, command, commit
 	rows := map[string]string{}
 	for line := range strings.Lines(earlier) {
 		if name, _, ok := strings.Cut(strings.TrimPrefix(line, "| "), " | "); ok {
-			rows[name] = line
+			rows[currentName(name)] = strings.Replace(line, name, currentName(name), 1)
 		}
 	}
 	for _, r := range results {

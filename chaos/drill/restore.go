@@ -22,8 +22,8 @@ import (
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
-	"parley/internal/rig"
 	"parley/internal/sleep"
+	"parley/internal/testcluster"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -39,7 +39,7 @@ const (
 
 // continuousBackup creates a key and returns a cell's backup settings. Only short mode changes the default
 // interval.
-func continuousBackup(p rig.Place, to string, short bool) (*roles.Backup, error) {
+func continuousBackup(files testcluster.Workdir, to string, short bool) (*roles.Backup, error) {
 	private, public, err := backup.GenerateKey()
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func continuousBackup(p rig.Place, to string, short bool) (*roles.Backup, error)
 	if short {
 		b.Interval = shortBackupInterval
 	}
-	_, err = p.Secret(backupKeyFile, string(private))
+	_, err = files.Secret(backupKeyFile, string(private))
 	return &b, err
 }
 

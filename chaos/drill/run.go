@@ -12,7 +12,6 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -219,7 +218,17 @@ func (c Config) applicable() (out []Drill) {
 // on engines those that exercise the stores.
 func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
 
+// drills returns the drills to run. Config.Only may contain aliases.
 func (c Config) drills() ([]Drill, error) {
+	c.Only = slices.Clone(c.Only)
+	for i, name := range c.Only {
+		c.Only[i] = currentName(name)
+	}
+	return c.selected()
+}
+
+// selected returns the drills that the configuration names, or by default all that apply.
+func (c Config) selected() ([]Drill, error) {
 	switch {
 	case c.File != nil:
 		d := fromFile(c.File)
@@ -280,6 +289,7 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	}
 	out := &report.Result{}
 	e := runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: check.Options{Quiet: d.Quiet, KeepSockets: d.sites != nil}}
+	e.Drill.SteadyState.For = w.steadyFor(steadyDuration)
 	e.Faults = func(ctx context.Context) error {
 		f := report.Fault{Name: d.Name, Began: time.Now()}
 		err := d.Do(ctx, w)
@@ -306,6 +316,15 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	out.Notes = w.notes
 	out.Decide()
 	return out, nil
+}
+
+// steadyFor returns how long a drill watches the steady state before and after its fault. Short mode
+// checks no latency, so it needs fewer samples. Engines run at too low a load to shorten the period.
+func (w *cluster) steadyFor(d time.Duration) time.Duration {
+	if w.cfg.Engines != "" {
+		return d
+	}
+	return w.scaled(d)
 }
 
 // settings returns the steady state and the budgets of a drill that is written in Go.
@@ -352,7 +371,7 @@ func (w *cluster) waitForRecovery(ctx context.Context) error {
 
 func (w *cluster) waitForReady(ctx context.Context, name string) error {
 	for {
-		_, err := w.call(ctx, http.MethodGet, name, "/readyz", nil)
+		err := w.Node(name).Ready(ctx)
 		if err == nil {
 			return nil
 		}

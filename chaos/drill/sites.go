@@ -3,14 +3,10 @@ package drill
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"parley/app/engineset"
-	"parley/internal/rig"
 	"parley/internal/topology"
 )
 
@@ -34,60 +30,36 @@ const shortFailoverAfter = 5 * time.Second
 // standbyCell returns the cell that first holds the swarm's standby. With engines, only this cell uses them.
 func (w *cluster) standbyCell() cell { return w.regions[1].cell }
 
-// newSiteLayout allocates the ports of a cluster with three sites.
-func newSiteLayout(ctx context.Context, dir string, cfg Config, o siteOptions) (*layout, error) {
+// layOutSites defines a cluster with three sites.
+func (l *layout) layOutSites(ctx context.Context, cfg Config, o siteOptions) (err error) {
 	if cfg.Engines != "" { // first, so that the layout avoids their ports
-		if err := restartEmpty(ctx, cfg.Engines, engineSets[1]); err != nil {
-			return nil, err
+		for _, action := range []string{"wipe", "up"} {
+			if err := runEngineScript(ctx, cfg.Engines, action, engineSets[1]); err != nil {
+				return err
+			}
 		}
 	}
-	p := ports{rig.NewPorts(ctx)}
-	defer p.Release()
-	place, err := rig.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota()}
+	control := l.AddControlPlane(siteCount)
 	for i, id := range [siteCount]topology.RegionID{"eu", "us", "ap"} {
-		l.regions = append(l.regions, region{
-			id: id, cell: p.cell(topology.CellID(id + "-1")),
-			etcd: []rig.Member{{Name: fmt.Sprintf("etcd-%s-1", id), Client: p.TCP(), Peer: p.TCP()}},
-			edge: edge{id: topology.EdgeID(id + "-edge-1"), listen: p.TCP(), admin: p.TCP()},
-		})
-		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP(), string(id)})
+		l.regions = append(l.regions, l.newRegion(id, 1))
+		if control[i].Config["site"] = id; cfg.Short {
+			control[i].Config["failover_after"] = shortFailoverAfter
+		}
 	}
-	l.regions[0].etcdVia = p.TCP()
-	if cfg.Short {
-		l.failoverAfter = shortFailoverAfter
-	}
+	l.regions[0].etcd[0].Proxy = l.FreeAddr()
 	if o.spare {
-		l.regions[0].spare = []cell{p.cell("eu-2")}
+		l.regions[0].spare = []cell{l.newCell("eu", 2)}
 	}
 	if o.relay {
-		l.regions[2].edge.relay = p.TCP()
+		l.regions[2].edge.node.Config["relay_addr"] = l.FreeAddr()
 	}
 	if o.backup {
-		l.backup, err = continuousBackup(l.Place, filepath.Join(dir, "backups"), cfg.Short)
+		l.backup, err = continuousBackup(l.Workdir, filepath.Join(l.Dir, "backups"), cfg.Short)
 	}
 	if cfg.Engines != "" {
 		err = errors.Join(err, l.useEngines(ctx, &l.regions[1].cell, engineset.Set{Script: cfg.Engines, Name: engineSets[1]}))
 	}
-	return l, errors.Join(err, p.Err)
-}
-
-// restartEmpty deletes the data of a set of engines and starts them.
-func restartEmpty(ctx context.Context, script, set string) error {
-	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
-	defer cancel()
-	for _, action := range []string{"wipe", "up"} {
-		cmd := exec.CommandContext(ctx, script, action, set)                     //nolint:gosec // the command comes from the drill configuration
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets the script stop what it was starting
-		cmd.WaitDelay = adminTimeout
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s %s: %w: %s", action, set, err, out)
-		}
-	}
-	return nil
+	return err
 }
 
 // The targets for the longest wait of a client.

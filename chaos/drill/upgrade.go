@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"parley/internal/process"
 )
 
 // UpgradeDrill is the name of the drill that needs Config.OldBinary. It uses no failpoints.
@@ -48,13 +46,9 @@ func (w *cluster) note(format string, args ...any) {
 
 // install stops a process with SIGTERM, and sets the binary for its next start.
 func (w *cluster) install(name, binary string) error {
-	if err := w.procs[name].Stop(); err != nil {
-		return err
-	}
-	cfg := w.procConfigs[name]
-	cfg.Binary = binary
-	w.procs[name] = process.New(cfg)
-	return nil
+	n := w.Node(name)
+	n.Command[0] = binary
+	return n.Stop()
 }
 
 // restartWith restarts processes with the given binary, one at a time. It waits until each is ready.
@@ -134,7 +128,7 @@ func (w *cluster) oldBinaryExits(ctx context.Context, name string) (bool, error)
 		return false, err
 	}
 	err := w.start(ctx, name)
-	if err == nil || w.procs[name].Alive() == nil {
+	if err == nil || w.Node(name).Alive() == nil {
 		return false, err
 	}
 	w.note("  the old binary exits on %s: %s", name, err.Error()[strings.LastIndexByte(err.Error(), '\n')+1:])
@@ -159,7 +153,7 @@ func (w *cluster) tryControlNodes(ctx context.Context) error {
 	if err := w.mustMove(ctx, noisyWorkspace, w.spareCell()); err != nil {
 		return err
 	}
-	if err := w.procs[old].Alive(); err != nil {
+	if err := w.Node(old).Alive(); err != nil {
 		return err
 	}
 	return w.restartWith(ctx, w.cfg.OldBinary, upgraded...)
@@ -170,7 +164,7 @@ func (w *cluster) upgradeControlNodes(ctx context.Context) error {
 	if err := w.restartWith(ctx, w.cfg.Binary, w.controlNames()...); err != nil {
 		return err
 	}
-	w.cliBinary = w.cfg.Binary
+	w.Binary = w.cfg.Binary
 	return nil
 }
 
