@@ -11,7 +11,7 @@ import (
 )
 
 // The importer reads a generated export completely and without warnings.
-func TestWrite_IsAWholeExport(t *testing.T) {
+func TestWrite_ProducesAValidExport(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "export.zip")
 	c := archive.Config{Name: "a1", Messages: 2000, Channels: 4}
 	if err := archive.Write(file, c); err != nil {

@@ -10,7 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-func TestRead_SumsUpTheLags(t *testing.T) {
+func TestRead_SumsTheLagMetrics(t *testing.T) {
 	page := `# HELP parley_worker_lag_events Events that wait to be handled.
 # TYPE parley_worker_lag_events gauge
 parley_worker_lag_events{group="mentions"} 3
@@ -28,7 +28,7 @@ parley_channel_changes_total{part="eu-1-cs-1"} 99
 }
 
 // Settle keeps polling after an error and returns once the backlog is within the limit.
-func TestSettle_WaitsUntilItIsKnown(t *testing.T) {
+func TestSettle_RetriesAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		err := backlog.Settle(t.Context(), 5, func(context.Context) (float64, error) {

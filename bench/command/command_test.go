@@ -60,7 +60,7 @@ func TestCommand_PrintsATableOrJSON(t *testing.T) {
 	}
 }
 
-func TestCommand_RefusesNonsense(t *testing.T) {
+func TestCommand_RejectsInvalidFlags(t *testing.T) {
 	for _, args := range [][]string{
 		{"link", "--runs", "0"},
 		{"fanout", "--for", "1ms"},

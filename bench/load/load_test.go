@@ -141,7 +141,7 @@ func TestLoad_L2_FindsFaults(t *testing.T) {
 }
 
 // A fixed-rate plan keeps its rate whether or not posts are acked, and stops when Until is closed.
-func TestLoad_L1_KeepsARateUntilItIsToldToEnd(t *testing.T) {
+func TestLoad_L1_KeepsAFixedRateUntilStopped(t *testing.T) {
 	const perS = 500
 	addr := server(t, func(n uint64, f chat.ClientFrame) []string {
 		if n%2 == 0 { // never ack these posts
@@ -182,7 +182,7 @@ func TestLoad_L3_MissingDeliveryIsLost(t *testing.T) {
 	}
 }
 
-func TestConnect_RefusalSaysWhy(t *testing.T) {
+func TestConnect_ErrorHasTheRejectionReason(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "no such token", http.StatusUnauthorized)
 	}))
@@ -195,7 +195,7 @@ func TestConnect_RefusalSaysWhy(t *testing.T) {
 }
 
 // If the server sends nothing after the handshake, Connect returns when its context expires.
-func TestConnect_EndsWithItsContext(t *testing.T) {
+func TestConnect_StopsOnCancellation(t *testing.T) {
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {

@@ -27,7 +27,7 @@ func row() workload.Row {
 	}
 }
 
-func TestTable_SaysWhatWasMetAndMissed(t *testing.T) {
+func TestTable_ShowsMetAndMissedTargets(t *testing.T) {
 	var b bytes.Buffer
 	if err := report.Table(&b, []workload.Row{row()}); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestTable_SaysWhatWasMetAndMissed(t *testing.T) {
 }
 
 // Without a baseline, a ratio target is reported as neither passed nor missed.
-func TestTable_JudgesNothingWithoutItsFloor(t *testing.T) {
+func TestTable_HasNoVerdictWithoutABaseline(t *testing.T) {
 	r := row()
 	r.Floor, r.Ratio = nil, 0
 	var b bytes.Buffer
@@ -52,7 +52,7 @@ func TestTable_JudgesNothingWithoutItsFloor(t *testing.T) {
 	}
 }
 
-func TestTable_GivesNoPassToInvalidRows(t *testing.T) {
+func TestTable_InvalidRowsDoNotPass(t *testing.T) {
 	aborted, lossy := row(), row()
 	aborted.Aborted, lossy.Counts.Lost = true, 1
 	var b bytes.Buffer
@@ -75,7 +75,7 @@ func TestJSON_CanBeReadBack(t *testing.T) {
 	}
 }
 
-func TestFaults_OneIsTooMany(t *testing.T) {
+func TestFaults_AnyFaultIsAnError(t *testing.T) {
 	r := row()
 	if err := report.Faults([]workload.Row{r}); err != nil {
 		t.Error(err)
@@ -121,7 +121,7 @@ func TestRun_WritesThePageAndTheBenchmarkLines(t *testing.T) {
 }
 
 // A failed workload is listed in the report and makes Run return an error.
-func TestRun_NamesWhatFailed(t *testing.T) {
+func TestRun_ErrorNamesTheFailedWorkload(t *testing.T) {
 	dir := t.TempDir()
 	e := &workload.Env{Runs: 1, For: time.Second, Floor: true, Dir: dir, Parley: filepath.Join(dir, "none"), Hub: []string{"none"}}
 	if err := e.Validate(); err != nil {

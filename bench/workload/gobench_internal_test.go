@@ -2,7 +2,7 @@ package workload
 
 import "testing"
 
-func TestFigure_IsReadFromABenchmarksLines(t *testing.T) {
+func TestFigure_ParsesBenchmarkOutput(t *testing.T) {
 	said := `goos: linux
 pkg: parley/cell/cassandra
 BenchmarkPage/driver-2         	    3021	    742123 ns/op	         0.708 p50-ms	         2.111 p99-ms

@@ -39,7 +39,7 @@ func TestRow_CompareAddsCountsOfBothSides(t *testing.T) {
 }
 
 // A ratio target cannot be evaluated without a baseline.
-func TestRow_IsJudgedByWhatItHas(t *testing.T) {
+func TestRow_RatioTargetNeedsABaseline(t *testing.T) {
 	ratio := Row{Against: "raw hub", Targets: atLeast(0.5, 0.75)}
 	ratio.set([]float64{6}, nil)
 	if ratio.Judged() {
@@ -73,7 +73,7 @@ Duration: 1s, Total samples = 100ms
 -----------+-------------------------------------------------------
 `
 
-func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
+func TestShares_GroupProfileSamplesByComponent(t *testing.T) {
 	want := []Share{{"edge: writing to the client sockets", 60}, {"directory (SQLite)", 30}, {"other", 10}}
 	if diff := cmp.Diff(want, parseTraces([]byte(traces))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -81,7 +81,7 @@ func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
 }
 
 // The baseline's sockets have the same subscription pattern as Parley's online members.
-func TestTypical_FloorHasTheSameShape(t *testing.T) {
+func TestTypical_BaselineHasTheSameSubscriptions(t *testing.T) {
 	w := TypicalSize()
 	follows := w.subscriptions()
 	members := map[int]int{}
@@ -100,7 +100,7 @@ func TestTypical_FloorHasTheSameShape(t *testing.T) {
 	}
 }
 
-func TestWorkloads_RefuseNonsense(t *testing.T) {
+func TestWorkloads_RejectInvalidParameters(t *testing.T) {
 	e := &Env{Runs: 1, For: time.Second}
 	if err := e.Validate(); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestLink_BothEchoesReturnEverything(t *testing.T) {
 	}
 }
 
-func TestCommit_BothStoresTakeRows(t *testing.T) {
+func TestCommit_BothStoresAcceptWrites(t *testing.T) {
 	e := &Env{Runs: 1, For: 100 * time.Millisecond, Floor: true, Dir: t.TempDir()}
 	if err := e.Validate(); err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func seeds() uint64 {
 	return 12
 }
 
-func TestCheck_AGoodHistoryIsGreen(t *testing.T) {
+func TestCheck_ValidHistoryPasses(t *testing.T) {
 	for seed := range seeds() {
 		r := examine(t, newGood(seed).make())
 		for _, c := range r.Checks {
@@ -332,7 +332,7 @@ func TestCheck_EachAnomalyFiresItsCheckAndNoOther(t *testing.T) {
 	}
 }
 
-func TestCheck_TooLittleIsInconclusive(t *testing.T) {
+func TestCheck_InsufficientDataIsInconclusive(t *testing.T) {
 	all := newGood(1).make()
 	without := func(drop func(history.Record) bool) []history.Record {
 		return slices.DeleteFunc(slices.Clone(all), drop)
@@ -354,7 +354,7 @@ func TestCheck_TooLittleIsInconclusive(t *testing.T) {
 	}
 }
 
-func TestLoad_NamesTheLine(t *testing.T) {
+func TestLoad_ErrorHasTheLineNumber(t *testing.T) {
 	for _, bad := range []history.Record{
 		{Kind: history.OK, Client: "p", Op: 3},
 		{Kind: history.Frame, Client: "p", Raw: json.RawMessage(`[]`)},

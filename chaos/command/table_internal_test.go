@@ -10,7 +10,7 @@ import (
 )
 
 // writeResults preserves the text around its table. A file without markers contains only the table.
-func TestWrite_KeepsThePageAround(t *testing.T) {
+func TestWrite_PreservesTheTextAroundTheTable(t *testing.T) {
 	begins, ends := tableMarkers("make e2e-engines")
 	other, otherEnds := tableMarkers("make e2e")
 	head := "before\n" + other + "kept\n" + otherEnds + "between\n"

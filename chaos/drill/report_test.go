@@ -9,7 +9,7 @@ import (
 )
 
 // A partial run updates the rows of its drills and keeps the others.
-func TestWriteTable_KeepsWhatWasNotDrilled(t *testing.T) {
+func TestWriteTable_KeepsRowsOfDrillsThatDidNotRun(t *testing.T) {
 	all := drill.Drills()
 	write := func(earlier, commit string, results ...drill.Result) string {
 		t.Helper()

@@ -142,7 +142,7 @@ func TestRelay_DelaysInOrder(t *testing.T) {
 	}
 }
 
-func TestRelay_CutsOneWay(t *testing.T) {
+func TestRelay_DropsPacketsInOneDirection(t *testing.T) {
 	r, c := through(t)
 	r.Set(fault.Down, fault.Conditions{Cut: true})
 	send(t, c, 1)
@@ -156,7 +156,7 @@ func TestRelay_CutsOneWay(t *testing.T) {
 	}
 }
 
-func TestRelay_LosesAbout(t *testing.T) {
+func TestRelay_ApproximatesTheLossRate(t *testing.T) {
 	r, c := through(t)
 	r.Set(fault.Up, fault.Conditions{Loss: 0.5})
 	const count = 100
@@ -177,7 +177,7 @@ func TestRelay_LosesAbout(t *testing.T) {
 	}
 }
 
-func TestNewRelay_NamesWhatIsWrong(t *testing.T) {
+func TestNewRelay_RejectsInvalidAddresses(t *testing.T) {
 	for _, targets := range []map[string]string{{"127.0.0.1:0": "nowhere"}, {"256.0.0.1:1": "127.0.0.1:1"}} {
 		if _, err := fault.NewRelay(targets); err == nil {
 			t.Errorf("NewRelay accepted %v", targets)

@@ -89,7 +89,7 @@ func isReset(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-func TestWire_DelaysAnswers(t *testing.T) {
+func TestWire_DelaysResponses(t *testing.T) {
 	w, at := newWire(t, newTarget(t))
 	c := dial(t, at)
 	if err := exchange(t, c, patience); err != nil {
@@ -125,7 +125,7 @@ func TestWire_Resets(t *testing.T) {
 	}
 }
 
-func TestWire_ResetsAbout(t *testing.T) {
+func TestWire_ApproximatesTheResetRate(t *testing.T) {
 	w, at := newWire(t, newTarget(t))
 	w.Set(fault.StreamFaults{Reset: 0.1})
 	const count = 300
@@ -142,7 +142,7 @@ func TestWire_ResetsAbout(t *testing.T) {
 	}
 }
 
-func TestWire_CutIsSilent(t *testing.T) {
+func TestWire_PartitionReturnsNoError(t *testing.T) {
 	w, at := newWire(t, newTarget(t))
 	busy, idle := dial(t, at), dial(t, at)
 	for _, c := range []net.Conn{busy, idle} {
@@ -168,7 +168,7 @@ func TestWire_CutIsSilent(t *testing.T) {
 	}
 }
 
-func TestWire_CutHidesAnEnd(t *testing.T) {
+func TestWire_PartitionHidesAClosedConnection(t *testing.T) {
 	to := newTarget(t)
 	w, at := newWire(t, to)
 	c := dial(t, at)
@@ -212,7 +212,7 @@ func TestWire_Refuses(t *testing.T) {
 	}
 }
 
-func TestNewWire_NamesWhatIsWrong(t *testing.T) {
+func TestNewWire_RejectsAnAddressInUse(t *testing.T) {
 	taken := newTarget(t)
 	if _, err := fault.NewWire(taken.at, taken.at); err == nil {
 		t.Error("NewWire accepted an address that is in use")

@@ -108,7 +108,7 @@ func TestParse_ReportsAllProblems(t *testing.T) {
 	}
 }
 
-func TestCommand_NamesStayArguments(t *testing.T) {
+func TestCommand_ExpandsNamesAsSingleArguments(t *testing.T) {
 	d := parse(t, "name: a\nfaults:\n- do: command\n  target: {role: edge}\n  revert: [undo]\n  inject: [chmod, 0755, 1.10, no, {name}, 'pod/{name}', 'awk \"{print}\"']\n")
 	got, err := d.Faults[0].Inject.Expand(map[string]string{"name": "eu-1"})
 	if want := `chmod 0755 1.10 no eu-1 pod/eu-1 'awk "{print}"'`; err != nil || got.String() != want {
@@ -121,7 +121,7 @@ func TestCommand_NamesStayArguments(t *testing.T) {
 	}
 }
 
-func TestRandom_IsValidAndRepeatable(t *testing.T) {
+func TestRandom_IsValidAndDeterministic(t *testing.T) {
 	generate := func(seed uint64) string {
 		b, err := scenario.Random(seed, scenario.MaxRandom, []string{"eu-1"}, []string{"eu", "us"}).Marshal()
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // With FlatOut, the swarm skips no script line, however slow the simulated user is.
-func TestSwarm_FlatOutWaitsForSpeakers(t *testing.T) {
+func TestSwarm_FlatOutWaitsForSlowUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &simUser{queue: make(chan task, 2)}
 		s := &Swarm{cfg: Config{Script: Chatter(1, 50, 1e6), Speed: 1, FlatOut: true}, users: []*simUser{p}}
@@ -29,7 +29,7 @@ func TestSwarm_FlatOutWaitsForSpeakers(t *testing.T) {
 }
 
 // The script is not complete while lines are still queued.
-func TestSwarm_IsNotRecitedWhileALineWaits(t *testing.T) {
+func TestSwarm_ScriptIsIncompleteWhileLinesAreQueued(t *testing.T) {
 	p := &simUser{queue: make(chan task, 100)}
 	s := &Swarm{cfg: Config{Script: Chatter(1, 10, 1e6), Speed: 1, FlatOut: true}, users: []*simUser{p}}
 	s.playScript(t.Context())

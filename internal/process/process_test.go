@@ -75,7 +75,7 @@ func answers(addr string) bool {
 	return process.URL("http://"+addr)(ctx) == nil
 }
 
-func TestProcess_LivesDiesAndLivesAgain(t *testing.T) {
+func TestProcess_RestartsAfterKill(t *testing.T) {
 	addr := free(t)
 	p, _ := newProcess(t, addr)
 	for range 2 {
@@ -116,7 +116,7 @@ func TestProcess_OwnSession(t *testing.T) {
 	}
 }
 
-func TestProcess_StandsStill(t *testing.T) {
+func TestProcess_PauseAndContinue(t *testing.T) {
 	addr := free(t)
 	p, _ := newProcess(t, addr)
 	if err := errors.Join(p.Start(t.Context()), p.Pause()); err != nil {
@@ -133,7 +133,7 @@ func TestProcess_StandsStill(t *testing.T) {
 	}
 }
 
-func TestProcess_TellsHowItEnded(t *testing.T) {
+func TestProcess_ReportsExitStatusAndLog(t *testing.T) {
 	p, log := newProcess(t, "broken")
 	err := p.Start(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "exit status 7") || !strings.Contains(err.Error(), log) {
@@ -147,7 +147,7 @@ func TestProcess_TellsHowItEnded(t *testing.T) {
 	}
 }
 
-func TestProcess_WhoDoesNotHearIsKilled(t *testing.T) {
+func TestProcess_IsKilledIfItIgnoresSIGTERM(t *testing.T) {
 	addr := free(t)
 	p, _ := newProcessWith(t, process.Config{Grace: 50 * time.Millisecond}, addr, "PROCESS_TEST_DEAF=1")
 	if err := p.Start(t.Context()); err != nil {
@@ -158,7 +158,7 @@ func TestProcess_WhoDoesNotHearIsKilled(t *testing.T) {
 	}
 }
 
-func TestProcess_WithoutItsBinaryThereIsNothingToKill(t *testing.T) {
+func TestProcess_KillSucceedsAfterAFailedStart(t *testing.T) {
 	dir := t.TempDir()
 	p := process.New(process.Config{Name: "it", Binary: filepath.Join(dir, "missing"), LogFile: filepath.Join(dir, "log")})
 	if err := p.Start(t.Context()); !errors.Is(err, os.ErrNotExist) {
@@ -170,7 +170,7 @@ func TestProcess_WithoutItsBinaryThereIsNothingToKill(t *testing.T) {
 }
 
 // Memory and CPU usage are available while a process runs, and a log line can signal readiness.
-func TestProcess_IsMeasured(t *testing.T) {
+func TestProcess_ReportsCPUAndMemory(t *testing.T) {
 	log, rest := filepath.Join(t.TempDir(), "log"), ""
 	p := process.New(process.Config{
 		Name: "it", Binary: "/bin/sh", Args: []string{"-c", "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done; echo ready at 7; exec sleep 60"},

@@ -129,7 +129,7 @@ func (n *namespace) checkRendered(file, config string) {
 	}
 }
 
-func TestChartRefusals(t *testing.T) {
+func TestChartRejectsInvalidValues(t *testing.T) {
 	n := newNamespace(t, "refusals")
 	n.write("values.yaml", fmt.Sprintf(values, n.name))
 	for set, words := range map[string]string{

@@ -21,9 +21,9 @@ import (
 
 const storageFailure = "because of a storage failure"
 
-// TestLostCell_PutDataBack follows the first part of lost-cell.md. The cell starts without its data
+// TestLostCell_RestoreDataDirectory follows the first part of lost-cell.md. The cell starts without its data
 // while the control plane is down, and the users of both cells keep posting.
-func TestLostCell_PutDataBack(t *testing.T) {
+func TestLostCell_RestoreDataDirectory(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, shape{cells: 2})
 	c.createWorkspace("acme", "eu-1")

@@ -17,10 +17,10 @@ func (c *cluster) thirdCell(t *testing.T) string {
 	return c.module(t, "eu_2", "cell/local", "  name   = \"eu-2\"\n  region = parley_region.eu.id\n  etcd   = var.etcd[\"eu\"]\n  ports  = "+ports)
 }
 
-// TestJourney creates two regions with one cell each. While users chat, it adds a third cell,
+// TestClusterLifecycle creates two regions with one cell each. While users chat, it adds a third cell,
 // destroys the first and changes the workspace's home region. No message may be lost, no socket may
 // close, and the plan must be empty afterwards. Finally it destroys everything.
-func TestJourney(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	c := build(t)
 	for _, at := range [][2]string{{"eu", "eu-1"}, {"us", "us-1"}} {
 		c.startCell(t, at[0], at[1])

@@ -79,7 +79,7 @@ func TestHub_FansOut(t *testing.T) {
 	}
 }
 
-func TestHub_SecondRunGoesOnWhereTheFirstEnded(t *testing.T) {
+func TestHub_SupportsConsecutiveRuns(t *testing.T) {
 	l := connect(t, start(t, hub.Config{}), "Ca", "Ca")
 	for range 2 {
 		r, err := l.Run(t.Context(), load.Plan{InFlight: 2, For: 50 * time.Millisecond})

@@ -45,7 +45,7 @@ func TestRun_CatchesUp(t *testing.T) {
 	})
 }
 
-func TestRun_EndsWithItsContextAndWithErrors(t *testing.T) {
+func TestRun_StopsOnCancellationOrError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
