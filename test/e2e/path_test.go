@@ -27,22 +27,20 @@ func TestEndToEnd(t *testing.T) { //nolint:tparallel // each subtest builds on t
 	collector, env := traces(t)
 	d := startWith(t, testcluster.DevConfig{Dir: dir, Env: env, Flags: []string{"--allow-private-push", "--push-delay", "0s", "--email-delay", "200ms"}})
 	t.Run("dev.json", func(t *testing.T) { checkInfo(t, d) })
+	t.Run("search", func(t *testing.T) { checkSearch(t, d) })
+	t.Run("users are created and deactivated", func(t *testing.T) { checkPeople(t, d) })
+	t.Parallel() // only now, because the subtests above check latencies
 	t.Run("users in two regions get the same events", func(t *testing.T) { checkTalk(t, d) })
 	t.Run("resume is exact", func(t *testing.T) { checkResume(t, d) })
 	t.Run("sockets", func(t *testing.T) { checkSocket(t, d) })
 	t.Run("connection options", func(t *testing.T) { checkConnect(t, d) })
 	t.Run("a retry is safe", func(t *testing.T) { checkRetry(t, d) })
 	t.Run("threads", func(t *testing.T) { checkThreads(t, d) })
-	t.Run("search", func(t *testing.T) { checkSearch(t, d) })
 	t.Run("unread and mentions", func(t *testing.T) { checkUnread(t, d) })
 	t.Run("notifications", func(t *testing.T) { checkNotifications(t, d) })
 	t.Run("workspaces and private channels are isolated", func(t *testing.T) { checkIsolation(t, d) })
 	t.Run("a removed member loses a private channel", func(t *testing.T) { checkRemoval(t, d) })
 	t.Run("errors are problem documents", func(t *testing.T) { checkErrors(t, d) })
-	t.Run("users are created and deactivated", func(t *testing.T) { checkPeople(t, d) })
-	t.Parallel() // only now, because the subtests above check latencies
-	t.Run("operators", func(t *testing.T) { checkOperators(t, d) })
-	t.Run("a workspace is deleted", func(t *testing.T) { checkDelete(t, d) })
 	t.Run("seed", func(t *testing.T) { checkSeed(t, d) })
 	t.Run("import", func(t *testing.T) { checkImport(t, d) })
 	t.Run("an import resumes", func(t *testing.T) { checkImportResumes(t, d) })
@@ -66,6 +64,17 @@ func TestEndToEnd(t *testing.T) { //nolint:tparallel // each subtest builds on t
 		}
 	})
 	t.Run("acknowledged posts survive SIGKILL", func(t *testing.T) { checkKill(t, d, dir) })
+}
+
+// TestFeatures runs the checks that need neither a restart nor the data of TestEndToEnd, on one cluster.
+func TestFeatures(t *testing.T) { //nolint:tparallel // several subtests move the same workspace
+	t.Parallel()
+	d := start(t, t.TempDir())
+	t.Run("sessions", func(t *testing.T) { checkSessions(t, d) })
+	t.Run("presence survives a move", func(t *testing.T) { checkPresenceAfterMove(t, d) })
+	t.Run("retention", func(t *testing.T) { checkRetention(t, d) })
+	t.Run("operators", func(t *testing.T) { checkOperators(t, d) })
+	t.Run("a workspace is deleted", func(t *testing.T) { checkDelete(t, d) })
 }
 
 func checkInfo(t *testing.T, d *dev) {

@@ -12,10 +12,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// A subscription, a profile and do not disturb survive a move.
-func TestPresence_AcrossAMove(t *testing.T) {
-	t.Parallel()
-	d := start(t, t.TempDir())
+// checkPresenceAfterMove checks that a subscription, a profile and do not disturb survive a move.
+func checkPresenceAfterMove(t *testing.T, d *dev) {
+	t.Helper()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -15,11 +15,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestRetention sets a period with the CLI, and checks that old messages and their files disappear
+// checkRetention sets a period with the CLI, and checks that old messages and their files disappear
 // and stay gone after a move.
-func TestRetention(t *testing.T) {
-	t.Parallel()
-	d := start(t, t.TempDir())
+func checkRetention(t *testing.T, d *dev) {
+	t.Helper()
 	var service struct{ Token string }
 	d.must(t, &service, "workspace", "token", "acme", "--role", "admin", "-o", "json")
 	admin, ann := d.with(t, service.Token, 0), d.as(t, 0, 0, 1)

@@ -103,10 +103,9 @@ func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 	return ws, res.StatusCode
 }
 
-// TestSessions signs several users in to one browser with links, and signs them out again.
-func TestSessions(t *testing.T) {
-	t.Parallel()
-	d := start(t, t.TempDir())
+// checkSessions signs several users in to one browser with links, and signs them out again.
+func checkSessions(t *testing.T, d *dev) {
+	t.Helper()
 	eu, us := d.info.Edges[0].URL, d.info.Edges[1].URL
 	b := newBrowser(t, eu)
 	var made struct {

@@ -52,7 +52,7 @@ type storedMessage struct {
 }
 
 // TestStoredData checks that all data written by earlier builds is still readable.
-func TestStoredData(t *testing.T) {
+func TestStoredData(t *testing.T) { //nolint:tparallel // several archives have the same fixed ports
 	t.Parallel()
 	archives, err := filepath.Glob("testdata/format-*.tar.zst")
 	if err != nil || len(archives) == 0 {
@@ -61,7 +61,6 @@ func TestStoredData(t *testing.T) {
 	for _, archive := range archives {
 		name := strings.TrimSuffix(archive, ".tar.zst")
 		t.Run(filepath.Base(name), func(t *testing.T) {
-			t.Parallel()
 			want := readJSON[stored](t, name+".json")
 			dir := t.TempDir()
 			unpack(t, archive, dir)

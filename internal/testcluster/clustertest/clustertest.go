@@ -110,7 +110,13 @@ func StartDev(tb testing.TB, cfg testcluster.DevConfig) *Dev {
 	}
 	dir := tb.TempDir()
 	cfg.Dir, cfg.LogFile = cmp.Or(cfg.Dir, filepath.Join(dir, "data")), filepath.Join(dir, "dev.log")
-	d, err := testcluster.StartDev(tb.Context(), cfg)
+	var d *testcluster.Dev
+	var err error
+	Until(tb, "the ports in "+cfg.Dir+" are free", func() bool { // an existing directory has ports that another test may be using
+		_ = os.Remove(cfg.LogFile) // absent at the first attempt
+		d, err = testcluster.StartDev(tb.Context(), cfg)
+		return err == nil || !strings.Contains(err.Error(), "ports in use")
+	})
 	Must(tb, err)
 	return &Dev{Process: adopt(tb, "parley dev", d.Process), Dir: d.Dir, CLI: d.CLI, dev: d}
 }
