@@ -1,10 +1,10 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Browser } from 'playwright-core'
-import { afterAll, beforeAll, it } from 'vitest'
+import { afterAll, it } from 'vitest'
 import { Cluster } from './cluster'
 import { openBrowser, User } from './user'
 
@@ -19,10 +19,6 @@ const old = mkdtempSync(join(tmpdir(), 'parley-base-'))
 const cluster = new Cluster()
 let browser: Browser
 
-beforeAll(async () => {
-  await Promise.all([cluster.start(), openBrowser().then((b) => (browser = b))])
-})
-
 afterAll(async () => {
   await browser?.close()
   await cluster.stop()
@@ -34,6 +30,7 @@ function unpack(): boolean {
   try {
     const archive = execFileSync('git', ['archive', base, 'web/dist/chat'], {
       cwd: root,
+      maxBuffer: 64 * 2 ** 20,
       stdio: ['ignore', 'pipe', 'ignore'],
     })
     execFileSync('tar', ['-x', '-C', old], { input: archive })
@@ -80,6 +77,9 @@ it('reports page time regressions against the baseline', { timeout: 600_000 }, (
 
 async function compare(): Promise<void> {
   if (!unpack()) return console.log(`page times: base commit ${base} not found; skipping the comparison`)
+  if (spawnSync('git', ['diff', '--quiet', base, '--', 'web/dist/chat'], { cwd: root }).status === 0)
+    return console.log(`page times: the client is the same as in ${base}; skipping the comparison`)
+  await Promise.all([cluster.start('--regions', 'eu', '--cells', '1'), openBrowser().then((b) => (browser = b))])
   const before = { from: join(old, 'web/dist/chat'), times: [] as Times[] }
   const now = { from: join(root, 'web/dist/chat'), times: [] as Times[] }
   for (let n = 0; n <= rounds; n++)
