@@ -75,13 +75,13 @@ describe('two users in different regions', () => {
     const badge = ann.channel('general')
     await until(
       'the mention shows',
-      10_000,
+      30_000,
       async () => (await badge.getAttribute('aria-label'))?.includes('1 mention') ?? false,
     )
     await ann.open('general')
     await ann.messages.getByRole('button', { name: /1 reply/ }).click()
     await ann.pane.getByText('@ann, I am').waitFor()
-    await until('the badge goes', 10_000, async () => !(await badge.getAttribute('aria-label'))?.includes('mention'))
+    await until('the badge goes', 30_000, async () => !(await badge.getAttribute('aria-label'))?.includes('mention'))
     await ann.page.reload()
     await ann.composer.waitFor()
     expect(await badge.getAttribute('aria-label')).not.toContain('mention')
@@ -104,14 +104,14 @@ describe('a user whose tab is in the background', () => {
         const worker = await navigator.serviceWorker.ready
         return (await worker.getNotifications()).map((n) => [n.title, n.body])
       })
-    await expect.poll(told, { timeout: 10_000 }).toEqual([['bob mentioned you in #general', '@ann, look here']])
+    await expect.poll(told).toEqual([['bob mentioned you in #general', '@ann, look here']])
     const worker = ann.context.serviceWorkers()[0]
     await worker?.evaluate(async () => {
       const scope = self as unknown as { registration: ServiceWorkerRegistration }
       const [notification] = await scope.registration.getNotifications()
       dispatchEvent(Object.assign(new Event('notificationclick'), { notification, waitUntil: () => undefined }))
     })
-    await expect.poll(() => inView(ann, '@ann, look here'), { timeout: 10_000 }).toBe(true)
+    await expect.poll(() => inView(ann, '@ann, look here')).toBe(true)
     expect(await told()).toEqual([])
   })
 })
@@ -183,7 +183,7 @@ describe('a connection failure', () => {
     await Promise.all([watchStatus(ann), watchStatus(bob)])
     const to = cluster.info.workspaces[0]?.cell === 'eu-1' ? 'eu-2' : 'eu-1'
     let moved = false
-    const move = cluster.run('workspace', 'move', 'acme', '--to', to).finally(() => (moved = true))
+    const move = cluster.move(to).finally(() => (moved = true))
     let n = 0
     while (!moved || n < 10) {
       await (n % 2 ? ann : bob).post(`moving ${n++}`)
@@ -207,10 +207,10 @@ describe('reading', () => {
     await carol.open('general')
     await cluster.post('bob', 'general', ['the last one read'])
     await toEnd(carol, 'the last one read')
-    await until('it is read', 10_000, async () => (await unread(carol)) === 0)
+    await until('it is read', 30_000, async () => (await unread(carol)) === 0)
     await carol.open('incidents')
     await cluster.post('bob', 'general', numbers(1, 120))
-    await until('the badge counts', 10_000, async () => (await unread(carol)) === 120)
+    await until('the badge counts', 30_000, async () => (await unread(carol)) === 120)
     await carol.open('general')
     await carol.messages.getByText('no 1', { exact: true }).waitFor()
     await expect.poll(() => inView(carol, 'no 1')).toBe(true)
@@ -226,15 +226,15 @@ describe('reading', () => {
     await ann.composer.waitFor()
     await toEnd(ann, 'the newest')
     await cluster.post('bob', 'random', ['one more'])
-    await expect.poll(() => inView(ann, 'one more'), { timeout: 10_000 }).toBe(true)
+    await expect.poll(() => inView(ann, 'one more')).toBe(true)
     await ann.post('and mine')
-    await expect.poll(() => inView(ann, 'and mine'), { timeout: 10_000 }).toBe(true)
+    await expect.poll(() => inView(ann, 'and mine')).toBe(true)
     // Scroll up several pages with the wheel. Loading history must not shift the visible messages.
     await ann.messages.getByText('and mine', { exact: true }).hover()
     const moved = await ann.page.evaluate(wheelUp)
     expect(moved.rows).toBeGreaterThan(40)
     expect(moved.most).toBeLessThanOrEqual(2)
-  }, 180_000)
+  })
 
   it('preserves drafts across channel switches and reloads', async () => {
     const ann = await enter('ann')

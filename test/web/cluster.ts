@@ -1,4 +1,5 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -169,14 +170,9 @@ export class Cluster {
     return { url, kill: () => child.kill('SIGKILL') }
   }
 
+  /** Kills the cluster and deletes its data. A graceful shutdown would wait for the edges to drain. */
   async stop(): Promise<void> {
-    for (const child of this.#started.reverse()) {
-      if (child.exitCode !== null || child.signalCode !== null) continue
-      child.kill('SIGTERM')
-      const late = setTimeout(() => child.kill('SIGKILL'), 20_000)
-      await new Promise((resolve) => child.once('exit', resolve))
-      clearTimeout(late)
-    }
+    for (const child of this.#started) if (child.kill('SIGKILL')) await once(child, 'exit')
     rmSync(this.dir, { recursive: true, force: true })
   }
 }
@@ -196,10 +192,11 @@ export async function until(what: string, ms: number, condition: () => boolean |
   throw new Error(`timed out after ${ms / 1000} s waiting until ${what}`, { cause: last })
 }
 
-/** Returns the first of `count` consecutive free ports. */
+/** Returns the first of `count` consecutive free ports. Concurrent test files draw from separate ranges. */
 export async function freePorts(count: number): Promise<number> {
+  const range = 20_000 + 1_000 * (Number(process.env.VITEST_POOL_ID ?? 0) % 12)
   for (let tries = 0; tries < 100; tries++) {
-    const first = 20_000 + Math.floor(Math.random() * 12_000)
+    const first = range + Math.floor(Math.random() * (1_000 - count))
     const all = await Promise.all(Array.from({ length: count }, (_, i) => isFree(first + i)))
     if (all.every(Boolean)) return first
   }

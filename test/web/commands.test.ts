@@ -15,7 +15,7 @@ let ann: User
 let bot: ChildProcess | undefined
 
 beforeAll(async () => {
-  await Promise.all([cluster.start(), openBrowser().then((b) => (browser = b))])
+  await Promise.all([cluster.start('--regions', 'eu', '--cells', '1'), openBrowser().then((b) => (browser = b))])
   ann = await User.createSignedIn(browser, await cluster.link('ann'))
   await ann.open('general')
 })

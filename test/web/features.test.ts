@@ -47,9 +47,6 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-/** Declares a test with enough time for many steps on a slow machine. */
-const journey = (name: string, steps: () => Promise<void>) => test(name, steps, 6 * timeout)
-
 const button = (scope: Page | Locator, name: string | RegExp) => scope.getByRole('button', { name, exact: true })
 const row = (scope: Locator, text: string) => scope.getByRole('article').filter({ hasText: text })
 const dialog = (u: User) => u.page.getByRole('dialog')
@@ -107,9 +104,9 @@ async function finds(u: User, query: string, text: string) {
   })
 }
 
-const cached = (u: User) => expect.poll(() => u.storedData(), { timeout })
+const cached = (u: User) => expect.poll(() => u.storedData())
 
-journey('edits, reactions, pins, saved messages and deletions', async () => {
+test('edits, reactions, pins, saved messages and deletions', async () => {
   await ann.post('teh plan')
   await bob.sees('teh plan')
   await edit(ann, row(ann.messages, 'teh plan'), 'the plan https://example.org')
@@ -135,7 +132,7 @@ journey('edits, reactions, pins, saved messages and deletions', async () => {
   await bob.messages.getByRole('listitem').getByText('the plan').waitFor()
 })
 
-journey('threads, mentions and broadcast replies', async () => {
+test('threads, mentions and broadcast replies', async () => {
   await ann.post('who can review?')
   await act(row(bob.messages, 'who can review?'), 'Reply in thread')
   await ann.open('random')
@@ -171,7 +168,7 @@ journey('threads, mentions and broadcast replies', async () => {
   await finds(bob, 'is:thread ships', 'ships Friday')
 })
 
-journey('direct messages', async () => {
+test('direct messages', async () => {
   await ann.post('message me')
   await button(bob.messages, 'ann').first().click()
   await button(dialog(bob), 'Message').click()
@@ -207,7 +204,7 @@ journey('direct messages', async () => {
   await finds(ann, 'is:dm for', 'for ann')
 })
 
-journey('channel settings and membership', async () => {
+test('channel settings and membership', async () => {
   await bob.open('incidents')
   await ann.post('see #incidents')
   await button(ann.messages, '#incidents').click()
@@ -277,7 +274,7 @@ journey('channel settings and membership', async () => {
   await bob.page.getByText('You no longer have access').waitFor()
 })
 
-journey('read state, mutes and preferences on two devices', async () => {
+test('read state, mutes and preferences on two devices', async () => {
   const laptop = await User.createSignedIn(browser, await cluster.link('bob', 'eu'))
   await button(laptop.page, 'Saved').click()
   await cluster.post('ann', 'random', ['first', 'second'])
@@ -306,7 +303,7 @@ journey('read state, mutes and preferences on two devices', async () => {
   expect(laptop.errors).toEqual([])
 })
 
-journey('presence, status, do not disturb and profiles', async () => {
+test('presence, status, do not disturb and profiles', async () => {
   await bob.post('ask me anything')
   await ann.sees('ask me anything')
   await button(ann.messages, 'bob').last().click()

@@ -34,7 +34,6 @@ async function enter(name: string, region = 'eu', at = '') {
   return user
 }
 
-const journey = (name: string, steps: () => Promise<void>) => test(name, steps, 6 * timeout)
 const button = (u: User, name: string) => u.page.getByRole('button', { name, exact: true })
 const attach = (u: User, name: string, buffer: Buffer) =>
   u.messages.locator('input[type=file]').setInputFiles({ name, mimeType: 'application/octet-stream', buffer })
@@ -46,7 +45,7 @@ const photo = (width: number) => bob.page.screenshot({ type: 'jpeg', clip: { x: 
 /** Polls the width of the last image in `scope`, which is 0 until the browser has decoded it. */
 function decodedWidth(scope: Locator) {
   const image = scope.locator('img').last()
-  return expect.poll(() => image.evaluate((img: HTMLImageElement) => img.naturalWidth), { timeout })
+  return expect.poll(() => image.evaluate((img: HTMLImageElement) => img.naturalWidth))
 }
 
 /** Downloads a file, and returns its name and hash. */
@@ -55,7 +54,7 @@ async function download(u: User, name: string) {
   return [file.suggestedFilename(), hash(readFileSync(await file.path()))]
 }
 
-journey('a photo posted in one region opens in the other, also after a move', async () => {
+test('a photo posted in one region opens in the other, also after a move', async () => {
   ann = await enter('ann')
   const name = '<b>Grüße & "猫".jpg'
   await attach(ann, name, await photo(1200))
@@ -82,7 +81,7 @@ journey('a photo posted in one region opens in the other, also after a move', as
   await message.press('Delete')
   await button(ann, 'Delete').click()
   await bob.pane.getByTitle('second.jpg', { exact: true }).waitFor({ state: 'detached' })
-  await expect.poll(() => bob.storedData(), { timeout }).not.toContain('second.jpg')
+  await expect.poll(() => bob.storedData()).not.toContain('second.jpg')
   await bob.pane.getByRole('button', { name: 'Close' }).click()
 
   await ann.page.getByRole('button', { name: /^Your account/ }).click()
@@ -94,7 +93,7 @@ journey('a photo posted in one region opens in the other, also after a move', as
   await bob.messages.locator('.avatar img').waitFor({ state: 'detached' })
 })
 
-journey('an interrupted upload resumes, and a refused one keeps the draft', async () => {
+test('an interrupted upload resumes, and a refused one keeps the draft', async () => {
   const line = await new FaultProxy(cluster.edge('eu')).open()
   ann = await enter('ann', 'eu', line.url)
   const data = randomBytes(36 * 2 ** 20)
@@ -119,7 +118,7 @@ journey('an interrupted upload resumes, and a refused one keeps the draft', asyn
   line.close()
 })
 
-journey('an upload reports a full disk and an oversized image, and continues through a move', async () => {
+test('an upload reports a full disk and an oversized image, and continues through a move', async () => {
   ann = await enter('ann')
   const uploads = '**/api/v1/uploads/*'
   await ann.page.route(uploads, (route) => route.fulfill({ status: 507, json: { kind: 'full' } }), { times: 1 })
@@ -138,7 +137,7 @@ journey('an upload reports a full disk and an oversized image, and continues thr
   expect(await download(bob, 'minutes.txt')).toEqual(['minutes.txt', hash(Buffer.from('Nothing was decided.'))])
 })
 
-journey('a retention period removes old messages from an open page and its cache', async () => {
+test('a retention period removes old messages from an open page and its cache', async () => {
   const created = { name: 'archive', import_digest: 'a'.repeat(64) }
   const { id } = await cluster.admin<{ id: string }>('channels', created)
   const messages = [100, 50, 5].map((days) => ({
@@ -151,7 +150,7 @@ journey('a retention period removes old messages from an open page and its cache
   await cluster.request('ann', `channels/${id}/join`, {})
   ann = await enter('ann')
   await ann.open('archive')
-  await expect.poll(() => ann.storedData(), { timeout }).toContain('100 days old')
+  await expect.poll(() => ann.storedData()).toContain('100 days old')
 
   await ann.page.getByTitle('Channel details').click()
   await button(ann, 'Change retention').click()
@@ -165,7 +164,7 @@ journey('a retention period removes old messages from an open page and its cache
   expect(await ann.storedData()).not.toMatch(/0 days old/)
 })
 
-journey('uploads, images and downloads work after failover to another edge', async () => {
+test('uploads, images and downloads work after failover to another edge', async () => {
   const edge = await cluster.extraEdge()
   ann = await enter('ann', 'eu', edge.url)
   // The page registers the service worker after it has prepared for failover.

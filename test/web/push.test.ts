@@ -64,7 +64,7 @@ async function connect(context: BrowserContext, origin: string) {
   }
 }
 
-test('a mention reaches a closed tab by Web Push, also after a move', { timeout: 6 * timeout }, async () => {
+test('a mention reaches a closed tab by Web Push, also after a move', async () => {
   const origin = cluster.edge('eu')
   const ann = await User.create(browser)
   await ann.context.grantPermissions(['notifications'], { origin })
@@ -94,9 +94,9 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   // The repeat replaces the first notification.
   const count = await countShown(worker())
   for (const { text } of [first, first, second]) await deliver(text)
-  await expect.poll(count, { timeout }).toBe(3)
+  await expect.poll(count).toBe(3)
   const bodies = async () => (await shown()).map((n) => n.body)
-  await expect.poll(bodies, { timeout }).toEqual(['@ann the build is red', '@ann it is green again'])
+  await expect.poll(bodies).toEqual(['@ann the build is red', '@ann it is green again'])
 
   const page = await ann.context.newPage()
   await page.goto((await shown())[0]?.url ?? '')
@@ -117,7 +117,7 @@ test('a mention reaches a closed tab by Web Push, also after a move', { timeout:
   expect(ann.errors).toEqual([])
 })
 
-test('notification settings reach the server and apply to an open page', { timeout: 6 * timeout }, async () => {
+test('notification settings reach the server and apply to an open page', async () => {
   const ann = await User.create(browser)
   await ann.context.grantPermissions(['notifications'], { origin: cluster.edge('eu') })
   await service.install(ann.context)
@@ -141,7 +141,7 @@ test('notification settings reach the server and apply to an open page', { timeo
   await ann.pane.getByRole('switch', { name: /^Incident channel/ }).click()
 
   const random = cluster.info.workspaces[0]?.channels.find((c) => c.name === 'random')?.id
-  const saved = (path: string) => expect.poll(() => cluster.request('ann', path), { timeout })
+  const saved = (path: string) => expect.poll(() => cluster.request('ann', path))
   await saved('notifications/settings').toMatchObject({ keywords: ['outage', 'on call'], hide_text: true })
   await saved(`channels/${random}/notifications`).toEqual({ level: 'none', incident: true })
 
@@ -150,12 +150,12 @@ test('notification settings reach the server and apply to an open page', { timeo
   await ann.blur()
   await cluster.post('bob', 'random', ['@ann an outage'])
   const [id] = await cluster.post('bob', 'general', ['Who is on call?'])
-  await expect.poll(count, { timeout }).toBe(1)
+  await expect.poll(count).toBe(1)
   const shown = () =>
     page.evaluate(async () => {
       const all = await (await navigator.serviceWorker.ready).getNotifications()
       return all.map((n) => [n.title, n.body, n.tag])
     })
-  await expect.poll(shown, { timeout }).toEqual([['bob in #general', 'New message', id]])
+  await expect.poll(shown).toEqual([['bob in #general', 'New message', id]])
   expect(ann.errors).toEqual([])
 })

@@ -1,99 +1,81 @@
-import { readFileSync } from "node:fs";
-import type { Browser, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import type { App } from "../../web/src/chat/model/types";
-import { defects } from "./axe";
-import { widths } from "./screens";
-import { serveDemo, type Demo } from "./screens.demo";
-import { openBrowser } from "./user";
+import { readFileSync } from 'node:fs'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import type { App } from '../../web/src/chat/model/types'
+import { defects } from './axe'
+import { widths } from './screens'
+import { serveDemo, type Demo } from './screens.demo'
+import { openBrowser } from './user'
 
 /** Renders the Slack payloads of the server's tests on the fake model, under the real content security policy. */
-declare const demo: App;
+declare const demo: App
 
-let server: Demo;
-let browser: Browser;
-let page: Page;
-const errors: string[] = [];
+let server: Demo
+let browser: Browser
+let page: Page
+const errors: string[] = []
 
 beforeAll(async () => {
-  server = await serveDemo();
-  browser = await openBrowser();
-});
+  server = await serveDemo()
+  browser = await openBrowser()
+})
 
 afterEach(async () => {
-  await page?.close();
-  expect(errors.splice(0)).toEqual([]);
-});
+  await page?.close()
+  expect(errors.splice(0)).toEqual([])
+})
 
 afterAll(async () => {
-  await browser?.close();
-  server?.close();
-});
+  await browser?.close()
+  server?.close()
+})
 
 async function open(width: keyof typeof widths) {
   page = await browser.newPage({
-    locale: "en-GB",
+    locale: 'en-GB',
     viewport: { ...widths[width], height: 1500 },
-    reducedMotion: "reduce",
-  });
-  page.on("pageerror", (err) => errors.push(String(err)));
-  await page.goto(
-    `${server.origin}/w/acme/C0000?channels=4&people=16&messages=0`,
-  );
-  await page.getByRole("textbox", { name: /^Message/ }).waitFor();
-  await page.evaluate(() => demo.close()); // stops the simulated posts
+    reducedMotion: 'reduce',
+  })
+  page.on('pageerror', (err) => errors.push(String(err)))
+  await page.goto(`${server.origin}/w/acme/C0000?channels=4&people=16&messages=0`)
+  await page.getByRole('textbox', { name: /^Message/ }).waitFor()
+  await page.evaluate(() => demo.close()) // stops the simulated posts
 }
 
 async function post(name: string) {
-  const rich = readFileSync(
-    new URL(`../../internal/mrkdwn/testdata/${name}.json`, import.meta.url),
-    "utf8",
-  );
+  const rich = readFileSync(new URL(`../../internal/mrkdwn/testdata/${name}.json`, import.meta.url), 'utf8')
   await page.evaluate((rich) => {
-    const room = demo.workspaces[0]?.open("C0000");
-    room?.post("plain form");
-    Object.assign(room?.items.at(-1) ?? {}, { rich: JSON.parse(rich) });
-  }, rich);
+    const room = demo.workspaces[0]?.open('C0000')
+    room?.post('plain form')
+    Object.assign(room?.items.at(-1) ?? {}, { rich: JSON.parse(rich) })
+  }, rich)
 }
 
-const row = (name: string) => page.getByRole("article", { name });
-const href = (name: string | RegExp) =>
-  page.getByRole("link", { name }).getAttribute("href");
+const row = (name: string) => page.getByRole('article', { name })
+const href = (name: string | RegExp) => page.getByRole('link', { name }).getAttribute('href')
 
-test.for(["laptop", "phone"] as const)(
-  "alerts and blocks, %s",
-  async (width) => {
-    await open(width);
-    page.on(
-      "console",
-      (line) => line.type() === "error" && errors.push(line.text()),
-    );
-    for (const name of ["alertmanager", "grafana", "blocks"]) await post(name);
+test.for(['laptop', 'phone'] as const)('alerts and blocks, %s', async (width) => {
+  await open(width)
+  page.on('console', (line) => line.type() === 'error' && errors.push(line.text()))
+  for (const name of ['alertmanager', 'grafana', 'blocks']) await post(name)
 
-    expect(await href(/HighLatency \(/)).toContain("/#/alerts?receiver=parley");
-    expect(await href(/^Silence/)).toContain("/#/silences/new");
-    expect(await href("Image: Latency chart")).toBe(
-      "https://ci.example.com/chart.png",
-    );
-    expect(
-      await page.getByRole("button", { name: "Acknowledge" }).isDisabled(),
-    ).toBe(true);
-    await row("Grafana").getByText("App", { exact: true }).waitFor();
-    await row("Deploy").getByRole("cell", { name: "12 ms" }).waitFor();
-    await row("Deploy").getByText("“video” block").waitFor();
-    const attachment = row("Grafana").locator(".attachment");
-    expect(
-      await attachment.evaluate((e) => getComputedStyle(e).borderLeftColor),
-    ).toBe("rgb(214, 50, 50)");
-    expect(await defects(page, `rich-${width}`)).toEqual([]);
-  },
-);
+  expect(await href(/HighLatency \(/)).toContain('/#/alerts?receiver=parley')
+  expect(await href(/^Silence/)).toContain('/#/silences/new')
+  expect(await href('Image: Latency chart')).toBe('https://ci.example.com/chart.png')
+  expect(await page.getByRole('button', { name: 'Acknowledge' }).isDisabled()).toBe(true)
+  await row('Grafana').getByText('App', { exact: true }).waitFor()
+  await row('Deploy').getByRole('cell', { name: '12 ms' }).waitFor()
+  await row('Deploy').getByText('“video” block').waitFor()
+  const attachment = row('Grafana').locator('.attachment')
+  expect(await attachment.evaluate((e) => getComputedStyle(e).borderLeftColor)).toBe('rgb(214, 50, 50)')
+  expect(await defects(page, `rich-${width}`)).toEqual([])
+})
 
-test("the plain text is shown if the renderer cannot be loaded", async () => {
-  await open("laptop");
-  await page.route("**/*.js", (route) => route.abort());
-  const failed = page.waitForEvent("requestfailed");
-  await post("grafana");
-  await failed;
-  await row("Grafana").getByText("plain form").waitFor();
-});
+test('the plain text is shown if the renderer cannot be loaded', async () => {
+  await open('laptop')
+  await page.route('**/*.js', (route) => route.abort())
+  const failed = page.waitForEvent('requestfailed')
+  await post('grafana')
+  await failed
+  await row('Grafana').getByText('plain form').waitFor()
+})

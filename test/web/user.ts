@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { chromium, type Browser, type BrowserContext, type Locator, type Page } from 'playwright-core'
 
 const programs = [
@@ -9,11 +10,12 @@ const programs = [
 ]
 
 export async function openBrowser(): Promise<Browser> {
-  const executablePath = programs.find((p) => p && existsSync(p))
-  if (!executablePath) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
+  const CHROMIUM = programs.find((p) => p && existsSync(p))
+  if (!CHROMIUM) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
   // Chromium's sandbox does not work as root, and CI runs as root.
   return chromium.launch({
-    executablePath,
+    executablePath: join(import.meta.dirname, 'launch.sh'),
+    env: { ...process.env, CHROMIUM },
     args: process.getuid?.() === 0 ? ['--no-sandbox'] : [],
   })
 }

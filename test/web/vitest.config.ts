@@ -1,11 +1,17 @@
-import { defineConfig } from 'vitest/config'
+import { availableParallelism } from 'node:os'
+import { defaultExclude, defineConfig } from 'vitest/config'
 
-// Run test files sequentially, so that only one cluster and one browser run at a time.
+const { MEASURE, SHORT } = process.env
+const slow = ['screens.test.ts', 'screens.scroll.test.ts']
+
 export default defineConfig({
   test: {
-    include: process.env.MEASURE ? ['**/*.measure.ts'] : ['**/*.test.ts'],
-    fileParallelism: false,
-    testTimeout: 60_000,
+    include: MEASURE ? ['**/*.measure.ts'] : ['**/*.test.ts'],
+    exclude: [...defaultExclude, ...(SHORT ? slow : [])],
+    // Each file has its own cluster and browser, and keeps about one core busy.
+    maxWorkers: Math.min(availableParallelism(), 4),
+    testTimeout: 180_000,
     hookTimeout: 120_000,
+    expect: { poll: { timeout: 30_000 } },
   },
 })
