@@ -17,11 +17,7 @@ rm -rf "$out"
 echo "building parley for linux/$arch"
 # Disable cgo so that the binary runs on any Linux distribution.
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 bash tools/build.sh -buildvcs=auto -ldflags "-s -w -X parley/app/cli.release=${VERSION:-}" -o "$files/usr/bin/parley" ./cmd/parley
-# Build the man page generator for the host architecture. The build may update its go.mod to match
-# the main module, so use a copy to keep the working tree clean.
-cp tools/man/go.mod "$out/man.mod"
-cp tools/man/go.sum "$out/man.sum"
-GOARCH='' CGO_ENABLED=0 $go build -C tools/man -modfile="$out/man.mod" -mod=mod -o "$out/man" .
+GOARCH='' CGO_ENABLED=0 $go build -o "$out/man" ./cmd/internal/man # for the host's architecture
 
 version=${VERSION:-$($go version -m "$files/usr/bin/parley" | awk '$1 == "mod" { print $3 }')}
 version=${version#v}
@@ -70,5 +66,5 @@ sed -e "s/@VERSION@/$(sed 's/-/~/; s/-/./g' <<<"$version")/" -e "s/@ARCH@/$arch/
   -e "s/@SIZE@/$(du -sk --exclude=DEBIAN "$files" | cut -f1)/" deploy/debian/control >"$files/DEBIAN/control"
 dpkg-deb --root-owner-group -Zxz --build "$files" "$out" >/dev/null
 
-rm -r "$files" "$out"/man{,.mod,.sum}
+rm -r "$files" "$out/man"
 ls -sh "$out"
