@@ -40,11 +40,11 @@ const (
 
 // signInCache caches validated sign-ins, keyed by a hash of the credential.
 type signInCache struct {
-	entries *cache.Cache[[sha256.Size]byte, cachedSignIn]
+	entries *cache.Cache[[sha256.Size]byte, *cachedSignIn]
 }
 
 func newSignInCache() signInCache {
-	return signInCache{cache.New[[sha256.Size]byte, cachedSignIn](signInCacheSize)}
+	return signInCache{cache.New[[sha256.Size]byte, *cachedSignIn](signInCacheSize)}
 }
 
 type cachedSignIn struct {
@@ -56,14 +56,14 @@ type cachedSignIn struct {
 func credentialKey(c cellapi.Credential) [sha256.Size]byte { return sha256.Sum256([]byte(c.String())) }
 
 // get returns the cached sign-in for c unless it has expired or is older than signInStaleTTL.
-func (s *signInCache) get(c cellapi.Credential, now time.Time) (cachedSignIn, bool) {
+func (s *signInCache) get(c cellapi.Credential, now time.Time) (*cachedSignIn, bool) {
 	entry, ok := s.entries.Get(credentialKey(c))
 	return entry, ok && now.Before(entry.Until.Time()) && now.Sub(entry.fetchedAt) < signInStaleTTL
 }
 
 func (s *signInCache) put(c cellapi.Credential, signIn cellapi.SignIn, fetchedAt time.Time) {
 	signIn.Secret = ""
-	s.entries.Put(credentialKey(c), cachedSignIn{signIn, fetchedAt})
+	s.entries.Put(credentialKey(c), &cachedSignIn{signIn, fetchedAt})
 }
 
 func (s *signInCache) evict(c cellapi.Credential) { s.entries.Invalidate(credentialKey(c)) }
