@@ -60,7 +60,7 @@ func (w *cluster) adjusted(d Drill) *scenario.Drill {
 	if !d.lenient {
 		return &f
 	}
-	f.SteadyState.For, f.SteadyState.MaxLatency = w.steadyFor(f.SteadyState.For), hangThreshold
+	f.SteadyState.MaxLatency = hangThreshold
 	for _, limit := range []*time.Duration{&f.Budgets.Connect, &f.Budgets.ControlPlaneOutage} {
 		if *limit > 0 {
 			*limit = hangThreshold

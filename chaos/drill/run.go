@@ -289,7 +289,6 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	}
 	out := &report.Result{}
 	e := runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: check.Options{Quiet: d.Quiet, KeepSockets: d.sites != nil}}
-	e.Drill.SteadyState.For = w.steadyFor(steadyDuration)
 	e.Faults = func(ctx context.Context) error {
 		f := report.Fault{Name: d.Name, Began: time.Now()}
 		err := d.Do(ctx, w)
@@ -316,15 +315,6 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	out.Notes = w.notes
 	out.Decide()
 	return out, nil
-}
-
-// steadyFor returns how long a drill watches the steady state before and after its fault. Short mode
-// checks no latency, so it needs fewer samples. Engines run at too low a load to shorten the period.
-func (w *cluster) steadyFor(d time.Duration) time.Duration {
-	if w.cfg.Engines != "" {
-		return d
-	}
-	return w.scaled(d)
 }
 
 // settings returns the steady state and the budgets of a drill that is written in Go.
