@@ -40,7 +40,8 @@ const (
 	// The election timeout is generous because a machine that runs other tests occasionally stalls
 	// for 200 ms.
 	electionTimeout    = 800 * time.Millisecond
-	pollInterval       = 5 * time.Millisecond
+	minPollInterval    = 5 * time.Millisecond
+	maxPollInterval    = 80 * time.Millisecond // most conditions cost an RPC
 	regionPollInterval = 50 * time.Millisecond
 )
 
@@ -314,15 +315,10 @@ func Await(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
 	limit := time.NewTimer(Patience)
 	defer limit.Stop()
-	for poll := time.NewTicker(pollInterval); ; {
-		if cond() {
-			poll.Stop()
-			return
-		}
+	for delay := minPollInterval; !cond(); delay = min(2*delay, maxPollInterval) {
 		select {
-		case <-poll.C:
+		case <-time.After(delay):
 		case <-limit.C:
-			poll.Stop()
 			tb.Fatalf("timed out waiting until %s", what)
 		}
 	}
