@@ -6,19 +6,18 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"parley/cell/directory"
-	"parley/internal/celltest/migrated"
+	"parley/cell/search/embedded"
+	"parley/internal/celltest"
+	"parley/internal/freeport"
 	"parley/internal/link"
 	"parley/internal/network"
 	"parley/internal/pki"
@@ -31,40 +30,39 @@ const startMax = time.Minute
 // cellOfProcesses runs a multi-process cell inside the test process, with shared stores and an
 // etcd.
 type cellOfProcesses struct {
+	*celltest.Cell
 	t      *testing.T
 	dir    string
-	ca     *pki.Authority
+	ca     *celltest.CA
 	etcd   string
 	stores *stores
 	edge   *link.Requests
-	log    *slog.Logger
 }
 
 func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 	t.Helper()
-	c := &cellOfProcesses{t: t, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
-	if os.Getenv("PARLEY_TEST_LOG") != "" {
-		c.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
-	var err error
-	c.ca, err = pki.OpenAuthority(filepath.Join(c.dir, "ca"))
-	must(t, err)
-	certs := c.certs(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd"})
-	c.etcd = freeTCP(t)
+	c := &cellOfProcesses{Cell: celltest.New(t, celltest.Config{}), t: t, dir: t.TempDir(), ca: celltest.NewCA(t), etcd: freeAddr(t)}
 	e, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{
-		Dir: filepath.Join(c.dir, "etcd"), ClientAddr: c.etcd, PeerAddr: freeTCP(t), TLSDir: certs,
+		Dir: filepath.Join(c.dir, "etcd"), ClientAddr: c.etcd, PeerAddr: freeAddr(t), TLSDir: c.certs(pki.RoleEtcd, "", "etcd"),
 	})
 	must(t, err)
 	t.Cleanup(e.Close)
-	migrated.File(t, c.dir)
-	c.stores, err = Cell{Process: Process{Dir: c.dir}}.openStores(t.Context(), c.log, newMetricSet(), nil)
+	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	must(t, err)
-	t.Cleanup(func() { must(t, c.stores.closeAll()) })
-	edge, err := c.ca.Issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "edge"}, nil)
-	must(t, err)
-	c.edge = link.NewRequests(edge.Client(pki.RoleGateway), network.Network{})
-	t.Cleanup(func() { must(t, c.edge.Close()) })
+	celltest.CloseAtEnd(t, index)
+	c.stores = &stores{
+		messages: c.DB.Log(), history: c.DB.History(), events: c.DB.Events(), marks: c.DB.ReadState(),
+		bus: c.Bus, presence: c.Presence, directory: c.Rows, index: index, failed: c.DB.Failed, failure: c.DB.Err,
+	}
+	c.edge = c.client(pki.RoleEdge, "", "edge")
 	return c
+}
+
+// client returns an HTTP/3 client with a new certificate.
+func (c *cellOfProcesses) client(role pki.Role, cell topology.CellID, name string) *link.Requests {
+	client := link.NewRequests(c.ca.Issue(role, cell, name).Client(pki.RoleGateway), network.Network{})
+	celltest.CloseAtEnd(c.t, client)
+	return client
 }
 
 func must(t *testing.T, err error) {
@@ -74,12 +72,10 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (c *cellOfProcesses) certs(id pki.Identity) string {
+func (c *cellOfProcesses) certs(role pki.Role, cell topology.CellID, name string) string {
 	c.t.Helper()
-	b, err := c.ca.Issue(id, []string{"localhost", "127.0.0.1"})
-	must(c.t, err)
-	dir := filepath.Join(c.dir, "certs", id.Name)
-	must(c.t, b.Write(dir))
+	dir := filepath.Join(c.dir, "certs", name)
+	c.Must(c.ca.Issue(role, cell, name).Write(dir))
 	return dir
 }
 
@@ -87,7 +83,7 @@ func (c *cellOfProcesses) certs(id pki.Identity) string {
 func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell)) Cell {
 	cfg := DefaultCell()
 	cfg.Process = Process{
-		Dir: filepath.Join(c.dir, name), CertDir: c.certs(pki.Identity{Region: "eu", Cell: "eu-1", Role: role, Name: name}), DrainMax: 10 * time.Second,
+		Dir: filepath.Join(c.dir, name), CertDir: c.certs(role, "eu-1", name), DrainMax: 10 * time.Second,
 	}
 	cfg.ID, cfg.ProcessID, cfg.Region, cfg.Etcd, cfg.Workers = "eu-1", name, "eu", []string{c.etcd}, nil
 	cfg.shared = func(context.Context, *slog.Logger) (*stores, error) {
@@ -102,25 +98,9 @@ func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell))
 // run starts a process and returns a function that shuts it down gracefully.
 func (c *cellOfProcesses) run(cfg Cell) (stop func()) {
 	c.t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- RunCell(ctx, func() { close(ready) }, cfg, c.log.With("at", cfg.ProcessID)) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			c.t.Errorf("%s: %v", cfg.ProcessID, err)
-		}
+	return celltest.Run(c.t, func(ctx context.Context, ready func()) error {
+		return RunCell(ctx, ready, cfg, c.Log.With("at", cfg.ProcessID))
 	})
-	c.t.Cleanup(stop)
-	select {
-	case <-ready:
-	case err := <-done:
-		done <- err
-		c.t.Fatalf("%s: %v", cfg.ProcessID, err)
-	case <-time.After(startMax):
-		c.t.Fatalf("%s did not become ready", cfg.ProcessID)
-	}
-	return stop
 }
 
 // ask sends a request to a gateway as an edge does.
@@ -158,19 +138,16 @@ func TestCell_AsProcesses(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) }) // runs last, after everything has stopped
 	c := newCellOfProcesses(t)
-	place := topology.Place{Workspace: "W1", Generation: 1}
-	must(t, c.stores.directory.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
-	_, err := c.stores.directory.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ada"}})
-	must(t, err)
+	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
 	servers := func(name string, id topology.ServerID) Cell {
-		return c.config(name, pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{id}, freeTCP(t) })
+		return c.config(name, pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{id}, freeAddr(t) })
 	}
 	a, b := servers("a", "cs-a"), servers("b", "cs-b")
 	stopA := c.run(a)
 	c.run(b)
-	api := freeUDP(t)
+	api := freeAddr(t)
 	c.run(c.config("c", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Gateways = []Gateway{{ID: "gw-1", LinkAddr: freeUDP(t), APIAddr: api}}
+		cfg.Gateways = []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: api}}
 	}))
 	c.run(c.config("d", pki.RoleCell, func(cfg *Cell) { cfg.Workers = []string{workerMentions} }))
 
@@ -190,7 +167,7 @@ func TestCell_AsProcesses(t *testing.T) {
 	post()
 	stopA()
 	post()
-	a.ServerAddr = freeTCP(t) // restart on a different address
+	a.ServerAddr = freeAddr(t) // restart on a different address
 	c.run(a)
 	post()
 	var page struct{ Messages []json.RawMessage }
@@ -250,18 +227,10 @@ func TestCell_ACertificateOfAnotherRoleOrCell(t *testing.T) {
 	}
 }
 
-func freeTCP(t *testing.T) string {
+// freeAddr returns a loopback address that is free for TCP and UDP, and that no parallel test gets.
+func freeAddr(t *testing.T) string {
 	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	port, err := freeport.Next(t.Context())
 	must(t, err)
-	defer func() { must(t, l.Close()) }()
-	return l.Addr().String()
-}
-
-func freeUDP(t *testing.T) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", "127.0.0.1:0")
-	must(t, err)
-	defer func() { must(t, l.Close()) }()
-	return l.LocalAddr().String()
+	return fmt.Sprintf("127.0.0.1:%d", port)
 }

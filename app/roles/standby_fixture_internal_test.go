@@ -15,12 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/link"
-	"parley/internal/network"
 	"parley/internal/pki"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -36,16 +35,8 @@ type region struct {
 func newRegion(t *testing.T) *region {
 	t.Helper()
 	r := &region{cellOfProcesses: newCellOfProcesses(t), index: 10}
-	r.control = r.client(pki.Identity{Region: "eu", Role: pki.RoleControl, Name: "control"})
+	r.control = r.client(pki.RoleControl, "", "control")
 	return r
-}
-
-func (r *region) client(id pki.Identity) *link.Requests {
-	b, err := r.ca.Issue(id, nil)
-	must(r.t, err)
-	c := link.NewRequests(b.Client(pki.RoleGateway), network.Network{})
-	r.t.Cleanup(func() { must(r.t, c.Close()) })
-	return c
 }
 
 func (r *region) next() uint64 {
@@ -66,12 +57,12 @@ func (r *region) startCell(id topology.CellID) *testCell {
 	r.t.Helper()
 	cfg := DefaultCell()
 	cfg.Process = Process{
-		Dir: filepath.Join(r.dir, string(id)), CertDir: r.certs(pki.Identity{Region: "eu", Cell: id, Role: pki.RoleGateway, Name: string(id)}),
-		DrainMax: time.Second, Admin: freeTCP(r.t),
+		Dir: filepath.Join(r.dir, string(id)), CertDir: r.certs(pki.RoleGateway, id, string(id)),
+		DrainMax: time.Second, Admin: freeAddr(r.t),
 	}
 	cfg.ID, cfg.Region, cfg.Etcd, cfg.Workers = id, "eu", []string{r.etcd}, []string{workerMentions}
 	cfg.Servers, cfg.Files.ReserveBytes = []topology.ServerID{topology.ServerID(id + "-cs")}, 0
-	cfg.Gateways = []Gateway{{ID: topology.GatewayID(id + "-gw"), LinkAddr: freeUDP(r.t), APIAddr: freeUDP(r.t)}}
+	cfg.Gateways = []Gateway{{ID: topology.GatewayID(id + "-gw"), LinkAddr: freeAddr(r.t), APIAddr: freeAddr(r.t)}}
 	migrated.File(r.t, cfg.Dir)
 	return r.start(cfg)
 }
@@ -85,22 +76,6 @@ func (c *testCell) restart() {
 	c.t.Helper()
 	c.stop()
 	c.stop = c.run(c.cfg)
-}
-
-// eventually polls until check returns nil.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*startMax)
-	defer cancel()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if sleep.For(ctx, 50*time.Millisecond) != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // send makes one request. A []byte body is sent as it is, and a *[]byte receives the raw response.
@@ -140,13 +115,13 @@ func (c *testCell) send(ctx context.Context, via http.RoundTripper, header map[s
 // command sends an idempotent request as the control plane.
 func (c *testCell) command(method, path string, body, into any) {
 	c.t.Helper()
-	eventually(c.t, func() error { return c.send(c.t.Context(), c.control, nil, method, path, body, into) })
+	celltest.Retry(c.t, func() error { return c.send(c.t.Context(), c.control, nil, method, path, body, into) })
 }
 
 // deliver repeats orders until the cell has applied all of them and done is true of each state.
 func (c *testCell) deliver(done func(cellapi.AssignmentState) bool, orders ...cellapi.AssignmentOrder) (states []cellapi.AssignmentState) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	celltest.Retry(c.t, func() error {
 		states = nil
 		c.command(http.MethodPut, cellapi.PathAssignments, orders, &states)
 		for i, s := range states {
@@ -369,7 +344,7 @@ func (w *tenant) move(to *testCell, during func()) {
 		if name == "open" {
 			o.Assignment = &w.Assignment
 		}
-		eventually(w.t, func() error {
+		celltest.Retry(w.t, func() error {
 			var s cellapi.MoveState
 			c.command(http.MethodPut, cellapi.PathMove(w.Workspace), o, &s)
 			if s.Pending || await > 0 && (s.Copy == nil || s.Copy.Level < await) {

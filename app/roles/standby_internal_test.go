@@ -15,6 +15,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -50,7 +51,7 @@ func (w *tenant) survivesFailover() {
 func (w *tenant) awaitOverdue() {
 	w.t.Helper()
 	want := cellapi.OverdueStandby{Workspace: w.Workspace, Standby: w.Standby.ID}
-	eventually(w.t, func() error {
+	celltest.Retry(w.t, func() error {
 		if r := w.primary.report(); !slices.Contains(r.Overdue, want) {
 			return fmt.Errorf("report = %+v, want %+v to be overdue", r, want)
 		}
@@ -104,7 +105,7 @@ func TestStandby_LostStandbyBlocksWritesUntilDegraded(t *testing.T) {
 	if texts := w.texts(w.general); slices.Contains(texts, "unconfirmed") {
 		t.Fatal("an unconfirmed post is visible")
 	}
-	eventually(t, func() error {
+	celltest.Retry(t, func() error {
 		if r := w.primary.report(); len(r.Partners) != 1 || r.Partners[0].FailingUS == 0 || r.Unwritable != "" {
 			return fmt.Errorf("report = %+v, want failing heartbeats in a writable cell", r)
 		}
@@ -122,7 +123,7 @@ func TestStandby_RestartsNeedNoControlPlane(t *testing.T) {
 	w := protected(t)
 	for i, c := range []*testCell{w.standby, w.primary} {
 		c.restart()
-		eventually(t, func() error { return <-w.postAsync(fmt.Sprint("after restart ", i)) })
+		celltest.Retry(t, func() error { return <-w.postAsync(fmt.Sprint("after restart ", i)) })
 		w.chat(fmt.Sprint("restart", i))
 	}
 	w.survivesFailover()
@@ -203,7 +204,7 @@ func TestStandby_ForwardsReadStateAndIsOtherwiseSilent(t *testing.T) {
 	sent := w.primary.metric(requests)
 	w.do(w.bob, http.MethodPost, channelPath(w.general)+"/mark_read", chat.MarkReadRequest{LastReadMessageID: m.MessageID}, nil)
 	w.do(w.bob, http.MethodPut, channelPath(w.general)+"/messages/"+string(m.MessageID)+"/save", nil, nil)
-	eventually(t, func() error {
+	celltest.Retry(t, func() error {
 		before := w.primary.metric(requests)
 		must(t, sleep.For(t.Context(), 3*time.Second))
 		if after := w.primary.metric(requests); after != before || after == sent {
@@ -233,15 +234,15 @@ func TestStandby_ForwardsReadStateAndIsOtherwiseSilent(t *testing.T) {
 func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
 	r := newRegion(t)
 	files := Files{Dir: filepath.Join(r.dir, "files")}
-	stopServer := r.run(r.config("a", pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{"cs-a"}, freeTCP(t) }))
+	stopServer := r.run(r.config("a", pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{"cs-a"}, freeAddr(t) }))
 	w := r.start(r.config("b", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Gateways, cfg.Files = []Gateway{{ID: "gw-1", LinkAddr: freeUDP(t), APIAddr: freeUDP(t)}}, files
+		cfg.Gateways, cfg.Files = []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: freeAddr(t)}}, files
 	})).newTenant()
 	w.attach(r.startCell("eu-2"))
 	w.join()
 	w.chat("ready")
 
-	server := r.client(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleCell, Name: "c"})
+	server := r.client(pki.RoleCell, "eu-1", "c")
 	for _, path := range []string{"/api/v1/openapi.json", cellapi.PathReplication, cellapi.PathCopy(w.Workspace, cellapi.CopyState)} {
 		if err := w.standby.send(t.Context(), server, nil, http.MethodGet, path, nil, nil); err == nil || !strings.Contains(err.Error(), "403") {
 			t.Errorf("role cell got %s: %v", path, err)
@@ -257,7 +258,7 @@ func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
 
 	want := w.view()
 	stopServer()
-	eventually(t, func() error {
+	celltest.Retry(t, func() error {
 		own, partner := w.primary.report(), w.standby.report()
 		if !strings.Contains(own.Unwritable, "has no owner") || len(partner.Partners) != 1 || partner.Partners[0].FailingUS == 0 {
 			return fmt.Errorf("without channel servers, the primary reports %+v and the standby %+v", own, partner)
@@ -295,7 +296,7 @@ func TestStandby_InvalidRequests(t *testing.T) {
 	r := newRegion(t)
 	c := r.startCell("eu-2")
 	w := c.newTenant()
-	gateway := r.client(pki.Identity{Region: "eu", Cell: "eu-3", Role: pki.RoleGateway, Name: "eu-3"})
+	gateway := r.client(pki.RoleGateway, "eu-3", "eu-3")
 	state := cellapi.PathCopy(w.Workspace, cellapi.CopyState) + fmt.Sprintf("?format=%d&", cellapi.CopyFormat)
 	for _, tc := range []struct {
 		via          http.RoundTripper

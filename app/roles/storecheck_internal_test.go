@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"parley/cell/directory"
 	"parley/cell/msglog"
 	"parley/cell/purge"
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
 	"parley/internal/topology"
@@ -127,26 +127,14 @@ func TestCell_EngineWipedWhileRunning(t *testing.T) {
 		wipeable
 		purge.Channels
 	}{wipeable{c.stores.messages, c.stores.messages.(identified), &wiped}, c.stores.messages.(purge.Channels)}
-	must(t, c.stores.directory.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
-	_, err := c.stores.directory.PutUsers(t.Context(), topology.Place{Workspace: "W1", Generation: 1}, []directory.User{{ID: "U1", Name: "ada"}})
-	must(t, err)
-	api := freeUDP(t)
+	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
+	api := freeAddr(t)
 	c.run(c.config("a", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Servers, cfg.Gateways = []topology.ServerID{"cs-1"}, []Gateway{{ID: "gw-1", LinkAddr: freeUDP(t), APIAddr: api}}
+		cfg.Servers, cfg.Gateways = []topology.ServerID{"cs-1"}, []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: api}}
 	}))
 	await := func(what string, holds func(error) bool) {
 		t.Helper()
-		tick := time.NewTicker(100 * time.Millisecond)
-		defer tick.Stop()
-		for end := time.Now().Add(2 * startMax); ; {
-			err := c.ask(api, http.MethodGet, "/api/v1/users/me", nil, &struct{}{})
-			if holds(err) {
-				return
-			}
-			if (<-tick.C).After(end) {
-				t.Fatalf("timed out waiting until %s: %v", what, err)
-			}
-		}
+		celltest.Eventually(t, what, func() bool { return holds(c.ask(api, http.MethodGet, "/api/v1/users/me", nil, &struct{}{})) })
 	}
 	serves := func(err error) bool { return err == nil }
 	await("the cell serves", serves)

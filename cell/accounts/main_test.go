@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -18,7 +17,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -57,11 +56,9 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{t: t, ctx: t.Context(), outbox: make(chan mail.Message, 1000)}
-	rows, err := directory.Open(f.ctx, migrated.File(t, t.TempDir()), f.now, slog.New(slog.DiscardHandler))
-	f.check(err)
-	t.Cleanup(func() { f.check(rows.Close()) })
-	f.dir = directory.NewCache(rows, directory.CacheConfig{TTL: time.Hour})
-	f.check(f.dir.PutWorkspace(f.ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	c := celltest.New(t, celltest.Config{Now: f.now, Cache: directory.CacheConfig{TTL: time.Hour}})
+	c.AddWorkspace(place)
+	f.dir = c.Cache
 	f.Service = f.newService(f)
 	return f
 }
@@ -70,9 +67,7 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) newService(mailer accounts.Mailer) *accounts.Service {
 	s := accounts.New(accounts.Config{PublicURL: "https://chat.example.com/", HashCost: accounts.HashCost{MemoryKiB: 8, Passes: 1}},
 		accounts.Deps{Directory: f.dir, Mail: mailer, Now: f.now})
-	done := make(chan error)
-	go func() { done <- s.Run(f.ctx, func() {}) }()
-	f.t.Cleanup(func() { f.check(<-done) })
+	celltest.Run(f.t, s.Run)
 	return s
 }
 

@@ -6,19 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"parley/cell/agree"
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/eventlog"
 	"parley/cell/history"
 	"parley/cell/msglog"
-	"parley/cell/pebbledb"
 	"parley/cell/readstate"
 	"parley/cell/search"
 	"parley/cell/search/embedded"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -48,22 +45,10 @@ func changes() []change.Change {
 func stores(t *testing.T) agree.Stores {
 	t.Helper()
 	ctx := t.Context()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	db, err := pebbledb.Open(pebbledb.Config{Dir: "db", FS: vfs.NewMem()})
-	must(err)
-	t.Cleanup(func() { _ = db.Close() })
-	rows, err := directory.Open(ctx, migrated.File(t, t.TempDir()), time.Now, nil)
-	must(err)
-	t.Cleanup(func() { _ = rows.Close() })
-	must(rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
-	_, err = rows.PutUsers(ctx, place, []directory.User{{ID: "ann", Name: "ann"}, {ID: "bob", Name: "bob"}})
-	must(err)
-	_, _, err = rows.CreateChannel(ctx, place, directory.Channel{ID: "C1", Name: "general", CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
+	cell := celltest.New(t, celltest.Config{})
+	cell.AddWorkspace(place, celltest.Users("ann", "bob")...)
+	db, rows, must := cell.DB, cell.Rows, cell.Must
+	_, _, err := rows.CreateChannel(ctx, place, directory.Channel{ID: "C1", Name: "general", CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
 	must(err)
 
 	holds, err := msglog.NewLog(db.Log(), "cs").Take(ctx, []topology.Shard{ref.Shard()})
@@ -82,7 +67,7 @@ func stores(t *testing.T) agree.Stores {
 	}))
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	must(err)
-	t.Cleanup(func() { _ = index.Close() })
+	celltest.CloseAtEnd(t, index)
 	for _, c := range changes()[1:] {
 		must(index.Put(ctx, []search.Doc{search.DocOf(ref, &c, false)}))
 	}

@@ -13,14 +13,15 @@ import (
 
 	"parley/cell/blob"
 	"parley/cell/files"
+	"parley/internal/celltest"
 )
 
 // replaceBlob overwrites the stored content of a file that has one chunk.
 func (c *cell) replaceBlob(r files.Ref, content string) {
 	c.t.Helper()
 	for b, err := range c.blobs.List(c.t.Context(), string(c.place.Workspace)+"/1/"+string(r.ID)+"/") {
-		must(c.t, err)
-		must(c.t, c.blobs.Put(c.t.Context(), b.Key, strings.NewReader(content), int64(len(content))))
+		celltest.Must(c.t, err)
+		celltest.Must(c.t, c.blobs.Put(c.t.Context(), b.Key, strings.NewReader(content), int64(len(content))))
 	}
 }
 
@@ -51,7 +52,7 @@ func TestInterruptedBlobDownloadIsRetried(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	c.upload("content")
-	c.source.Files = files.New(files.Config{}, files.Deps{Directory: c.rows, Blobs: &droppingStore{Store: c.blobs}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	c.source.Files = files.New(files.Config{}, files.Deps{Directory: c.Cache, Blobs: &droppingStore{Store: c.blobs}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 	c.backup()
 	want(t, "files", c.latest().blobs, []string{"content"})
 }
@@ -64,7 +65,7 @@ func TestNextBaseReadsLostChunksAgain(t *testing.T) {
 	s, _ := c.startService("", c.activity)
 	c.awaitQuiet(s)
 	c.skew.Store(int64(8 * day))
-	until(t, "a second base has begun", func() bool { return len(c.chains()) > 1 })
+	celltest.Eventually(t, "a second base has begun", func() bool { return len(c.chains()) > 1 })
 	c.awaitQuiet(s)
 	want(t, "chains while the chunk stays lost", len(c.chains()), 2)
 	want(t, "lost chunks", s.Report().Workspaces[0].LostChunks, 1)
@@ -87,12 +88,12 @@ func TestCompleteChainOutlivesIncompleteBasesForTheRetention(t *testing.T) {
 	c.replaceBlob(file, "corrupt")
 	c.skew.Store(int64(8 * day))
 	s, _ := c.startService("", c.activity)
-	until(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
+	celltest.Eventually(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
 	c.skew.Store(int64(37 * day))
-	until(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
+	celltest.Eventually(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
 	c.awaitQuiet(s)
 	got, err := c.read(complete.Time)
-	must(t, err)
+	celltest.Must(t, err)
 	want(t, "files of the complete chain", got.blobs, []string{"content"})
 }
 

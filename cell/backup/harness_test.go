@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,38 +19,15 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/files"
-	"parley/cell/pebbledb"
-	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/replica"
-	"parley/cell/roster"
-	"parley/cell/router"
 	"parley/cell/worker"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/ids"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
-
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	for !holds() {
-		if sleep.For(ctx, 20*time.Millisecond) != nil {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
 
 // faultyStore counts the requests to a store, and lets a test intercept them.
 type faultyStore struct {
@@ -93,18 +68,15 @@ func (s *faultyStore) List(ctx context.Context, prefix string) iter.Seq2[blob.In
 func newStore(t *testing.T, dir string) *faultyStore {
 	t.Helper()
 	store, err := blob.OpenDir(dir, 0)
-	must(t, err)
+	celltest.Must(t, err)
 	return &faultyStore{Store: store}
 }
 
 // cell is a cell on embedded stores with the workspace acme, and a location for its backups.
 type cell struct {
+	*celltest.Cell
 	t        *testing.T
 	place    topology.Place
-	rows     *directory.Cache
-	bus      router.Bus
-	servers  *channel.Cluster
-	roster   *roster.Roster
 	source   *replica.Source
 	blobs    *faultyStore
 	activity *backup.Activity
@@ -121,99 +93,70 @@ type cell struct {
 func newKey(t *testing.T) (backup.Keys, backup.Recipients) {
 	t.Helper()
 	content, public, err := backup.GenerateKey()
-	must(t, err)
+	celltest.Must(t, err)
 	file := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(file, content, 0o600))
+	celltest.Must(t, os.WriteFile(file, content, 0o600))
 	keys, err := backup.LoadKeys(file)
-	must(t, err)
+	celltest.Must(t, err)
 	recipients, err := backup.ParseRecipients(public)
-	must(t, err)
+	celltest.Must(t, err)
 	return keys, recipients
 }
 
 func newCell(t *testing.T) *cell {
 	t.Helper()
-	log := slog.New(slog.DiscardHandler)
-	c := &cell{t: t, dir: t.TempDir(), bus: router.NewLocal(router.LocalConfig{}), servers: channel.NewCluster(channel.ClusterConfig{Cell: "eu-1"})}
+	c := &cell{Cell: celltest.New(t, celltest.Config{}), t: t, dir: t.TempDir()}
+	c.StartServer("eu-1-cs")
+	db := c.DB
 	c.store, c.blobs, c.activity = newStore(t, c.dir), newStore(t, t.TempDir()), backup.NewActivity(c.now)
 	c.location = backup.NewLocation(c.store, "the test location")
 	c.keys, c.recipients = newKey(t)
-	db, err := pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
-	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
-	must(t, err)
-	t.Cleanup(func() { must(t, d.Close()) })
-	c.rows = directory.NewCache(d, directory.CacheConfig{})
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell, cfg.OwnershipEvery = "eu-1-cs", "eu-1", 20*time.Millisecond
-	server, err := channel.New(cfg, channel.Deps{
-		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
-	})
-	must(t, err)
-	c.run(server.Run)
-	c.roster = roster.New(roster.Config{}, c.rows, c.servers, c.bus, time.Now, log)
 	readers := replica.NewReaders(db.ReadState())
 	c.marks = c.activity.Watch(readers)
 	c.source = &replica.Source{
-		Directory: c.rows, Channels: c.servers, Log: db.Log(), History: db.History(), Marks: readers, Readers: readers, Presence: presence.NewMemory(time.Now),
-		Files: files.New(files.Config{}, files.Deps{Directory: c.rows, Blobs: c.blobs, Channels: c.servers, Changes: worker.FromLog(db.Log()), Now: time.Now, Log: log}),
+		Directory: c.Cache, Channels: c.Servers, Log: db.Log(), History: db.History(), Marks: readers, Readers: readers, Presence: c.Presence,
+		Files: files.New(files.Config{}, files.Deps{Directory: c.Cache, Blobs: c.blobs, Channels: c.Servers, Changes: worker.FromLog(db.Log()), Now: time.Now, Log: c.Log}),
 	}
 	c.place = topology.Place{Workspace: topology.WorkspaceID(ids.New(ids.Workspace)), Generation: 1}
 	c.setRow(1, directory.StateOpen)
-	_, err = c.rows.PutUsers(t.Context(), c.place, []directory.User{{ID: "U1", Name: "annabelle"}, {ID: "U2", Name: "bartholomew"}})
-	must(t, err)
+	_, err := c.Cache.PutUsers(t.Context(), c.place, []directory.User{{ID: "U1", Name: "annabelle"}, {ID: "U2", Name: "bartholomew"}})
+	celltest.Must(t, err)
 	c.createChannel("C1", "lobby")
 	return c
 }
 
 func (c *cell) now() time.Time { return time.Now().Add(time.Duration(c.skew.Load())) }
 
-func (c *cell) run(part func(context.Context, func()) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ready := make(chan struct{})
-	var work sync.WaitGroup
-	work.Go(func() {
-		if err := part(ctx, func() { close(ready) }); err != nil {
-			c.t.Error(err)
-		}
-	})
-	<-ready
-	stop = func() { cancel(); work.Wait() }
-	c.t.Cleanup(stop)
-	return stop
-}
-
 func (c *cell) setRow(epoch topology.Epoch, state directory.State) {
 	c.t.Helper()
-	must(c.t, c.rows.PutWorkspace(c.t.Context(), directory.Workspace{ID: c.place.Workspace, Epoch: epoch, Generation: 1, State: state, Slug: "acme", Name: "Acme Rockets"}))
+	celltest.Must(c.t, c.Cache.PutWorkspace(c.t.Context(), directory.Workspace{ID: c.place.Workspace, Epoch: epoch, Generation: 1, State: state, Slug: "acme", Name: "Acme Rockets"}))
 }
 
 func (c *cell) createChannel(id topology.ChannelID, name string) {
 	c.t.Helper()
-	_, err := c.roster.Create(c.t.Context(), c.place, directory.Channel{ID: id, Name: name, CreatedBy: "U1"}, []topology.UserID{"U1", "U2"})
-	must(c.t, err)
+	_, err := c.Roster.Create(c.t.Context(), c.place, directory.Channel{ID: id, Name: name, CreatedBy: "U1"}, []topology.UserID{"U1", "U2"})
+	celltest.Must(c.t, err)
 }
 
 func (c *cell) post(text string) {
 	c.t.Helper()
-	_, err := c.servers.Post(c.t.Context(), channel.Post{Channel: topology.ChannelRef{Place: c.place, Channel: "C1"}, Author: "U1", Text: text, Key: text})
-	must(c.t, err)
+	_, err := c.Servers.Post(c.t.Context(), channel.Post{Channel: topology.ChannelRef{Place: c.place, Channel: "C1"}, Author: "U1", Text: text, Key: text})
+	celltest.Must(c.t, err)
 }
 
 func (c *cell) markRead(seq topology.Seq) {
 	c.t.Helper()
 	_, err := c.marks.Put(c.t.Context(), readstate.User{Place: c.place, ID: "U2"}, "C1", readstate.Position{Seq: seq})
-	must(c.t, err)
+	celltest.Must(c.t, err)
 }
 
 func (c *cell) upload(content string) files.Ref {
 	c.t.Helper()
 	r := files.Ref{Place: c.place, User: "U1", ID: topology.FileID(ids.New(ids.File))}
 	_, err := c.source.Files.Create(c.t.Context(), r, "name", int64(len(content)))
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	_, err = c.source.Files.Append(c.t.Context(), r, files.Part{Size: int64(len(content)), Body: strings.NewReader(content)})
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	return r
 }
 
@@ -234,14 +177,14 @@ func (c *cell) tryBackup() (backup.Result, error) {
 func (c *cell) backup() backup.Result {
 	c.t.Helper()
 	r, err := c.tryBackup()
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	return r
 }
 
 func (c *cell) chains() []backup.Chain {
 	c.t.Helper()
 	chains, err := c.location.Chains(c.t.Context(), c.place.Workspace)
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	return chains
 }
 
@@ -294,7 +237,7 @@ func (out *contents) add(r backup.Record) {
 func (c *cell) latest() contents {
 	c.t.Helper()
 	out, err := c.read(time.Time{})
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	return out
 }
 
@@ -302,6 +245,6 @@ func (c *cell) latest() contents {
 func (c *cell) objects(pattern string) []string {
 	c.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(c.dir, string(c.place.Workspace), "*", pattern))
-	must(c.t, err)
+	celltest.Must(c.t, err)
 	return paths
 }

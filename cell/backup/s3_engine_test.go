@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/cell/backup"
+	"parley/internal/celltest"
 )
 
 func TestS3BackupRoundTrip(t *testing.T) {
@@ -24,12 +25,12 @@ func TestS3BackupRoundTrip(t *testing.T) {
 	open := func(url string) {
 		var err error
 		c.location, err = backup.OpenLocation(url, true)
-		must(t, err)
+		celltest.Must(t, err)
 		t.Cleanup(c.location.Close)
 	}
 	url := "s3://" + os.Getenv("PARLEY_TEST_S3_BUCKET") + "/test/" + rand.Text()
 	open(url)
-	must(t, c.location.Check(t.Context()))
+	celltest.Must(t, c.location.Check(t.Context()))
 	c.post("first")
 	c.backup()
 	c.post("second")

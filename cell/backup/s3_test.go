@@ -10,6 +10,7 @@ import (
 
 	"parley/cell/backup"
 	"parley/cell/blob/s3"
+	"parley/internal/celltest"
 )
 
 func TestBucketErrorsNameTheCause(t *testing.T) {
@@ -32,7 +33,7 @@ func TestBucketErrorsNameTheCause(t *testing.T) {
 		}
 		var err error
 		c.location, err = backup.OpenS3("s3://bucket/prefix", cfg)
-		must(t, err)
+		celltest.Must(t, err)
 		_, err = c.tryBackup()
 		wantError(t, err, "s3://bucket/prefix")
 		wantError(t, err, cause)

@@ -20,15 +20,13 @@ func (c *cell) changesOf(ref topology.ChannelRef) (cs []change.Change) {
 }
 
 func (c *cell) tryAdopt(ref topology.ChannelRef, cs ...change.Change) (channel.Head, error) {
-	return c.cluster.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: cs, Urgent: true})
+	return c.Servers.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: cs, Urgent: true})
 }
 
 func (c *cell) adopt(ref topology.ChannelRef, cs ...change.Change) channel.Head {
 	c.t.Helper()
 	h, err := c.tryAdopt(ref, cs...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.Must(err)
 	return h
 }
 
@@ -135,7 +133,7 @@ func TestAdopt_RoleSwapClearsCaches(t *testing.T) {
 	c.post(ref, "U3", "cached as a member", "")
 	c.post(archived, "U1", "cached as writable", "")
 	c.dir.close(place)
-	heads, err := c.cluster.Shut(c.ctx(), []topology.ChannelRef{ref})
+	heads, err := c.Servers.Shut(c.ctx(), []topology.ChannelRef{ref})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +149,7 @@ func TestAdopt_RoleSwapClearsCaches(t *testing.T) {
 
 	c.dir.copied(place, false)
 	c.post(ref, "U2", "joined again", "")
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U3", Text: "left"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U3", Text: "left"})
 	wantKind(t, err, problem.Denied)
 	wantKind(t, c.beginPost(archived, "k").wait(), problem.Conflict)
 }

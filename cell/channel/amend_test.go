@@ -28,7 +28,7 @@ func noAmendLimit(cfg *channel.Config, _ *channel.Deps) { cfg.AmendsPerS = 0 }
 // tryAmend sends a for a message, by default as U1.
 func (c *cell) tryAmend(ref topology.ChannelRef, id topology.MessageID, a channel.Amendment) (channel.Amended, error) {
 	a.Channel, a.Message, a.User = ref, id, cmp.Or(a.User, "U1")
-	return c.cluster.Amend(c.ctx(), a)
+	return c.Servers.Amend(c.ctx(), a)
 }
 
 func (c *cell) amend(ref topology.ChannelRef, id topology.MessageID, a channel.Amendment) channel.Amended {
@@ -42,20 +42,18 @@ func (c *cell) amend(ref topology.ChannelRef, id topology.MessageID, a channel.A
 
 func (c *cell) current(ref topology.ChannelRef, id topology.MessageID) history.Message {
 	c.t.Helper()
-	m, err := c.cluster.Get(c.ctx(), ref, id)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	m, err := c.Servers.Get(c.ctx(), ref, id)
+	c.Must(err)
 	return m
 }
 
 // everyRead returns the results of all reads of a channel as text.
 func (c *cell) everyRead(ref topology.ChannelRef, root topology.MessageID) string {
 	c.t.Helper()
-	page, err1 := c.cluster.Page(c.ctx(), ref, history.PageQuery{Limit: 100})
-	thread, err2 := c.cluster.Thread(c.ctx(), ref, root, 0, 100)
-	pins, err3 := c.cluster.Pins(c.ctx(), ref)
-	deleted, err4 := c.cluster.DeletedSeqs(c.ctx(), ref, 0, 100)
+	page, err1 := c.Servers.Page(c.ctx(), ref, history.PageQuery{Limit: 100})
+	thread, err2 := c.Servers.Thread(c.ctx(), ref, root, 0, 100)
+	pins, err3 := c.Servers.Pins(c.ctx(), ref)
+	deleted, err4 := c.Servers.DeletedSeqs(c.ctx(), ref, 0, 100)
 	out, err5 := json.Marshal([]any{page, thread, pins})
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		c.t.Fatal(err)
@@ -69,9 +67,7 @@ func (c *cell) everyRead(ref topology.ChannelRef, root topology.MessageID) strin
 func (c *cell) logContains(ref topology.ChannelRef, text string) bool {
 	c.t.Helper()
 	rows, err := c.log.Tail(c.ctx(), ref, 1, 1000)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.Must(err)
 	return slices.ContainsFunc(rows, func(r msglog.Row) bool { return bytes.Contains(r.Blob, []byte(text)) })
 }
 
@@ -107,7 +103,7 @@ func TestAmend_DeletionSurvivesTakeover(t *testing.T) {
 		c.amend(ref, kept.ID, channel.Amendment{Kind: kind, Text: "fixed", Emoji: "tada"})
 	}
 	want := c.everyRead(ref, root.ID)
-	if strings.Contains(want+fmt.Sprint(c.cluster.Recent(ref, recent.Rev-1, 100)), "secret") || !strings.HasPrefix(want, "pins 1, deleted 2 [1 2]") || !c.logContains(ref, "secret") {
+	if strings.Contains(want+fmt.Sprint(c.Servers.Recent(ref, recent.Rev-1, 100)), "secret") || !strings.HasPrefix(want, "pins 1, deleted 2 [1 2]") || !c.logContains(ref, "secret") {
 		t.Fatalf("before the redaction: %s", want)
 	}
 	for _, id := range []topology.ServerID{"cs-3", "cs-4"} {
@@ -284,7 +280,7 @@ func TestGet_FindsRepliesThatExpiredFromTheLog(t *testing.T) {
 			t.Errorf("reply %s has text %q", r.Text, got.Text)
 		}
 	}
-	_, err := c.cluster.Get(c.ctx(), ref, change.NewID(1, 1, 0, roots[9].Rev))
+	_, err := c.Servers.Get(c.ctx(), ref, change.NewID(1, 1, 0, roots[9].Rev))
 	wantKind(t, err, problem.NotFound)
 	c.amend(ref, replies[0].ID, channel.Amendment{Kind: change.MessageDeleted})
 	c.derived(ref)
@@ -302,12 +298,12 @@ func TestBroadcast_RetryAddsAMissingCopy(t *testing.T) {
 		Root: root.ID, Author: "U1", Text: "all", ClientMsgID: "k",
 	}
 	c.dir.copied(place, true)
-	if _, err := c.cluster.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: []change.Change{reply}}); err != nil {
+	if _, err := c.Servers.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: []change.Change{reply}}); err != nil {
 		t.Fatal(err)
 	}
 	c.dir.copied(place, false)
 	for range 2 {
-		got, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Root: root.ID, Text: "all", Key: "k", Broadcast: true})
+		got, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Root: root.ID, Text: "all", Key: "k", Broadcast: true})
 		if log := c.logOf(ref); err != nil || got.ID != reply.ID || len(log) != 4 || log[3].Target.ID != reply.ID {
 			t.Fatalf("the retry returned %+v, %v, and the log has %d changes", got, err, len(log))
 		}

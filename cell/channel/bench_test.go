@@ -29,7 +29,7 @@ func benchmarkPost(b *testing.B, alter ...func(*channel.Config, *channel.Deps)) 
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
 			i := n.Add(1)
-			_, err := c.cluster.Post(context.Background(), channel.Post{Channel: refs[i%1000], Author: "U1", Text: text, Key: strconv.FormatInt(i, 10)})
+			_, err := c.Servers.Post(context.Background(), channel.Post{Channel: refs[i%1000], Author: "U1", Text: text, Key: strconv.FormatInt(i, 10)})
 			if err != nil {
 				b.Error(err)
 			}
@@ -45,7 +45,7 @@ func BenchmarkImport(b *testing.B) {
 	b.ResetTimer()
 	for at := 0; at < b.N; at += 2000 {
 		n := min(2000, b.N-at)
-		if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, From: uint64(at), Messages: old(c, at, n)}); err != nil {
+		if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, From: uint64(at), Messages: old(c, at, n)}); err != nil {
 			b.Fatal(err)
 		}
 	}

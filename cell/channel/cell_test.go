@@ -3,8 +3,6 @@ package channel_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,8 +13,8 @@ import (
 	"parley/cell/eventlog"
 	"parley/cell/history"
 	"parley/cell/msglog"
-	"parley/cell/pebbledb"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -26,38 +24,24 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // waitMax is the timeout for expected events.
 const waitMax = time.Minute
 
-// cell is one cell's stores and channel servers.
+// cell is a cell with a fake directory and clock, whose stores a test can block or replace.
 type cell struct {
+	*celltest.Cell
 	t       testing.TB
 	dir     *people
 	clock   *clock
 	log     msglog.Store
 	history *heldHistory
 	events  *heldEvents
-	bus     router.Bus
-	cluster *channel.Cluster
 }
 
 func newCell(tb testing.TB) *cell {
 	tb.Helper()
-	clock := newClock()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: tb.TempDir(), Now: clock.now}) // the store and the servers share one clock
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := db.Close(); err != nil {
-			tb.Error(err)
-		}
-	})
-	return &cell{
-		t: tb, dir: newPeople(), clock: clock,
-		log: db.Log(), history: &heldHistory{Store: db.History()}, events: &heldEvents{Log: db.Events()}, bus: router.NewLocal(router.LocalConfig{}),
-		cluster: channel.NewCluster(channel.ClusterConfig{Cell: "eu-1", Logger: quiet()}),
-	}
+	c := &cell{t: tb, dir: newPeople(), clock: newClock()}
+	c.Cell = celltest.New(tb, celltest.Config{Now: c.clock.now, FakeDirectory: c.dir})
+	c.log, c.history, c.events = c.DB.Log(), &heldHistory{Store: c.DB.History()}, &heldEvents{Log: c.DB.Events()}
+	return c
 }
-
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // running is one channel server of a cell.
 type running struct {
@@ -66,56 +50,13 @@ type running struct {
 }
 
 // start runs a server. The alter functions may modify its config and dependencies.
-func (c *cell) start(id topology.ServerID, alter ...func(*channel.Config, *channel.Deps)) *running {
+func (c *cell) start(id topology.ServerID, alter ...celltest.ServerOption) *running {
 	c.t.Helper()
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell = id, "eu-1"
-	cfg.OwnershipEvery, cfg.BeaconEvery = 20*time.Millisecond, 20*time.Millisecond
-	deps := channel.Deps{
-		Log: c.log, History: c.history, Events: c.events, Bus: c.bus, Directory: c.dir, Peers: c.cluster,
-		Now: c.clock.now, Logger: quiet(),
+	fakes := func(cfg *channel.Config, d *channel.Deps) {
+		cfg.BeaconEvery, d.Log, d.History, d.Events = 20*time.Millisecond, c.log, c.history, c.events
 	}
-	for _, f := range alter {
-		f(&cfg, &deps)
-	}
-	s, err := channel.New(cfg, deps)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- s.Run(ctx, func() { close(ready) }) }()
-	var once sync.Once
-	kill := func() {
-		once.Do(func() {
-			cancel()
-			if err := <-done; err != nil {
-				c.t.Errorf("server %s: %v", id, err)
-			}
-		})
-	}
-	c.t.Cleanup(kill)
-	select {
-	case <-ready:
-	case <-time.After(waitMax):
-		c.t.Fatalf("server %s did not become ready", id)
-	}
+	s, kill := c.StartServer(id, append([]celltest.ServerOption{fakes}, alter...)...)
 	return &running{Server: s, kill: kill}
-}
-
-// eventually waits for a condition.
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	deadline := time.After(waitMax)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			tb.Fatalf("timed out after %v waiting for: %s", waitMax, what)
-		case <-tick.C:
-		}
-	}
 }
 
 func (c *cell) ctx() context.Context {
@@ -137,27 +78,21 @@ func (c *cell) channel(n int, us ...topology.UserID) topology.ChannelRef {
 
 func (c *cell) create(ref topology.ChannelRef, us ...topology.UserID) {
 	c.t.Helper()
-	_, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U1", Subjects: us, Key: "create"})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	_, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U1", Subjects: us, Key: "create"})
+	c.Must(err)
 }
 
 func (c *cell) post(ref topology.ChannelRef, u topology.UserID, text, key string) change.Change {
 	c.t.Helper()
-	m, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: u, Text: text, Key: key})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	m, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: u, Text: text, Key: key})
+	c.Must(err)
 	return m
 }
 
 func (c *cell) reply(ref topology.ChannelRef, root topology.MessageID, text string) change.Change {
 	c.t.Helper()
-	m, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text, Root: root})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	m, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text, Root: root})
+	c.Must(err)
 	return m
 }
 
@@ -167,10 +102,8 @@ func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 	c.t.Helper()
 	var all []channel.Event
 	for {
-		es, err := c.cluster.Changes(c.ctx(), ref, topology.Rev(len(all)), 500)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		es, err := c.Servers.Changes(c.ctx(), ref, topology.Rev(len(all)), 500)
+		c.Must(err)
 		if len(es) == 0 {
 			break
 		}
@@ -205,16 +138,14 @@ func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 
 func (c *cell) head(ref topology.ChannelRef) channel.Head {
 	c.t.Helper()
-	hs, err := c.cluster.Heads(c.ctx(), []topology.ChannelRef{ref})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	hs, err := c.Servers.Heads(c.ctx(), []topology.ChannelRef{ref})
+	c.Must(err)
 	return hs[0]
 }
 
 func (c *cell) follow(chs ...topology.ChannelRef) *listener {
 	l := &listener{events: map[topology.ChannelID][]router.Event{}}
-	a := c.bus.Attach(l)
+	a := c.Bus.Attach(l)
 	a.Follow(router.BeaconTopic)
 	for _, ch := range chs {
 		a.Follow(router.ChannelTopic(ch.Channel))
@@ -227,7 +158,7 @@ func (c *cell) follow(chs ...topology.ChannelRef) *listener {
 func (c *cell) derived(ref topology.ChannelRef) {
 	c.t.Helper()
 	head := c.head(ref)
-	eventually(c.t, "everything is derived", func() bool {
+	celltest.Eventually(c.t, "everything is derived", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == head.Rev && m.Emitted == head.Rev
 	})

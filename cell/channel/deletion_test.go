@@ -5,6 +5,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -17,7 +18,7 @@ func TestMember_DeletionIsIdempotent(t *testing.T) {
 	ref := c.channel(1, "U1")
 	c.post(ref, "U1", "hello", "")
 	deletion := func(key string, at topology.Rev) (change.Change, error) {
-		return c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Deleted, Author: "U1", Key: key, AtRev: at})
+		return c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Deleted, Author: "U1", Key: key, AtRev: at})
 	}
 	_, err := deletion("e1", 1)
 	wantKind(t, err, problem.Conflict)
@@ -47,12 +48,12 @@ func TestServer_ADeletedChannelIsClosedByTheNextOwner(t *testing.T) {
 	ref := c.channel(1, "U1")
 	c.derived(ref)
 	c.history.down.Store(true)
-	if _, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Deleted, Author: "U1", Key: "e1"}); err != nil {
+	if _, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Deleted, Author: "U1", Key: "e1"}); err != nil {
 		t.Fatal(err)
 	}
 	first.kill()
 	next := c.start("cs-2")
 	c.history.down.Store(false)
 	c.derived(ref)
-	eventually(t, "the channel is scheduled to be closed", func() bool { return next.Ended() == 1 })
+	celltest.Eventually(t, "the channel is scheduled to be closed", func() bool { return next.Ended() == 1 })
 }

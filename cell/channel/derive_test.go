@@ -9,6 +9,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/eventlog"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -21,9 +22,7 @@ func (c *cell) emitted(ref topology.ChannelRef) []topology.Rev {
 	var pos eventlog.Position
 	for {
 		es, next, err := c.events.Read(c.ctx(), ref.Shard(), pos, 100)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		c.Must(err)
 		if len(es) == 0 {
 			return revs
 		}
@@ -56,7 +55,7 @@ func TestDerive_CatchesUpAfterAnOutage(t *testing.T) {
 	for i := range 10 {
 		c.post(ref, "U1", fmt.Sprintf("message %d", i), "")
 	}
-	eventually(t, "history advances", func() bool {
+	celltest.Eventually(t, "history advances", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == 11 && m.Emitted == 1
 	})
@@ -77,15 +76,15 @@ func TestDerive_RejectsPostsAtTheLagLimit(t *testing.T) {
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.LagMax = 1024 })
 	ref, im := c.channel(1, "U1"), c.importing(2)
 	c.history.down.Store(true)
-	if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: im, Messages: old(c, 0, 2000)}); err != nil {
+	if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: im, Messages: old(c, 0, 2000)}); err != nil {
 		t.Fatal(err)
 	}
-	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x"})
+	_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x"})
 	wantKind(t, err, problem.Unavailable)
 	done := make(chan error, 1)
 	ctx := c.ctx()
 	go func() {
-		_, err := c.cluster.Import(ctx, channel.Import{Channel: im, From: 2000, Messages: old(c, 2000, 10)})
+		_, err := c.Servers.Import(ctx, channel.Import{Channel: im, From: 2000, Messages: old(c, 2000, 10)})
 		done <- err
 	}()
 	c.history.down.Store(false)
@@ -105,7 +104,7 @@ func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 	n := 0
 	var err error
 	for ; err == nil && n < 100; n++ {
-		_, err = c.cluster.Post(c.ctx(), post)
+		_, err = c.Servers.Post(c.ctx(), post)
 	}
 	wantKind(t, err, problem.Unavailable)
 	if n < 40 || n > 60 { // twice 40 KB each: text and event
@@ -114,7 +113,7 @@ func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 	c.history.down.Store(false)
 	c.derived(ref)
 	for range 100 { // the memory budget is released again
-		if _, err := c.cluster.Post(c.ctx(), post); err != nil {
+		if _, err := c.Servers.Post(c.ctx(), post); err != nil {
 			t.Fatal(err)
 		}
 		c.derived(ref)
@@ -125,7 +124,7 @@ func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 func (c *cell) applied(ref topology.ChannelRef) {
 	c.t.Helper()
 	head := c.head(ref)
-	eventually(c.t, "history has caught up", func() bool {
+	celltest.Eventually(c.t, "history has caught up", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == head.Rev
 	})
@@ -135,8 +134,8 @@ func (c *cell) applied(ref topology.ChannelRef) {
 // the changes appear in history.
 func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 	c.t.Helper()
-	eventually(c.t, "the post is accepted", func() bool {
-		_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
+	celltest.Eventually(c.t, "the post is accepted", func() bool {
+		_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
 		if err != nil && !problem.Is(err, problem.Unavailable) {
 			c.t.Fatal(err)
 		}
@@ -156,7 +155,7 @@ func TestDerive_EventLogOutageDoesNotBlockPosts(t *testing.T) {
 	ref, im := c.channel(1, "U1"), c.importing(2)
 	c.events.down.Store(true)
 	for from := 0; from < 6000; from += 2000 {
-		if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: im, From: uint64(from), Messages: old(c, from, 2000)}); err != nil {
+		if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: im, From: uint64(from), Messages: old(c, from, 2000)}); err != nil {
 			t.Fatal(err)
 		}
 		c.applied(im)
@@ -211,7 +210,7 @@ func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
 	for _, ref := range refs {
 		c.derived(ref)
 	}
-	eventually(t, "nothing is dirty", func() bool {
+	celltest.Eventually(t, "nothing is dirty", func() bool {
 		for s := range topology.Shard(topology.Shards) {
 			if chs, err := c.log.Dirty(c.ctx(), s); err != nil || len(chs) > 0 {
 				return false
@@ -251,14 +250,14 @@ func TestBeacons_RevealMissedLiveEvents(t *testing.T) {
 			})
 		}
 	}
-	eventually(t, "a beacon announces the post", tells(2, 1))
+	celltest.Eventually(t, "a beacon announces the post", tells(2, 1))
 	c.history.down.Store(true)
 	c.post(ref, "U1", "y", "")
 	a.kill()
 	b := c.start("cs-2")
-	eventually(t, "the new owner announces the recovered post", tells(3, 2))
+	celltest.Eventually(t, "the new owner announces the recovered post", tells(3, 2))
 	c.history.down.Store(false)
-	eventually(t, "beacons continue while the shard is idle", func() bool { return len(of()) > 20 })
+	celltest.Eventually(t, "beacons continue while the shard is idle", func() bool { return len(of()) > 20 })
 	b.kill()
 	seen := map[topology.Token]uint64{}
 	for _, b := range of() {

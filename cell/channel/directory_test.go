@@ -7,6 +7,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/problem"
@@ -16,15 +17,7 @@ import (
 // This test uses the real directory and roster instead of the fake.
 func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 	c := newCell(t)
-	d, err := directory.Open(c.ctx(), migrated.File(t, t.TempDir()), c.clock.now, quiet())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	d := migrated.Open(t, c.clock.now)
 	c.start("cs-1", func(_ *channel.Config, deps *channel.Deps) { deps.Directory = directory.ForChannels(d) })
 	ws := topology.WorkspaceID(ids.New(ids.Workspace))
 	p := topology.Place{Workspace: ws, Generation: 1}
@@ -39,7 +32,7 @@ func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := roster.New(roster.Config{}, d, c.cluster, c.bus, c.clock.now, quiet())
+	r := roster.New(roster.Config{}, d, c.Servers, c.Bus, c.clock.now, celltest.Logger())
 	row, err := r.Create(c.ctx(), p, directory.Channel{ID: topology.ChannelID(ids.New(ids.Channel)), Name: "general", CreatedBy: us[0]}, us[:1])
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +42,7 @@ func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 	if first.Rev != 2 || len(first.Mentions) != 1 || first.Mentions[0] != us[1] {
 		t.Errorf("the first post is %+v", first)
 	}
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: us[1], Text: "let me in"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: us[1], Text: "let me in"})
 	wantKind(t, err, problem.Denied)
 	if rev, err := r.Add(c.ctx(), p, row.ID, us[1:], us[0]); err != nil || rev != 3 {
 		t.Fatalf("rev %d, %v", rev, err)
@@ -63,13 +56,13 @@ func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 	if _, err := r.Remove(c.ctx(), p, row.ID, us[1], us[0]); err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: us[1], Text: "still here"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: us[1], Text: "still here"})
 	wantKind(t, err, problem.Denied)
 	w.State = directory.StateFenced
 	w.Epoch++
 	if err := d.PutWorkspace(c.ctx(), w); err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: us[0], Text: "too late"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: us[0], Text: "too late"})
 	wantKind(t, err, problem.Moved)
 }

@@ -17,16 +17,15 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 func (c *cell) expire(ref topology.ChannelRef, before int64) channel.Expired {
 	c.t.Helper()
-	out, err := c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: before})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	out, err := c.Servers.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: before})
+	c.Must(err)
 	return out
 }
 
@@ -45,10 +44,8 @@ func (c *cell) visible(ref topology.ChannelRef, limit int) (labels []string) {
 	var pages [2][]history.Message
 	for i, q := range []history.PageQuery{{Forward: true, Limit: limit}, {Limit: limit}} {
 		for more := true; more; {
-			ms, err := c.cluster.Page(c.ctx(), ref, q)
-			if err != nil {
-				c.t.Fatal(err)
-			}
+			ms, err := c.Servers.Page(c.ctx(), ref, q)
+			c.Must(err)
 			if pages[i], more = append(pages[i], ms...), len(ms) == limit; more {
 				q.After, q.Before = ms[limit-1].Seq, ms[limit-1].Seq
 			}
@@ -59,10 +56,8 @@ func (c *cell) visible(ref topology.ChannelRef, limit int) (labels []string) {
 		c.t.Fatalf("paging forward gives %d messages, and backward %d different ones", len(pages[0]), len(pages[1]))
 	}
 	for _, m := range pages[0] {
-		replies, err := c.cluster.Thread(c.ctx(), ref, m.ID, 0, 2000)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		replies, err := c.Servers.Thread(c.ctx(), ref, m.ID, 0, 2000)
+		c.Must(err)
 		labels = append(labels, label(&m))
 		for i := range replies {
 			labels = append(labels, ">"+label(&replies[i]))
@@ -86,9 +81,7 @@ func (c *cell) historyContains(ref topology.ChannelRef, text string) bool {
 		replies, threadErr := c.history.Thread(c.ctx(), ref, m.Seq, 0, 10_000)
 		ms, err = append(ms, replies...), errors.Join(err, threadErr)
 	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.Must(err)
 	return strings.Contains(fmt.Sprint(ms), text)
 }
 
@@ -97,7 +90,7 @@ func TestExpire_HidesAtOnceAndErasesAfterTakeover(t *testing.T) {
 	c := newCell(t)
 	s := c.start("cs-1")
 	ref := c.channel(1, "U1")
-	plain, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "secret", Files: []change.File{{ID: "F1", Name: "secret.png"}}})
+	plain, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "secret", Files: []change.File{{ID: "F1", Name: "secret.png"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,14 +110,14 @@ func TestExpire_HidesAtOnceAndErasesAfterTakeover(t *testing.T) {
 
 	s = c.start("cs-2", func(_ *channel.Config, d *channel.Deps) { d.Log = unredactableLog{d.Log} })
 	was, live := c.head(ref), c.follow(ref)
-	dry, err := c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: young.TS, DryRun: true})
+	dry, err := c.Servers.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: young.TS, DryRun: true})
 	if err != nil || dry.Messages != 5 || c.head(ref) != was {
 		t.Fatalf("dry run: %+v, %v", dry, err)
 	}
 	if got := c.expire(ref, young.TS); got != dry || got.More || got.Bound.Seq != ended.Seq {
 		t.Fatalf("got %+v after the dry run %+v", got, dry)
 	}
-	eventually(t, "the event is published", func() bool { return len(live.of(ref.Channel)) == 1 })
+	celltest.Eventually(t, "the event is published", func() bool { return len(live.of(ref.Channel)) == 1 })
 	if p := string(live.of(ref.Channel)[0].Payload); !strings.HasPrefix(p, `{"type":"messages_expired"`) {
 		t.Errorf("event: %s", p)
 	}
@@ -132,21 +125,21 @@ func TestExpire_HidesAtOnceAndErasesAfterTakeover(t *testing.T) {
 		t.Helper()
 		c.wantVisible(ref, "tombstone(1)", ">young", "kept")
 		for _, m := range []change.Change{plain, ended, oldReply} {
-			_, err := c.cluster.Get(c.ctx(), ref, m.ID)
+			_, err := c.Servers.Get(c.ctx(), ref, m.ID)
 			wantKind(t, err, problem.NotFound)
 		}
 		_, err := c.tryAmend(ref, root.ID, channel.Amendment{Kind: change.Edited, Text: "secret again"})
 		wantKind(t, err, problem.NotFound)
-		_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Root: ended.ID})
+		_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Root: ended.ID})
 		wantKind(t, err, problem.Invalid)
-		_, err = c.cluster.Changes(c.ctx(), ref, dry.Bound.Rev-1, 100)
+		_, err = c.Servers.Changes(c.ctx(), ref, dry.Bound.Rev-1, 100)
 		wantKind(t, err, problem.Conflict)
-		es, err := c.cluster.Changes(c.ctx(), ref, dry.Bound.Rev, 100)
+		es, err := c.Servers.Changes(c.ctx(), ref, dry.Bound.Rev, 100)
 		if err != nil || len(es) != int(was.Rev+1-dry.Bound.Rev) {
 			t.Fatalf("catch-up from the bound: %d changes, %v", len(es), err)
 		}
-		pins, err1 := c.cluster.Pins(c.ctx(), ref)
-		page, err2 := c.cluster.Page(c.ctx(), ref, history.PageQuery{Limit: 10, WithExpired: true})
+		pins, err1 := c.Servers.Pins(c.ctx(), ref)
+		page, err2 := c.Servers.Page(c.ctx(), ref, history.PageQuery{Limit: 10, WithExpired: true})
 		all := fmt.Sprint(pins, page, c.current(ref, root.ID), es, err1, err2)
 		if strings.Contains(all, "secret") || len(pins) != 1 || len(page) != 4 {
 			t.Fatalf("reads after the expiry: %s", all)
@@ -189,7 +182,7 @@ func TestExpire_MatchesModel(t *testing.T) {
 			if len(roots) > 0 && rng.IntN(3) > 0 {
 				p.Root = roots[rng.IntN(len(roots))].ID
 			}
-			m, err := c.cluster.Post(c.ctx(), p)
+			m, err := c.Servers.Post(c.ctx(), p)
 			if err != nil {
 				t.Fatalf("step %d: %v", step, err)
 			}
@@ -275,7 +268,7 @@ func TestExpire_IsBoundedAndWorksWithImports(t *testing.T) {
 		im.Messages[i] = channel.Imported{Author: "U1", TS: start + 10*int64(i), Text: "old"}
 	}
 	im.Messages[499].Root, im.Messages[499].Broadcast = 1, true // at the end of the first batch
-	if _, err := c.cluster.Import(c.ctx(), im); err != nil {
+	if _, err := c.Servers.Import(c.ctx(), im); err != nil {
 		t.Fatal(err)
 	}
 	now := c.clock.now().UnixMicro()
@@ -291,10 +284,10 @@ func TestExpire_IsBoundedAndWorksWithImports(t *testing.T) {
 		t.Fatalf("second batch: %+v", last)
 	}
 	im = channel.Import{Channel: ref, AtRev: c.head(ref).Rev, Messages: []channel.Imported{{Author: "U1", TS: last.Bound.TS, Text: "reply", Root: 1}}}
-	_, err := c.cluster.Import(c.ctx(), im)
+	_, err := c.Servers.Import(c.ctx(), im)
 	wantKind(t, err, problem.Invalid)
 	im.Messages[0].TS++
-	if _, err := c.cluster.Import(c.ctx(), im); err != nil {
+	if _, err := c.Servers.Import(c.ctx(), im); err != nil {
 		t.Fatal(err)
 	}
 	c.wantVisible(ref, "tombstone(1)", ">reply")
@@ -310,15 +303,15 @@ func TestExpire_WaitsForTheUpgradeAndStopsAtTheFence(t *testing.T) {
 	c.start("cs-1")
 	ref := c.channel(1, "U1")
 	m := c.post(ref, "U1", "old", "")
-	upgraded := c.cluster.TrackLevel(channel.LevelAmendments)
+	upgraded := c.Servers.TrackLevel(channel.LevelAmendments)
 	c.amend(ref, m.ID, channel.Amendment{Kind: change.Pinned})
-	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Files: []change.File{{ID: "F1"}}})
+	_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Files: []change.File{{ID: "F1"}}})
 	wantKind(t, err, problem.Unavailable)
-	_, err = c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: m.TS + 1})
+	_, err = c.Servers.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: m.TS + 1})
 	wantKind(t, err, problem.Unavailable)
 	upgraded()
 	c.dir.close(place)
-	_, err = c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: m.TS + 1})
+	_, err = c.Servers.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: m.TS + 1})
 	wantKind(t, err, problem.Moved)
 }
 
@@ -337,7 +330,7 @@ func TestExpire_RacesWithReplies(t *testing.T) {
 	for range 2 {
 		expirers.Go(func() {
 			for !done.Load() {
-				if _, err := c.cluster.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: newest.Load() + 1}); err != nil {
+				if _, err := c.Servers.Expire(c.ctx(), channel.Expiration{Channel: ref, Before: newest.Load() + 1}); err != nil {
 					t.Error(err)
 					return
 				}
@@ -350,11 +343,11 @@ func TestExpire_RacesWithReplies(t *testing.T) {
 	for range 5 {
 		root := c.post(ref, "U1", "secret", "")
 		for newest.Store(root.TS); c.head(ref).Expired.Rev < root.Rev && !t.Failed(); {
-			reply, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "secret", Root: root.ID})
+			reply, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "secret", Root: root.ID})
 			if problem.Is(err, problem.Invalid) {
 				break
 			}
-			if got, threadErr := c.cluster.Thread(c.ctx(), ref, root.ID, reply.Seq-1, 1); err != nil || len(got) != 1 {
+			if got, threadErr := c.Servers.Thread(c.ctx(), ref, root.ID, reply.Seq-1, 1); err != nil || len(got) != 1 {
 				t.Fatalf("reply %d: %v; reading it: %v", reply.Seq, err, threadErr)
 			}
 		}

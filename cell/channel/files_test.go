@@ -20,7 +20,7 @@ func TestFiles_FollowTheirMessage(t *testing.T) {
 	ref := c.channel(1, "U1")
 	files := []change.File{{ID: "F1", Name: "secret.png", Type: "image/png", Size: 9, Width: 4, Height: 3, Thumbnail: true}, {ID: "F2", Name: "secret.txt"}}
 	p := channel.Post{Channel: ref, Author: "U1", Key: "k", Root: c.post(ref, "U1", "root", "").ID, Broadcast: true, Files: files}
-	reply, err := c.cluster.Post(c.ctx(), p)
+	reply, err := c.Servers.Post(c.ctx(), p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestFiles_FollowTheirMessage(t *testing.T) {
 		c.derived(ref)
 		s.kill()
 		s = c.start("cs-" + topology.ServerID(text))
-		page, err := c.cluster.Page(c.ctx(), ref, history.PageQuery{Limit: 1})
+		page, err := c.Servers.Page(c.ctx(), ref, history.PageQuery{Limit: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,11 +44,11 @@ func TestFiles_FollowTheirMessage(t *testing.T) {
 	}
 	_, err = c.tryAmend(ref, p.Root, channel.Amendment{Kind: change.Edited})
 	wantKind(t, err, problem.Invalid)
-	if again, err := c.cluster.Post(c.ctx(), p); err != nil || again.ID != reply.ID {
+	if again, err := c.Servers.Post(c.ctx(), p); err != nil || again.ID != reply.ID {
 		t.Errorf("retry: %+v, %v", again, err)
 	}
 	p.Files = files[:1]
-	_, err = c.cluster.Post(c.ctx(), p)
+	_, err = c.Servers.Post(c.ctx(), p)
 	wantKind(t, err, problem.Conflict)
 
 	deleted := c.amend(ref, reply.ID, channel.Amendment{Kind: change.MessageDeleted})
@@ -73,7 +73,7 @@ func TestFiles_RejectsInvalidLists(t *testing.T) {
 		"valid UTF-8":            {{ID: "F1", Name: "\xff"}},
 		"invalid ID":             {{Name: "a"}},
 	} {
-		_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Files: files})
+		_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Files: files})
 		if !problem.Is(err, problem.Invalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -44,25 +44,25 @@ func TestImport_ResumesInTheMiddleOfAMessage(t *testing.T) {
 			ms := old(c, 1, 3)
 			ms[1].Broadcast, ms[1].EditedTS, ms[1].PinnedBy = true, ms[2].TS+5, "U1"
 			ms[1].Reactions = []history.Reaction{{Emoji: "tada", Users: []topology.UserID{"U1", "U2"}}}
-			_, _ = c.cluster.Import(ctx, channel.Import{Channel: ref, Messages: ms})
+			_, _ = c.Servers.Import(ctx, channel.Import{Channel: ref, Messages: ms})
 			first.kill()
 			c.start("cs-2")
 
 			head := c.head(ref).Rev
-			from, err := channel.CountImported(c.ctx(), c.cluster, ref, head)
+			from, err := channel.CountImported(c.ctx(), c.Servers, ref, head)
 			if err != nil || head != last {
 				t.Fatalf("the log ends at rev %d: %v", head, err)
 			}
-			if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, From: from, Messages: ms[from:]}); err != nil {
+			if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, From: from, Messages: ms[from:]}); err != nil {
 				t.Fatal(err)
 			}
-			events, err := c.cluster.Changes(c.ctx(), ref, 1, 100)
+			events, err := c.Servers.Changes(c.ctx(), ref, 1, 100)
 			if err != nil || !slices.EqualFunc(events, want, func(e channel.Event, k change.Kind) bool {
 				return e.Kind == k && (e.Target == nil || e.Target.Rev == 3)
 			}) {
 				t.Errorf("the log has %+v: %v", events, err)
 			}
-			if n, err := channel.CountImported(c.ctx(), c.cluster, ref, c.head(ref).Rev); err != nil || n != 3 {
+			if n, err := channel.CountImported(c.ctx(), c.Servers, ref, c.head(ref).Rev); err != nil || n != 3 {
 				t.Errorf("counted %d messages, want 3: %v", n, err)
 			}
 		})

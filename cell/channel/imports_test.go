@@ -9,6 +9,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -41,7 +42,7 @@ func TestImport_KeepsTimestampsAndIsIdempotent(t *testing.T) {
 	a := c.start("cs-1")
 	ref := c.importing(1)
 	send := func(from, n int) (uint64, error) {
-		return c.cluster.Import(c.ctx(), channel.Import{Channel: ref, From: uint64(from), Messages: old(c, from, n)})
+		return c.Servers.Import(c.ctx(), channel.Import{Channel: ref, From: uint64(from), Messages: old(c, from, n)})
 	}
 	if n, err := send(0, 1000); err != nil || n != 1000 {
 		t.Fatalf("%d, %v", n, err)
@@ -59,7 +60,7 @@ func TestImport_KeepsTimestampsAndIsIdempotent(t *testing.T) {
 	if n, err := send(1000, 2000); err != nil || n != 3000 {
 		t.Fatalf("%d, %v", n, err)
 	}
-	_, err = c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Joined, Subjects: []topology.UserID{"U3"}, Key: "j"})
+	_, err = c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Joined, Subjects: []topology.UserID{"U3"}, Key: "j"})
 	wantKind(t, err, problem.Conflict)
 	c.dir.put(ref, channel.Info{Number: 1})
 	live := c.post(ref, "U1", "now", "")
@@ -70,7 +71,7 @@ func TestImport_KeepsTimestampsAndIsIdempotent(t *testing.T) {
 	wantKind(t, err, problem.Conflict)
 	c.derived(ref)
 	want := old(c, 0, 3000)
-	all, err := c.cluster.Changes(c.ctx(), ref, 1, 2000)
+	all, err := c.Servers.Changes(c.ctx(), ref, 1, 2000)
 	if err != nil || len(all) != 2000 {
 		t.Fatalf("%d changes, %v", len(all), err)
 	}
@@ -79,7 +80,7 @@ func TestImport_KeepsTimestampsAndIsIdempotent(t *testing.T) {
 			t.Fatalf("message %d became %+v", i, e.Change)
 		}
 	}
-	first, err := c.cluster.Page(c.ctx(), ref, history.PageQuery{Forward: true, Limit: 1})
+	first, err := c.Servers.Page(c.ctx(), ref, history.PageQuery{Forward: true, Limit: 1})
 	if err != nil || len(first) != 1 || first[0].ReplyCount != 300 {
 		t.Errorf("the thread's root is %+v, %v", first, err)
 	}
@@ -108,7 +109,7 @@ func TestImport_RejectsBadInput(t *testing.T) {
 		"root to come":   {channel.Import{Channel: ref, Messages: []channel.Imported{{Author: "U1", TS: 5, Text: "x", Root: 1}}}, problem.Invalid},
 		"root too early": {channel.Import{Channel: ref, Messages: []channel.Imported{{Author: "U1", TS: 5, Text: "x"}, {Author: "U1", TS: 6, Text: "x", Root: 2}}}, problem.Invalid},
 	} {
-		if _, err := c.cluster.Import(c.ctx(), k.im); !problem.Is(err, k.kind) {
+		if _, err := c.Servers.Import(c.ctx(), k.im); !problem.Is(err, k.kind) {
 			t.Errorf("%s: got %v, want kind %s", name, err, k.kind)
 		}
 	}
@@ -125,27 +126,27 @@ func TestMember_IsInOrderWithPosts(t *testing.T) {
 	c.post(ref, "U1", "before", "")
 	join := channel.Member{Channel: ref, Kind: change.Joined, Author: "U1", Subjects: []topology.UserID{"U2", "U3"}, Key: "e1"}
 	c.dir.put(ref, channel.Info{Number: 1}, "U2", "U3")
-	in, err := c.cluster.Member(c.ctx(), join)
+	in, err := c.Servers.Member(c.ctx(), join)
 	if err != nil || in.Rev != 3 || in.HeadSeq != 1 {
 		t.Fatalf("%+v, %v", in, err)
 	}
 	c.post(ref, "U2", "thanks", "e1") // post keys and membership keys do not collide
-	again, err := c.cluster.Member(c.ctx(), join)
+	again, err := c.Servers.Member(c.ctx(), join)
 	if err != nil || again.Rev != in.Rev || again.HeadSeq != 1 {
 		t.Errorf("the repeated change is %+v, %v", again, err)
 	}
 	c.dir.remove(ref, "U2")
-	out, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Left, Author: "U1", Subjects: []topology.UserID{"U2"}, Key: "e2"})
+	out, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Left, Author: "U1", Subjects: []topology.UserID{"U2"}, Key: "e2"})
 	if err != nil || out.Rev != 5 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U2", Text: "bye"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U2", Text: "bye"})
 	wantKind(t, err, problem.Denied)
-	created, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U9", Key: "another"})
+	created, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U9", Key: "another"})
 	if err != nil || created.Rev != 1 {
 		t.Errorf("a second creation is %+v, %v", created, err)
 	}
-	eventually(t, "four events", func() bool { return len(l.of(ref.Channel)) == 4 })
+	celltest.Eventually(t, "four events", func() bool { return len(l.of(ref.Channel)) == 4 })
 	es := l.of(ref.Channel)
 	if len(es[1].Joined) != 2 || es[1].From != 3 || len(es[3].Left) != 1 || es[3].From != 5 {
 		t.Errorf("events %+v", es)
@@ -154,7 +155,7 @@ func TestMember_IsInOrderWithPosts(t *testing.T) {
 		t.Errorf("got %s\nwant %s", es[3].Payload, want)
 	}
 	c.derived(ref)
-	late, err := c.cluster.Member(context.Background(), join)
+	late, err := c.Servers.Member(context.Background(), join)
 	if err != nil || late.Rev != in.Rev || late.HeadSeq != 1 {
 		t.Errorf("the change repeated later is %+v, %v", late, err)
 	}

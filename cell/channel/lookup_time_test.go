@@ -34,7 +34,7 @@ func (c *cell) importThreads(n, rootEvery int) (topology.ChannelRef, []channel.I
 			ms[i].EditedTS = now.UnixMicro()
 		}
 	}
-	if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, Messages: ms}); err != nil {
+	if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, Messages: ms}); err != nil {
 		c.t.Fatal(err)
 	}
 	c.dir.put(ref, channel.Info{Number: 1}, "U1")
@@ -44,7 +44,7 @@ func (c *cell) importThreads(n, rootEvery int) (topology.ChannelRef, []channel.I
 // wantAt checks the text of the message at ts. An empty text means that there is no such message.
 func (c *cell) wantAt(ref topology.ChannelRef, ts int64, text string) {
 	c.t.Helper()
-	ms, err := c.cluster.Page(c.ctx(), ref, history.PageQuery{At: ts})
+	ms, err := c.Servers.Page(c.ctx(), ref, history.PageQuery{At: ts})
 	if text == "" && !problem.Is(err, problem.NotFound) || text != "" && (err != nil || ms[0].Text != text) {
 		c.t.Fatalf("at %d: got %+v, %v; want %q", ts, ms, err, text)
 	}

@@ -74,7 +74,7 @@ func leavableCell(t *testing.T) (*cell, *leavable, [2]topology.ChannelRef) {
 func (d *leavable) loaded(c *cell, refs [2]topology.ChannelRef) {
 	c.t.Helper()
 	d.await(c, refs[0])
-	if _, err := c.cluster.Heads(c.ctx(), refs[1:]); err != nil {
+	if _, err := c.Servers.Heads(c.ctx(), refs[1:]); err != nil {
 		c.t.Fatal(err)
 	}
 	d.await(c, refs[1])
@@ -97,10 +97,8 @@ func (d *leavable) await(c *cell, ref topology.ChannelRef) {
 
 func (c *cell) move(ref topology.ChannelRef, kind change.Kind, u topology.UserID, key string) change.Change {
 	c.t.Helper()
-	m, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: kind, Author: "U1", Subjects: []topology.UserID{u}, Key: key})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	m, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: kind, Author: "U1", Subjects: []topology.UserID{u}, Key: key})
+	c.Must(err)
 	return m
 }
 
@@ -108,7 +106,7 @@ func TestMembershipCache_AllowsAFirstPostDuringADirectoryOutage(t *testing.T) {
 	for name, begin := range map[string]func(*cell, topology.ChannelRef){
 		"another has posted": func(c *cell, ref topology.ChannelRef) { c.post(ref, "U1", "hello", "") },
 		"a socket follows, no more": func(c *cell, ref topology.ChannelRef) {
-			if _, err := c.cluster.Heads(c.ctx(), []topology.ChannelRef{ref}); err != nil {
+			if _, err := c.Servers.Heads(c.ctx(), []topology.ChannelRef{ref}); err != nil {
 				c.t.Fatal(err)
 			}
 		},
@@ -120,12 +118,12 @@ func TestMembershipCache_AllowsAFirstPostDuringADirectoryOutage(t *testing.T) {
 			d.away.Store(true)
 			c.clock.add(time.Hour)
 			c.post(refs[0], "U2", "I am here, too", "")
-			_, err := c.cluster.Post(shortly(t), channel.Post{Channel: refs[0], Author: "U3", Text: "and I", Key: "k"})
+			_, err := c.Servers.Post(shortly(t), channel.Post{Channel: refs[0], Author: "U3", Text: "and I", Key: "k"})
 			if err == nil {
 				t.Error("a non-member was able to post")
 			}
 			c.move(refs[0], change.Left, "U2", "left")
-			_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
+			_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
 			wantKind(t, err, problem.Denied)
 			c.move(refs[0], change.Joined, "U2", "joined")
 			c.post(refs[0], "U2", "back again", "")
@@ -147,7 +145,7 @@ func TestMembershipCache_LogOverridesAStaleDirectory(t *testing.T) {
 	c.post(refs[0], "U1", "hello", "")
 	d.loaded(c, refs)
 	c.move(refs[0], change.Left, "U2", "left") // the fake directory still lists U2
-	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
+	_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
 	wantKind(t, err, problem.Denied)
 }
 
@@ -162,7 +160,7 @@ func TestMembershipCache_NoPostFollowsItsAuthorsRemoval(t *testing.T) {
 		for range cap(done) {
 			go func() {
 				for {
-					_, err := c.cluster.Post(ctx, channel.Post{Channel: refs[0], Author: "U2", Text: "again"})
+					_, err := c.Servers.Post(ctx, channel.Post{Channel: refs[0], Author: "U2", Text: "again"})
 					if err != nil {
 						done <- err
 						return

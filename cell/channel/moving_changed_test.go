@@ -14,7 +14,7 @@ import (
 // changed queries the shard of ref.
 func (c *cell) changed(ref topology.ChannelRef, after channel.Cursor, list ...topology.ChannelID) channel.ShardChanges {
 	c.t.Helper()
-	out, err := c.cluster.Changed(c.ctx(), channel.ChangedQuery{Place: ref.Place, Shards: []channel.ShardQuery{{Shard: ref.Shard(), Cursor: after, List: list}}})
+	out, err := c.Servers.Changed(c.ctx(), channel.ChangedQuery{Place: ref.Place, Shards: []channel.ShardQuery{{Shard: ref.Shard(), Cursor: after, List: list}}})
 	if err != nil || len(out) != 1 {
 		c.t.Fatalf("Changed = %+v, %v", out, err)
 	}
@@ -106,7 +106,7 @@ func TestAdopt_RejectsWholeBatch(t *testing.T) {
 	ref := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 7}, Channel: "C1"}
 	c.dir.copied(ref.Place, true)
 	adopt := func(cs ...change.Change) error {
-		_, err := c.cluster.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: cs})
+		_, err := c.Servers.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: cs})
 		return err
 	}
 	created := change.Change{Rev: 1, Kind: change.Created, TS: 1, Author: "U1"}

@@ -38,7 +38,7 @@ func TestAdopt(t *testing.T) {
 	there := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 7}, Channel: ref.Channel}
 	to.dir.put(there, channel.Info{Number: 1}, "U1", "U2")
 	adopt := func(cs []change.Change) (channel.Head, error) {
-		return to.cluster.Adopt(to.ctx(), channel.Copied{Channel: there, Changes: cs})
+		return to.Servers.Adopt(to.ctx(), channel.Copied{Channel: there, Changes: cs})
 	}
 	if _, err := adopt(changes); !problem.Is(err, problem.Moved) {
 		t.Errorf("Adopt for a workspace that is not being copied to this cell: %v", err)
@@ -56,7 +56,7 @@ func TestAdopt(t *testing.T) {
 	if last := changes[len(changes)-1]; err != nil || h != (channel.Head{Rev: last.Rev, Seq: last.HeadSeq, TS: last.TS}) {
 		t.Errorf("the head is %+v, %v", h, err)
 	}
-	if _, err := to.cluster.Post(to.ctx(), channel.Post{Channel: there, Author: "U1", Text: "early"}); !problem.Is(err, problem.Moved) {
+	if _, err := to.Servers.Post(to.ctx(), channel.Post{Channel: there, Author: "U1", Text: "early"}); !problem.Is(err, problem.Moved) {
 		t.Errorf("post before the workspace is open: %v", err)
 	}
 
@@ -89,7 +89,7 @@ func TestShut_FinalHeadsIncludeEveryAcknowledgedPost(t *testing.T) {
 	for i, ref := range refs {
 		people.Go(func() {
 			for n := 0; ; n++ {
-				done, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: strconv.Itoa(n)})
+				done, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: strconv.Itoa(n)})
 				if problem.Is(err, problem.Moved) {
 					return
 				}
@@ -111,7 +111,7 @@ func TestShut_FinalHeadsIncludeEveryAcknowledgedPost(t *testing.T) {
 	c.dir.close(place)
 	killed := make(chan struct{})
 	go func() { defer close(killed); second.kill() }()
-	heads, err := c.cluster.Shut(c.ctx(), refs)
+	heads, err := c.Servers.Shut(c.ctx(), refs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestShut_FinalHeadsIncludeEveryAcknowledgedPost(t *testing.T) {
 			t.Errorf("channel %d was closed at rev %d, but rev %d was acked", i, h.Rev, acked[i])
 		}
 	}
-	after, err := c.cluster.Shut(c.ctx(), refs)
+	after, err := c.Servers.Shut(c.ctx(), refs)
 	if err != nil || !slices.Equal(after, heads) {
 		t.Errorf("the heads went from %+v to %+v, %v", heads, after, err)
 	}

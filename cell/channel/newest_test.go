@@ -15,6 +15,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/history"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -24,7 +25,7 @@ import (
 func (c *cell) shown(n int, us ...topology.UserID) topology.ChannelRef {
 	c.t.Helper()
 	ref := c.importing(n)
-	if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, Messages: old(c, 0, 50)}); err != nil {
+	if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, Messages: old(c, 0, 50)}); err != nil {
 		c.t.Fatal(err)
 	}
 	c.dir.put(ref, channel.Info{Number: uint64(n)}, us...)
@@ -34,10 +35,8 @@ func (c *cell) shown(n int, us ...topology.UserID) topology.ChannelRef {
 
 func (c *cell) join(ref topology.ChannelRef, key string, us ...topology.UserID) change.Change {
 	c.t.Helper()
-	in, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Joined, Author: "U1", Subjects: us, Key: key})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	in, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Joined, Author: "U1", Subjects: us, Key: key})
+	c.Must(err)
 	return in
 }
 
@@ -47,7 +46,7 @@ func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 	ref := c.shown(1, "U1", "U2")
 	l := c.follow(ref)
 	send := func(at topology.Rev, ms []channel.Imported) error {
-		_, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, From: 99, AtRev: at, Messages: ms})
+		_, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, From: 99, AtRev: at, Messages: ms})
 		return err
 	}
 	next := old(c, 50, 30)
@@ -60,7 +59,7 @@ func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 		"later rev":   {send(53, next), problem.Conflict, "at_rev"},
 		"nobody sees it": {func() error {
 			ref := c.importing(2)
-			_, err := c.cluster.Import(c.ctx(), channel.Import{Channel: ref, AtRev: 1, Messages: next})
+			_, err := c.Servers.Import(c.ctx(), channel.Import{Channel: ref, AtRev: 1, Messages: next})
 			return err
 		}(), problem.Invalid, "at_rev"},
 		"older messages":   {send(52, old(c, 49, 30)), problem.Invalid, "messages[0].ts"},
@@ -93,7 +92,7 @@ func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Subscribers get no events for imported messages, but a beacon prompts them to catch up.
-	eventually(t, "a beacon announces the import", func() bool {
+	celltest.Eventually(t, "a beacon announces the import", func() bool {
 		return slices.ContainsFunc(l.told(), func(b router.Beacon) bool {
 			return slices.ContainsFunc(b.Changed, func(h router.Head) bool { return h.Channel == ref && h.Rev == 103 })
 		})
@@ -116,7 +115,7 @@ func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 // and IDs and timestamps increase across messages and within each thread.
 func (c *cell) ordered(ref topology.ChannelRef) {
 	c.t.Helper()
-	es, err := c.cluster.Changes(c.ctx(), ref, 0, 2000)
+	es, err := c.Servers.Changes(c.ctx(), ref, 0, 2000)
 	if err != nil || topology.Rev(len(es)) != c.head(ref).Rev {
 		c.t.Fatalf("%d changes, %v", len(es), err)
 	}
@@ -134,7 +133,7 @@ func (c *cell) ordered(ref topology.ChannelRef) {
 		}
 		last[e.Root], ts = e.Change, e.TS
 	}
-	page, err := c.cluster.Page(c.ctx(), ref, history.PageQuery{Forward: true, Limit: 2000})
+	page, err := c.Servers.Page(c.ctx(), ref, history.PageQuery{Forward: true, Limit: 2000})
 	if err != nil || len(page) == 0 || page[len(page)-1].ID != last[""].ID || topology.Seq(page[0].ReplyCount) != last[page[0].ID].Seq {
 		c.t.Fatalf("%d messages, %v", len(page), err)
 	}
@@ -234,7 +233,7 @@ func TestNewest_BehindManyMembershipChanges(t *testing.T) {
 		c.join(ref, strconv.Itoa(i), topology.UserID(fmt.Sprintf("V%d", i)))
 	}
 	c.clock.add(48 * time.Hour)
-	got, err := channel.Newest(c.ctx(), c.cluster, ref, c.head(ref).Rev)
+	got, err := channel.Newest(c.ctx(), c.Servers, ref, c.head(ref).Rev)
 	if err != nil || got.Text != "old 50" || channel.Posted(&got) {
 		t.Errorf("%+v, %v", got, err)
 	}

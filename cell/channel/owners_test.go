@@ -14,6 +14,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/ownership"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -69,7 +70,7 @@ func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) 
 	defer cancel()
 	unknown := false
 	for {
-		m, err := l.c.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text of " + key, Key: key})
+		m, err := l.c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text of " + key, Key: key})
 		unknown = unknown || problem.Is(err, problem.Unknown)
 		if err == nil || !unknown || ctx.Err() != nil {
 			return m, err
@@ -81,7 +82,7 @@ func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) 
 func (l *load) more(n int64) {
 	l.c.t.Helper()
 	from := l.acked.Load()
-	eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
+	celltest.Eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
 }
 
 // end stops the writers and checks invariants 1, 2, 3 and 6: the logs contain exactly the acked
@@ -151,7 +152,7 @@ func TestOwners_ShareTheShardsAndKeepTheOrder(t *testing.T) {
 	l := c.load(refs, 16)
 	l.more(50)
 	b := c.start("cs-2")
-	eventually(t, "both servers own channels", func() bool {
+	celltest.Eventually(t, "both servers own channels", func() bool {
 		x, y := owned(a, refs), owned(b, refs)
 		return x > 0 && y > 0 && x+y == len(refs)
 	})
@@ -164,7 +165,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 	c.start("cs-1")
 	b := c.start("cs-2")
 	refs := c.channels(24)
-	eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
+	celltest.Eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
 	heard := c.follow(refs...)
 	l := c.load(refs, 16)
 	for i := range 3 {
@@ -212,7 +213,7 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	a := c.start("cs-1")
 	refs := c.channels(24)
 	c.start("cs-2")
-	eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	celltest.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	heard := c.follow(refs...)
 	l := c.load(refs, 8)
 	l.more(100)
@@ -245,7 +246,7 @@ func TestOwners_NewOwnerRereadsTheWorkspaceState(t *testing.T) {
 	a := c.start("cs-1", remembers)
 	refs := c.channels(24)
 	b := c.start("cs-2", remembers)
-	eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	celltest.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	mine := refs[slices.IndexFunc(refs, func(ref topology.ChannelRef) bool { // skip channels with a pending handover
 		id, _ := ownership.Owner(ref.Shard(), []topology.ServerID{"cs-1", "cs-2"})
 		return id == "cs-1"
@@ -261,7 +262,7 @@ func TestOwners_NewOwnerRereadsTheWorkspaceState(t *testing.T) {
 	if err := b.Drain(c.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the first server owns all channels again", func() bool { return owned(a, refs) == len(refs) })
+	celltest.Eventually(t, "the first server owns all channels again", func() bool { return owned(a, refs) == len(refs) })
 	_, err := a.Post(c.ctx(), post)
 	wantKind(t, err, problem.Moved)
 }
@@ -275,7 +276,7 @@ func TestOwners_DrainOfTheLastServerReturns(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_, err := c.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x"})
+	_, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x"})
 	wantKind(t, err, problem.Unavailable)
 }
 
@@ -311,7 +312,7 @@ func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
 	live.Store(&[]topology.ServerID{"old"})
 	hint := func(d *channel.Deps) { d.Live = func() []topology.ServerID { return *live.Load() } }
 	old := c.start("old", func(_ *channel.Config, d *channel.Deps) { d.Log = slow; d.Peers = nil; hint(d) })
-	c.cluster.Add(old.Server)
+	c.Servers.Add(old.Server)
 	ref := c.channel(1, "U1")
 	heard := c.follow(ref)
 	c.post(ref, "U1", "before", "k0")
@@ -325,7 +326,7 @@ func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
 	<-came
 	live.Store(&[]topology.ServerID{"new"})
 	fresh := c.start("new", func(_ *channel.Config, d *channel.Deps) { hint(d) })
-	eventually(t, "the new owner has the channel", func() bool { return owned(fresh, []topology.ChannelRef{ref}) == 1 })
+	celltest.Eventually(t, "the new owner has the channel", func() bool { return owned(fresh, []topology.ChannelRef{ref}) == 1 })
 	during, err := fresh.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "during", Key: "k1"})
 	if err != nil {
 		t.Fatal(err)
@@ -343,7 +344,7 @@ func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
 		t.Errorf("the retry is rev %d", again.Rev)
 	}
 	log := c.logOf(ref)
-	eventually(t, "all events are delivered", func() bool { return len(heard.of(ref.Channel)) == 3 })
+	celltest.Eventually(t, "all events are delivered", func() bool { return len(heard.of(ref.Channel)) == 3 })
 	for _, e := range heard.of(ref.Channel) {
 		if string(e.Payload) != string(log[e.From-1].Payload) {
 			t.Errorf("rev %d was published as %s", e.From, e.Payload)
@@ -365,7 +366,7 @@ func TestOwners_Clause6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
 	if got := c.post(ref, "U1", "x", "key"); got.ID != want.ID {
 		t.Errorf("the retry became %s, not %s", got.ID, want.ID)
 	}
-	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "z", Key: "key"})
+	_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "z", Key: "key"})
 	wantKind(t, err, problem.Conflict)
 	if r := c.reply(ref, root.ID, "r"); r.Seq != 1 {
 		t.Errorf("the first reply is number %d", r.Seq)
@@ -397,7 +398,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	looks := counted.fences.Load()
 	began := time.Now()
 	c.start("new", live("new"))
-	eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
+	celltest.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
 	if took := time.Since(began); took > 3*time.Second || counted.fences.Load() == looks {
 		t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
 	}
@@ -415,13 +416,13 @@ func TestOwners_Clause6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
 	wantKind(t, err, problem.Unknown)
 	done := make(chan change.Change, 1)
 	go func() {
-		m, err := c.cluster.Post(context.Background(), channel.Post{Channel: ref, Author: "U1", Text: "y", Key: "key"})
+		m, err := c.Servers.Post(context.Background(), channel.Post{Channel: ref, Author: "U1", Text: "y", Key: "key"})
 		if err != nil {
 			t.Error(err)
 		}
 		done <- m
 	}()
-	eventually(t, "the second post is written", func() bool { return len(c.logOf(ref)) == 3 })
+	celltest.Eventually(t, "the second post is written", func() bool { return len(c.logOf(ref)) == 3 })
 	lossy.lossy.Store(false)
 	m := <-done
 	log := c.logOf(ref)
@@ -437,7 +438,7 @@ func TestCluster_WaitsForAnOwner(t *testing.T) {
 	done := make(chan error, 1)
 	ctx := c.ctx()
 	go func() {
-		_, err := c.cluster.Member(ctx, channel.Member{Channel: ref, Kind: change.Created, Author: "U1", Key: "create"})
+		_, err := c.Servers.Member(ctx, channel.Member{Channel: ref, Kind: change.Created, Author: "U1", Key: "create"})
 		done <- err
 	}()
 	c.start("cs-1")

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -86,19 +87,19 @@ func TestCluster_FailsOverFromAHungPeer(t *testing.T) {
 	c := newCell(t)
 	ref := topology.ChannelRef{Place: place, Channel: "C1"}
 	a, b := &elsewhere{id: "a", hangs: true}, &elsewhere{id: "b"}
-	c.cluster.Join(a)
-	c.cluster.Join(b)
-	c.cluster.Holds(a, held{ref.Shard(): 1})
+	c.Servers.Join(a)
+	c.Servers.Join(b)
+	c.Servers.Holds(a, held{ref.Shard(): 1})
 	done := make(chan change.Change, 1)
 	ctx := c.ctx()
 	go func() {
-		m, err := c.cluster.Post(ctx, channel.Post{Channel: ref, Key: "k"})
+		m, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Key: "k"})
 		if err != nil {
 			t.Error(err)
 		}
 		done <- m
 	}()
-	c.cluster.Holds(b, held{ref.Shard(): 2})
+	c.Servers.Holds(b, held{ref.Shard(): 2})
 	if m := <-done; m.Author != "b" {
 		t.Errorf("response came from %q", m.Author)
 	}
@@ -107,26 +108,26 @@ func TestCluster_FailsOverFromAHungPeer(t *testing.T) {
 func TestCluster_SeparatesLocalAndRemoteServers(t *testing.T) {
 	c := newCell(t)
 	a := &elsewhere{id: "a"}
-	c.cluster.Join(a)
-	c.cluster.Holds(a, nil)
+	c.Servers.Join(a)
+	c.Servers.Holds(a, nil)
 	s := c.start("cs-1", func(_ *channel.Config, d *channel.Deps) {
 		d.Live = func() []topology.ServerID { return []topology.ServerID{"cs-1"} }
 	})
-	if c.cluster.Join(&elsewhere{id: "cs-1"}) {
+	if c.Servers.Join(&elsewhere{id: "cs-1"}) {
 		t.Error("a remote server joined with a local server's ID")
 	}
-	eventually(t, "the server owns all shards", func() bool {
-		h, _ := c.cluster.Holdings()
+	celltest.Eventually(t, "the server owns all shards", func() bool {
+		h, _ := c.Servers.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == topology.Shards
 	})
-	_, changed := c.cluster.Holdings()
+	_, changed := c.Servers.Holdings()
 	s.kill()
 	<-changed
-	eventually(t, "the server owns no shards", func() bool {
-		h, _ := c.cluster.Holdings()
+	celltest.Eventually(t, "the server owns no shards", func() bool {
+		h, _ := c.Servers.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == 0
 	})
-	if c.cluster.Own("cs-1") != s.Server || c.cluster.Own("a") != nil {
+	if c.Servers.Own("cs-1") != s.Server || c.Servers.Own("a") != nil {
 		t.Error("Own confuses local and remote servers")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -33,7 +34,7 @@ func TestPost_IsSequencedPublishedAndDerived(t *testing.T) {
 	if len(log) != 4 {
 		t.Fatalf("the log has %d changes", len(log))
 	}
-	eventually(t, "three events", func() bool { return len(l.of(ref.Channel)) == 3 })
+	celltest.Eventually(t, "three events", func() bool { return len(l.of(ref.Channel)) == 3 })
 	for i, e := range l.of(ref.Channel) {
 		if e.From != topology.Rev(i+2) || e.To != e.From || string(e.Payload) != string(log[i+1].Payload) {
 			t.Errorf("event %d is %+v with %s, but the log has %s", i, e, e.Payload, log[i+1].Payload)
@@ -112,9 +113,9 @@ func TestPost_Clause6_RetryIsDeduplicated(t *testing.T) {
 		}
 	}
 	same("from memory")
-	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "other", Key: "key"})
+	_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "other", Key: "key"})
 	wantKind(t, err, problem.Conflict)
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "once", Key: "key", Root: first.ID})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "once", Key: "key", Root: first.ID})
 	wantKind(t, err, problem.Conflict)
 	if other := c.post(ref, "U2", "once", "key"); other.ID == first.ID {
 		t.Error("a key was deduplicated across authors")
@@ -124,7 +125,7 @@ func TestPost_Clause6_RetryIsDeduplicated(t *testing.T) {
 	}
 	c.derived(ref)
 	same("from the store")
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "other", Key: "key"})
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "other", Key: "key"})
 	wantKind(t, err, problem.Conflict)
 	c.clock.add(history.Window + time.Hour)
 	if later := c.post(ref, "U1", "once", "key"); later.ID == first.ID {
@@ -151,7 +152,7 @@ func TestPost_Clause6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
 	post := channel.Post{Channel: ref, Author: "U1", Text: "x", Key: "gated"}
 	late := make(chan change.Change, 1)
 	go func() {
-		m, err := c.cluster.Post(context.Background(), post)
+		m, err := c.Servers.Post(context.Background(), post)
 		if err != nil {
 			t.Error(err)
 		}
@@ -160,7 +161,7 @@ func TestPost_Clause6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
 	<-came
 	early := make(chan change.Change, 1)
 	c.history.deduped.except(func() {
-		m, err := c.cluster.Post(c.ctx(), post)
+		m, err := c.Servers.Post(c.ctx(), post)
 		if err != nil {
 			t.Error(err)
 		}
@@ -218,7 +219,7 @@ func TestPost_ConcurrentRetriesAreDeduplicated(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range ids {
 		wg.Go(func() {
-			m, err := c.cluster.Post(context.Background(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprintf("k%d", i%4)})
+			m, err := c.Servers.Post(context.Background(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprintf("k%d", i%4)})
 			if err != nil {
 				t.Error(err)
 			}
@@ -252,7 +253,7 @@ func TestPost_WaitsForItsOwnChannelOnly(t *testing.T) {
 	var posts sync.WaitGroup
 	send := func(text string) {
 		posts.Go(func() {
-			if _, err := c.cluster.Post(c.ctx(), channel.Post{Channel: stuck, Author: "U1", Text: text}); err != nil {
+			if _, err := c.Servers.Post(c.ctx(), channel.Post{Channel: stuck, Author: "U1", Text: text}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -294,7 +295,7 @@ func TestPost_BlankTextIsRefused(t *testing.T) {
 	c.start("cs-1")
 	ref := c.channel(1, "U1")
 	for _, text := range []string{"", " ", "\n\t", "\u00a0", "\u200b\u200d", "\u3000\ufe0f"} {
-		_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
+		_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
 		if p, ok := errors.AsType[*problem.Error](err); !ok || p.Kind != problem.Invalid || p.Field != "text" {
 			t.Errorf("%+q: %v", text, err)
 		}

@@ -74,7 +74,7 @@ func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
 			} else {
 				q.Before = topology.Seq(rapid.IntRange(0, n+1).Draw(rt, "before"))
 			}
-			got, err := c.cluster.Page(c.ctx(), ref, q)
+			got, err := c.Servers.Page(c.ctx(), ref, q)
 			if err != nil {
 				rt.Fatal(err)
 			}
@@ -85,11 +85,11 @@ func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
 				return
 			}
 			root := m.messages[rapid.IntRange(0, n-1).Draw(rt, "root")]
-			if got, err := c.cluster.Get(c.ctx(), ref, root.ID); err != nil || !cmp.Equal(got, root) {
+			if got, err := c.Servers.Get(c.ctx(), ref, root.ID); err != nil || !cmp.Equal(got, root) {
 				rt.Fatalf("%v, %s", err, cmp.Diff(root, got))
 			}
 			after := rapid.IntRange(0, int(root.ReplyCount)).Draw(rt, "after reply")
-			replies, err := c.cluster.Thread(c.ctx(), ref, root.ID, topology.Seq(after), q.Limit)
+			replies, err := c.Servers.Thread(c.ctx(), ref, root.ID, topology.Seq(after), q.Limit)
 			if err != nil {
 				rt.Fatal(err)
 			}
@@ -144,7 +144,7 @@ func TestRead_Clause2_PageDuringDerivationHasNoGapsOrDuplicates(t *testing.T) {
 		came := c.history.pages.close()
 		got := make(chan []history.Message, 1)
 		go func() {
-			ms, err := c.cluster.Page(context.Background(), ref, q)
+			ms, err := c.Servers.Page(context.Background(), ref, q)
 			if err != nil {
 				t.Error(err)
 			}
@@ -170,10 +170,10 @@ func TestChanges_PageBoundaries(t *testing.T) {
 		c.post(ref, "U1", fmt.Sprintf("message %d", i), "")
 	}
 	c.derived(ref)
-	_, err := c.cluster.Changes(c.ctx(), ref, 302, 10)
+	_, err := c.Servers.Changes(c.ctx(), ref, 302, 10)
 	wantKind(t, err, problem.Conflict)
 	for _, after := range []topology.Rev{0, 1, 100, 170, 172, 173, 200, 300, 301} {
-		es, err := c.cluster.Changes(c.ctx(), ref, after, 50)
+		es, err := c.Servers.Changes(c.ctx(), ref, after, 50)
 		if err != nil || len(es) != min(50, int(301-after)) {
 			t.Fatalf("after %d: %d changes, %v", after, len(es), err)
 		}
@@ -188,21 +188,21 @@ func TestChanges_PageBoundaries(t *testing.T) {
 		c.post(long, "U1", fmt.Sprintf("%d%s", i, strings.Repeat("x", 39_000)), "")
 	}
 	c.derived(long)
-	if es, err := c.cluster.Changes(c.ctx(), long, 0, 151); err != nil || len(es) < 100 || len(es) > 120 {
+	if es, err := c.Servers.Changes(c.ctx(), long, 0, 151); err != nil || len(es) < 100 || len(es) > 120 {
 		t.Errorf("%d long changes, %v", len(es), err)
 	}
-	if es, err := c.cluster.Changes(c.ctx(), long, 40, 151); err != nil || len(es) < 100 || len(es) > 110 {
+	if es, err := c.Servers.Changes(c.ctx(), long, 40, 151); err != nil || len(es) < 100 || len(es) > 110 {
 		t.Errorf("%d long changes, %v", len(es), err)
 	}
 	big := c.importing(2)
 	for n := 0; n < 12_000; n += 2000 {
-		if _, err := c.cluster.Import(c.ctx(), channel.Import{Channel: big, From: uint64(n), Messages: old(c, n, 2000)}); err != nil {
+		if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: big, From: uint64(n), Messages: old(c, n, 2000)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err = c.cluster.Changes(c.ctx(), big, 2000, 10)
+	_, err = c.Servers.Changes(c.ctx(), big, 2000, 10)
 	wantKind(t, err, problem.Conflict)
-	if es, err := c.cluster.Changes(c.ctx(), big, 2001, 10); err != nil || len(es) != 10 {
+	if es, err := c.Servers.Changes(c.ctx(), big, 2001, 10); err != nil || len(es) != 10 {
 		t.Errorf("%d changes, %v", len(es), err)
 	}
 }

@@ -17,7 +17,7 @@ func TestRich_FollowsItsMessage(t *testing.T) {
 		s := c.start("cs-1")
 		ref := c.channel(1, "U1")
 		p := channel.Post{Channel: ref, Author: "U1", Key: "k", Root: c.post(ref, "U1", "root", "").ID, Broadcast: true, Text: "text", Rich: posted}
-		reply, err := c.cluster.Post(c.ctx(), p)
+		reply, err := c.Servers.Post(c.ctx(), p)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,11 +38,11 @@ func TestRich_FollowsItsMessage(t *testing.T) {
 		if m := c.current(ref, reply.ID); m.Rich != edited {
 			t.Errorf("after a takeover: %+v", m)
 		}
-		if again, err := c.cluster.Post(c.ctx(), p); err != nil || again.ID != reply.ID {
+		if again, err := c.Servers.Post(c.ctx(), p); err != nil || again.ID != reply.ID {
 			t.Errorf("retry: %+v, %v", again, err)
 		}
 		p.Rich = edited
-		_, err = c.cluster.Post(c.ctx(), p)
+		_, err = c.Servers.Post(c.ctx(), p)
 		wantKind(t, err, problem.Conflict)
 
 		if removal == "deletion" {

@@ -11,6 +11,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -28,22 +29,12 @@ type ruledCell struct {
 func newRuledCell(t *testing.T) *ruledCell {
 	t.Helper()
 	c := &ruledCell{cell: newCell(t), place: topology.Place{Workspace: "W1", Generation: 1}}
-	var err error
-	c.rows, err = directory.Open(c.ctx(), migrated.File(t, t.TempDir()), time.Now, quiet())
-	c.check(err)
-	t.Cleanup(func() { c.check(c.rows.Close()) })
-	c.check(c.rows.PutWorkspace(c.ctx(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
-	_, err = c.rows.PutUsers(c.ctx(), c.place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}})
-	c.check(err)
-	c.roster = roster.New(roster.Config{}, c.rows, c.cluster, c.bus, time.Now, quiet())
+	c.rows = migrated.Open(t, time.Now)
+	c.Must(c.rows.PutWorkspace(c.ctx(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	_, err := c.rows.PutUsers(c.ctx(), c.place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}})
+	c.Must(err)
+	c.roster = roster.New(roster.Config{}, c.rows, c.Servers, c.Bus, time.Now, celltest.Logger())
 	return c
-}
-
-func (c *ruledCell) check(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 func (c *ruledCell) serve(id topology.ServerID) *running {
@@ -64,40 +55,40 @@ func TestRules_ArchivingFollowsLogOrder(t *testing.T) {
 	first := c.serve("cs-1")
 	ref := topology.ChannelRef{Place: c.place, Channel: "C1"}
 	_, err := c.roster.Create(c.ctx(), c.place, directory.Channel{ID: "C1", Name: "one"}, []topology.UserID{"U1"})
-	c.check(err)
+	c.Must(err)
 	post := channel.Post{Channel: ref, Author: "U1", Text: "hello"}
 	for range 20 {
 		_, err = c.roster.Update(c.ctx(), ref, "U1", setArchived(false))
-		c.check(err)
+		c.Must(err)
 		c.post(ref, "U1", "open again", "")
 		var posters sync.WaitGroup
 		var posts atomic.Int64
 		for range 4 {
 			posters.Go(func() {
 				for err := error(nil); err == nil && posts.Add(1) < 400; {
-					_, err = c.cluster.Post(t.Context(), post)
+					_, err = c.Servers.Post(t.Context(), post)
 				}
 			})
 		}
 		_, err = c.roster.Update(c.ctx(), ref, "U1", setArchived(true))
 		posters.Wait()
-		c.check(err)
+		c.Must(err)
 	}
 	// A crash leaves an unarchiving in the outbox, and a new owner starts with empty caches.
 	_, _, err = c.rows.UpdateChannel(c.ctx(), ref, "U1", setArchived(false))
-	c.check(err)
+	c.Must(err)
 	first.kill()
 	c.serve("cs-2")
-	_, err = c.cluster.Post(c.ctx(), post)
+	_, err = c.Servers.Post(c.ctx(), post)
 	wantKind(t, err, problem.Unavailable)
 	_, err = c.roster.Update(c.ctx(), ref, "U1", setArchived(false))
-	c.check(err)
+	c.Must(err)
 	c.post(ref, "U1", "open again", "")
 	archived := false
 	for _, e := range c.logOf(ref) {
 		if e.Kind == change.Updated {
 			var event chat.ChannelEvent
-			c.check(json.Unmarshal(e.Payload, &event))
+			c.Must(json.Unmarshal(e.Payload, &event))
 			archived = event.Settings.Archived
 		} else if archived {
 			t.Fatalf("rev %d was posted to the archived channel", e.Rev)
@@ -110,7 +101,7 @@ func TestRules_APostAtEachStepOfAClose(t *testing.T) {
 	c := newRuledCell(t)
 	c.serve("cs-1")
 	row, err := c.roster.OpenConversation(c.ctx(), c.place, "U1", []topology.UserID{"U2"})
-	c.check(err)
+	c.Must(err)
 	ref := topology.ChannelRef{Place: c.place, Channel: row.ID}
 	for step := range 3 {
 		last := c.post(ref, "U1", "opens", "")
@@ -120,21 +111,21 @@ func TestRules_APostAtEachStepOfAClose(t *testing.T) {
 			}
 		}
 		begun, err := c.rows.BeginClose(c.ctx(), c.place, "U2", []topology.ChannelID{row.ID})
-		c.check(err)
+		c.Must(err)
 		postAt(0)
-		head, err := c.cluster.Member(c.ctx(), channel.Member{Channel: ref, Kind: channel.Barrier})
-		c.check(err)
+		head, err := c.Servers.Member(c.ctx(), channel.Member{Channel: ref, Kind: channel.Barrier})
+		c.Must(err)
 		postAt(1)
-		c.check(c.rows.FinishClose(c.ctx(), c.place, "U2", "U2", []directory.Closing{{Conversation: begun[0], Rev: head.Rev, Seq: head.HeadSeq}}))
+		c.Must(c.rows.FinishClose(c.ctx(), c.place, "U2", "U2", []directory.Closing{{Conversation: begun[0], Rev: head.Rev, Seq: head.HeadSeq}}))
 		postAt(2)
 		if m, _, err := c.rows.Member(c.ctx(), c.place, row.ID, "U2"); err != nil || m.Closed && m.ClosedRev < last.Rev {
 			t.Errorf("step %d: membership %+v after a post at rev %d: %v", step, m, last.Rev, err)
 		}
 	}
 	// While a move has closed the directory, a post that cannot reopen must not commit.
-	c.check(c.roster.CloseConversation(c.ctx(), ref, "U2"))
+	c.Must(c.roster.CloseConversation(c.ctx(), ref, "U2"))
 	_, err = c.rows.Move(c.ctx(), directory.Order{Workspace: "W1", Move: 2, Step: directory.StepClosing, Epoch: 1, Owner: "us-1"})
-	c.check(err)
-	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "waits"})
+	c.Must(err)
+	_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "waits"})
 	wantKind(t, err, problem.Moved)
 }

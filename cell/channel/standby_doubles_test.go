@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -96,7 +97,7 @@ func (f *fakeStandby) Confirm(ctx context.Context, ref topology.ChannelRef, cs [
 // awaitBlocked waits until exactly n channels wait for the standby.
 func (f *fakeStandby) awaitBlocked(c *cell, n int) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprint(n, " channels wait for the standby"), func() bool { return f.blocked.Load() == int64(n) })
+	celltest.Eventually(c.t, fmt.Sprint(n, " channels wait for the standby"), func() bool { return f.blocked.Load() == int64(n) })
 }
 
 // staleCopies is a directory whose cache always reports a copy.
@@ -133,13 +134,13 @@ func (c *cell) begin(call func(context.Context) (change.Change, error)) *pending
 
 func (c *cell) beginPost(ref topology.ChannelRef, key string) *pending {
 	return c.begin(func(ctx context.Context) (change.Change, error) {
-		return c.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text " + key, Key: key})
+		return c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text " + key, Key: key})
 	})
 }
 
 func (c *cell) beginBarrier(places ...topology.Place) *pending {
 	return c.begin(func(ctx context.Context) (change.Change, error) {
-		return change.Change{}, c.cluster.Barrier(ctx, places)
+		return change.Change{}, c.Servers.Barrier(ctx, places)
 	})
 }
 
@@ -189,7 +190,7 @@ func (c *cell) inShard(p topology.Place, shard topology.Shard, n int) (refs []to
 func (c *cell) wantHidden(l *listener, ref topology.ChannelRef, rev topology.Rev) {
 	c.t.Helper()
 	seen := len(l.told())
-	eventually(c.t, "more beacons", func() bool { return len(l.told()) > seen+3*topology.Shards })
+	celltest.Eventually(c.t, "more beacons", func() bool { return len(l.told()) > seen+3*topology.Shards })
 	for _, b := range l.told() {
 		for _, h := range b.Changed {
 			if h.Channel == ref && h.Rev > rev {

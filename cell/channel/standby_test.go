@@ -15,6 +15,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/pace"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -57,8 +58,8 @@ func TestStandby_ChangeIsHiddenUntilConfirmed(t *testing.T) {
 	c.wantRev(next, 3)
 	wantRange(t, "after the confirmation", c.changed(ref, cursor), ref, 1, 3)
 	c.derived(ref)
-	eventually(t, "both posts are published", func() bool { es := l.of(ref.Channel); return len(es) > 1 && es[len(es)-1].To == 3 })
-	eventually(t, "nothing is parked", func() bool { return gaugeValue(t, reg, "parley_channel_parked_channels") == 0 })
+	celltest.Eventually(t, "both posts are published", func() bool { es := l.of(ref.Channel); return len(es) > 1 && es[len(es)-1].To == 3 })
+	celltest.Eventually(t, "nothing is parked", func() bool { return gaugeValue(t, reg, "parley_channel_parked_channels") == 0 })
 	if f.head(ref) != 3 || tapped.Load() != 3 {
 		t.Errorf("the standby is at rev %d and %d changes were tapped, want 3", f.head(ref), tapped.Load())
 	}
@@ -95,7 +96,7 @@ func TestStandby_StallDoesNotAffectOtherWorkspaces(t *testing.T) {
 		for i := range queueMax - parked + excess {
 			queued = append(queued, c.beginPost(refs[0], prefix+strconv.Itoa(i)))
 		}
-		eventually(t, "the excess is rejected", func() bool { return countFinished(queued) == excess })
+		celltest.Eventually(t, "the excess is rejected", func() bool { return countFinished(queued) == excess })
 		return queued
 	}
 	canceled := fill("a")
@@ -108,7 +109,7 @@ func TestStandby_StallDoesNotAffectOtherWorkspaces(t *testing.T) {
 
 	queued := fill("b") // canceled requests take no room
 	f.set(place, degraded)
-	eventually(t, "all requests are finished", func() bool { return countFinished(queued) == len(queued) })
+	celltest.Eventually(t, "all requests are finished", func() bool { return countFinished(queued) == len(queued) })
 	if n := len(c.logOf(refs[0])); n != 2+queueMax-parked {
 		t.Errorf("the log has %d changes, want %d", n, 2+queueMax-parked)
 	}
@@ -130,11 +131,11 @@ func TestStandby_ParkedMemoryIsBounded(t *testing.T) {
 	f.set(place, stalled)
 	for i, ref := range refs {
 		p := c.beginPost(ref, "k")
-		eventually(t, "the post is parked or rejected", func() bool { return p.finished() || f.blocked.Load() > int64(i) })
+		celltest.Eventually(t, "the post is parked or rejected", func() bool { return p.finished() || f.blocked.Load() > int64(i) })
 		if p.finished() {
 			wantKind(t, p.err, problem.Unavailable)
 			f.set(place, healthy)
-			eventually(t, "posts are accepted again", func() bool { return c.beginPost(ref, "k").wait() == nil })
+			celltest.Eventually(t, "posts are accepted again", func() bool { return c.beginPost(ref, "k").wait() == nil })
 			return
 		}
 	}
@@ -152,7 +153,7 @@ func TestStandby_ParkedImportReleasesThePacer(t *testing.T) {
 	f.set(place, stalled)
 	for _, ref := range refs {
 		c.begin(func(ctx context.Context) (change.Change, error) {
-			_, err := c.cluster.Import(ctx, channel.Import{Channel: ref, Messages: old(c, 0, 40)})
+			_, err := c.Servers.Import(ctx, channel.Import{Channel: ref, Messages: old(c, 0, 40)})
 			return change.Change{}, err
 		})
 	}
@@ -197,7 +198,7 @@ func TestStandby_TakeoverWhileParked(t *testing.T) {
 			f.awaitBlocked(c, len(refs))
 			c.applied(other)
 			c.wantHidden(l, ref, 1)
-			_, err := c.cluster.Heads(c.ctx(), []topology.ChannelRef{other, ref})
+			_, err := c.Servers.Heads(c.ctx(), []topology.ChannelRef{other, ref})
 			wantKind(t, err, problem.Unavailable)
 			// The standby may run a copy pass in order to confirm.
 			wantRange(t, "listing", c.changed(ref, c.changed(ref, channel.Cursor{}).Cursor, ref.Channel), ref, 2, 2)
@@ -229,7 +230,7 @@ func TestStandby_PromotionDiscardsParkedChanges(t *testing.T) {
 	wantKind(t, unkeyed.wait(), problem.Unknown) // the standby may have it
 	wantKind(t, queued.wait(), problem.Moved)
 	c.post(other, "U1", "the shard is still served", "")
-	eventually(t, "the channel is evicted", func() bool { return server.Ended() == 0 })
+	celltest.Eventually(t, "the channel is evicted", func() bool { return server.Ended() == 0 })
 	wantKind(t, c.beginPost(ref, "late").wait(), problem.Moved)
 	c.wantHidden(l, ref, 1)
 
@@ -257,16 +258,16 @@ func TestBarrier_JoinUnderLoad(t *testing.T) {
 		for i, ref := range refs {
 			writers.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
-					if m, err := c.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprint(round, "-", n)}); err == nil {
+					if m, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprint(round, "-", n)}); err == nil {
 						acked[i].Store(uint64(m.Rev))
 					}
 				}
 			})
 		}
-		eventually(t, "posts are acknowledged", func() bool { return acked[round].Load() > 0 })
+		celltest.Eventually(t, "posts are acknowledged", func() bool { return acked[round].Load() > 0 })
 		f.set(place, stalled)
 		c.barrier(otherPlace, place)
-		heads, err := c.cluster.Heads(c.ctx(), refs)
+		heads, err := c.Servers.Heads(c.ctx(), refs)
 		f.awaitBlocked(c, len(refs))
 		stop()
 		writers.Wait()
@@ -328,7 +329,7 @@ func TestBarrier_VoidsAnEarlierRelease(t *testing.T) {
 func TestBarrier_RefusedDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	c, _, _ := withStandby(t)
-	closed := c.cluster.TrackLevel(channel.LevelRich)
+	closed := c.Servers.TrackLevel(channel.LevelRich)
 	wantKind(t, c.beginBarrier(place).wait(), problem.Unavailable)
 	closed()
 	c.barrier(place)
@@ -338,7 +339,7 @@ func TestShut_WaitsOnlyForItsOwnParkedChanges(t *testing.T) {
 	t.Parallel()
 	for name, shut := range map[string]func(context.Context, *cell, topology.ChannelRef) (topology.Rev, error){
 		"Shut": func(ctx context.Context, c *cell, ref topology.ChannelRef) (topology.Rev, error) {
-			hs, err := c.cluster.Shut(ctx, []topology.ChannelRef{ref})
+			hs, err := c.Servers.Shut(ctx, []topology.ChannelRef{ref})
 			if err != nil {
 				return 0, err
 			}
@@ -346,7 +347,7 @@ func TestShut_WaitsOnlyForItsOwnParkedChanges(t *testing.T) {
 		},
 		"Changed": func(ctx context.Context, c *cell, ref topology.ChannelRef) (topology.Rev, error) {
 			q := channel.ShardQuery{Shard: ref.Shard(), Cursor: c.changed(ref, channel.Cursor{}).Cursor, List: []topology.ChannelID{ref.Channel}}
-			out, err := c.cluster.Changed(ctx, channel.ChangedQuery{Place: ref.Place, Final: true, Shards: []channel.ShardQuery{q}})
+			out, err := c.Servers.Changed(ctx, channel.ChangedQuery{Place: ref.Place, Final: true, Shards: []channel.ShardQuery{q}})
 			if err != nil {
 				return 0, err
 			}
@@ -380,7 +381,7 @@ type mirror struct{ to *cell }
 func (mirror) Waits(context.Context, topology.Place, bool) (bool, error) { return true, nil }
 
 func (m mirror) Confirm(ctx context.Context, ref topology.ChannelRef, cs []change.Change) error {
-	_, err := m.to.cluster.Adopt(ctx, channel.Copied{Channel: ref, Changes: cs, Urgent: true})
+	_, err := m.to.Servers.Adopt(ctx, channel.Copied{Channel: ref, Changes: cs, Urgent: true})
 	return err
 }
 
@@ -408,8 +409,8 @@ func TestStandby_HasEveryAcknowledgedPost(t *testing.T) {
 		writers.Go(func() {
 			ref := refs[w/2]
 			for n := 0; !stop.Load(); n++ {
-				posted, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprint(w, "-", n)})
-				h, headErr := m.to.cluster.Adopt(c.ctx(), channel.Copied{Channel: ref})
+				posted, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "x", Key: fmt.Sprint(w, "-", n)})
+				h, headErr := m.to.Servers.Adopt(c.ctx(), channel.Copied{Channel: ref})
 				if err = errors.Join(err, headErr); err != nil || h.Rev < posted.Rev {
 					t.Errorf("rev %d was acknowledged with the standby at rev %d: %v", posted.Rev, h.Rev, err)
 					return
@@ -419,7 +420,7 @@ func TestStandby_HasEveryAcknowledgedPost(t *testing.T) {
 		})
 	}
 	for i := range int64(4) {
-		eventually(t, "posts are acknowledged", func() bool { return acked.Load() > 200*(i+1) || t.Failed() })
+		celltest.Eventually(t, "posts are acknowledged", func() bool { return acked.Load() > 200*(i+1) || t.Failed() })
 		next := c.start(topology.ServerID(fmt.Sprint("cs-", i+1)), m.attach)
 		if i%2 == 0 {
 			if err := server.Drain(c.ctx()); err != nil {
@@ -447,8 +448,8 @@ func TestStandby_HasEveryAcknowledgedPost(t *testing.T) {
 // settled waits until the standby has confirmed the channel's recovered changes.
 func (c *cell) settled(ref topology.ChannelRef) {
 	c.t.Helper()
-	eventually(c.t, "the channel is readable", func() bool {
-		_, err := c.cluster.Heads(c.ctx(), []topology.ChannelRef{ref})
+	celltest.Eventually(c.t, "the channel is readable", func() bool {
+		_, err := c.Servers.Heads(c.ctx(), []topology.ChannelRef{ref})
 		return err == nil
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/cell/channel"
+	"parley/internal/celltest"
 )
 
 // BenchmarkPost measures 256 writers on 1,000 channels, as in cell/channel, with local and remote
@@ -51,6 +52,6 @@ func BenchmarkPost(b *testing.B) {
 func cpu(b *testing.B) time.Duration {
 	b.Helper()
 	var r unix.Rusage
-	must(b, unix.Getrusage(unix.RUSAGE_SELF, &r))
+	celltest.Must(b, unix.Getrusage(unix.RUSAGE_SELF, &r))
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }

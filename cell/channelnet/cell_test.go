@@ -3,9 +3,6 @@ package channelnet_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -17,8 +14,8 @@ import (
 	"parley/cell/channel"
 	"parley/cell/channelnet"
 	"parley/cell/msglog"
-	"parley/cell/pebbledb"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -36,13 +33,11 @@ var place = topology.Place{Workspace: "W1", Generation: 1}
 
 // cell holds the stores, registry and CA that a cell's processes share.
 type cell struct {
+	*celltest.Cell
 	tb    testing.TB
-	db    *pebbledb.DB
-	bus   router.Bus
 	dir   *people
 	table *regions.Table
-	ca    *pki.Authority
-	log   *slog.Logger
+	ca    *celltest.CA
 
 	standby channel.Standby
 
@@ -55,26 +50,9 @@ type cell struct {
 
 func newCell(tb testing.TB) *cell {
 	tb.Helper()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(tb.TempDir(), "store")})
-	must(tb, err)
-	tb.Cleanup(func() { must(tb, db.Close()) })
-	ca, err := pki.OpenAuthority(filepath.Join(tb.TempDir(), "ca"))
-	must(tb, err)
-	c := &cell{
-		tb: tb, db: db, bus: router.NewLocal(router.LocalConfig{}), dir: newPeople(), table: regions.NewTable("eu"), ca: ca,
-		log: slog.New(slog.DiscardHandler), entries: map[topology.ServerID]regions.Server{},
-	}
-	if os.Getenv("PARLEY_TEST_LOG") != "" {
-		c.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
+	c := &cell{tb: tb, dir: newPeople(), table: regions.NewTable("eu"), ca: celltest.NewCA(tb), entries: map[topology.ServerID]regions.Server{}}
+	c.Cell = celltest.New(tb, celltest.Config{ID: cellID, Bus: router.NewLocal(router.LocalConfig{}), FakeDirectory: c.dir})
 	return c
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
 }
 
 // register changes the registry's entries.
@@ -96,13 +74,6 @@ func (c *cell) live() (out []topology.ServerID) {
 	return out
 }
 
-func (c *cell) identity(role pki.Role, cell topology.CellID, name string) *pki.Bundle {
-	c.tb.Helper()
-	b, err := c.ca.Issue(pki.Identity{Region: "eu", Cell: cell, Role: role, Name: name}, []string{"127.0.0.1"})
-	must(c.tb, err)
-	return b
-}
-
 // process simulates one process of the cell. It has its own cluster, and channel servers that peers
 // reach through a relay.
 type process struct {
@@ -119,11 +90,12 @@ type process struct {
 // start runs a process with a channel server for each of ids.
 func (c *cell) start(name string, ids ...topology.ServerID) *process {
 	c.tb.Helper()
-	p := &process{c: c, name: name, cluster: channel.NewCluster(channel.ClusterConfig{Cell: cellID, Logger: c.log}), store: &stoppable{Store: c.db.Log()}}
-	log := c.log.With("at", name)
+	base := c.NewProcess()
+	p := &process{c: c, name: name, cluster: base.Servers, store: &stoppable{Store: c.DB.Log()}}
+	log := c.Log.With("at", name)
 	self := ""
 	var parts []part
-	identity := c.identity(pki.RoleGateway, cellID, name)
+	identity := c.ca.Issue(pki.RoleGateway, cellID, name)
 	if len(ids) > 0 {
 		listen := freeAddr(c.tb)
 		p.relay = newRelay(c.tb, listen)
@@ -131,20 +103,23 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 		s, err := channelnet.NewServer(channelnet.ServerConfig{
 			Cell: cellID, Process: name, Listen: listen, Identity: identity, Known: c.dir.Known, Log: log,
 		}, p.cluster)
-		must(c.tb, err)
+		celltest.Must(c.tb, err)
 		if name == c.outdated {
 			s.SetLevel(uint32(c.outdatedLevel))
 		}
 		parts = append(parts, part{run: s.Run})
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{Cell: cellID, Process: name, Self: self, Identity: identity, Log: log}, p.cluster, c.table)
-	must(c.tb, err)
+	celltest.Must(c.tb, err)
 	if name == c.outdated {
 		peers.SetLevel(uint32(c.outdatedLevel))
 	}
 	parts = append(parts, part{run: peers.Run})
 	for _, id := range ids {
-		s := p.newServer(id, log)
+		s := base.NewServer(id, func(_ *channel.Config, d *channel.Deps) {
+			d.Log, d.Live, d.Standby, d.Logger = p.store, c.live, c.standby, log
+		})
+		p.servers = append(p.servers, s)
 		parts = append(parts, part{run: s.Run, drain: s.Drain}, part{run: func(ctx context.Context, ready func()) error {
 			c.register(func(m map[topology.ServerID]regions.Server) { m[id] = regions.Server{ID: id, Cell: cellID, Addr: self} })
 			ready()
@@ -159,19 +134,6 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 	return p
 }
 
-func (p *process) newServer(id topology.ServerID, log *slog.Logger) *channel.Server {
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell = id, cellID
-	s, err := channel.New(cfg, channel.Deps{
-		Log: p.store, History: p.c.db.History(), Events: p.c.db.Events(), Bus: p.c.bus, Directory: p.c.dir, Peers: p.cluster,
-		Live: p.c.live, Standby: p.c.standby, Logger: log,
-	})
-	must(p.c.tb, err)
-	p.cluster.Add(s)
-	p.servers = append(p.servers, s)
-	return s
-}
-
 // part is a component of a process.
 type part struct {
 	run   func(context.Context, func()) error
@@ -182,20 +144,7 @@ type part struct {
 func (p *process) run(parts []part) {
 	p.c.tb.Helper()
 	for i := range parts {
-		ctx, cancel := context.WithCancel(context.Background())
-		ready, done := make(chan struct{}), make(chan error, 1)
-		go func() { done <- parts[i].run(ctx, func() { close(ready) }) }()
-		parts[i].end = sync.OnceFunc(func() {
-			cancel()
-			if err := <-done; err != nil {
-				p.c.tb.Errorf("%s: %v", p.name, err)
-			}
-		})
-		select {
-		case <-ready:
-		case <-time.After(waitMax):
-			p.c.tb.Fatalf("%s did not become ready", p.name)
-		}
+		parts[i].end = celltest.Run(p.c.tb, parts[i].run)
 	}
 	end := sync.OnceFunc(func() {
 		for _, one := range slices.Backward(parts) {
@@ -252,7 +201,7 @@ func (p *process) channels(n int) []topology.ChannelRef {
 		ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 		_, err := p.cluster.Member(ctx, channel.Member{Channel: refs[i], Kind: change.Created, Author: "U1", Subjects: []topology.UserID{"U1"}, Key: "create"})
 		cancel()
-		must(p.c.tb, err)
+		celltest.Must(p.c.tb, err)
 	}
 	return refs
 }
@@ -268,20 +217,6 @@ func (p *process) owned(refs []topology.ChannelRef) (n int) {
 		}
 	}
 	return n
-}
-
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	deadline := time.After(waitMax)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			tb.Fatalf("timed out after %v waiting for: %s", waitMax, what)
-		case <-tick.C:
-		}
-	}
 }
 
 func wantKind(tb testing.TB, err error, k problem.Kind) {

@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/msglog"
+	"parley/internal/celltest"
 	"parley/internal/freeport"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -149,7 +150,7 @@ func (s *stoppable) Repair(ctx context.Context, sh topology.Shard, t topology.To
 func freeAddr(tb testing.TB) string {
 	tb.Helper()
 	port, err := freeport.Next(tb.Context())
-	must(tb, err)
+	celltest.Must(tb, err)
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
@@ -168,7 +169,7 @@ type relay struct {
 func newRelay(tb testing.TB, to string) *relay {
 	tb.Helper()
 	ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	must(tb, err)
+	celltest.Must(tb, err)
 	r := &relay{addr: ln.Addr().String(), to: to, ln: ln, conns: map[net.Conn]struct{}{}}
 	r.work.Go(r.accept)
 	return r

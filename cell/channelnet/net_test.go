@@ -15,6 +15,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/channelnet"
 	"parley/cell/history"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -35,13 +36,13 @@ func TestNet_Clause1_RemoteResultsMatchLocalOnes(t *testing.T) {
 	var root topology.MessageID
 	for i, text := range []string{"first <@U1>", big, "third"} {
 		m, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text, Key: string(rune('a' + i))})
-		must(t, err)
+		celltest.Must(t, err)
 		if root == "" {
 			root = m.ID
 		}
 	}
 	_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "reply", Root: root})
-	must(t, err)
+	celltest.Must(t, err)
 	for name, ask := range map[string]func(*channel.Cluster) (any, error){
 		"repeat": func(s *channel.Cluster) (any, error) {
 			return s.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "third", Key: "c"})
@@ -121,7 +122,7 @@ func TestNet_Clause1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 	}
 	owner.store.stop(false)
 	r := <-keyed
-	must(t, r.err)
+	celltest.Must(t, r.err)
 	log := from.logOf(ref)
 	n := 0
 	for _, e := range log {
@@ -153,7 +154,7 @@ func TestNet_Clause1_DeadlinesPropagate(t *testing.T) {
 	}
 	owner.store.stop(false)
 	_, err = from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
-	must(t, err)
+	celltest.Must(t, err)
 }
 
 // Large page responses do not block posts.
@@ -165,7 +166,7 @@ func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
 	text := "x" + strings.Repeat("\x01", 39_999)
 	for range 60 {
 		_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U1", Text: text})
-		must(t, err)
+		celltest.Must(t, err)
 	}
 	stop := make(chan struct{})
 	var readers sync.WaitGroup
@@ -196,10 +197,10 @@ func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter 
 	t.Helper()
 	cluster := channel.NewCluster(channel.ClusterConfig{Cell: cellID})
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{
-		Cell: cell, Process: "stranger", Identity: c.identity(role, cell, "stranger"), Log: c.log,
+		Cell: cell, Process: "stranger", Identity: c.ca.Issue(role, cell, "stranger"), Log: c.Log,
 		Static: []string{c.table.Servers(cellID)[0].Addr},
 	}, cluster, c.table)
-	must(t, err)
+	celltest.Must(t, err)
 	for _, f := range alter {
 		f(peers)
 	}
@@ -219,7 +220,7 @@ func TestNet_Clause4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 		_, err := cl.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x", Key: "k"})
 		return err
 	}
-	must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
+	celltest.Must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
 	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2")), problem.Unavailable) // cannot connect
 	wantKind(t, post(c.peersOf(t, pki.RoleEdge, cellID)), problem.Unavailable)
 	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
@@ -231,7 +232,7 @@ func TestNet_Clause4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 	from := c.start("c")
 	ref := from.channels(1)[0]
 	_, err := from.cluster.Heads(c.ctx(), []topology.ChannelRef{ref})
-	must(t, err)
+	celltest.Must(t, err)
 	older := ref
 	older.Generation = 0
 	for _, ask := range []func() error{
@@ -249,9 +250,9 @@ func TestNet_Clause5_VersionMismatchIsExplained(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	var told lockedBuffer
-	c.log = told.logger()
+	c.Log = told.logger()
 	c.peersOf(t, pki.RoleGateway, cellID, func(p *channelnet.Peers) { p.SetVersion(7) })
-	eventually(t, "the log names both versions", func() bool {
+	celltest.Eventually(t, "the log names both versions", func() bool {
 		s := told.String()
 		return strings.Contains(s, "version 7") && strings.Contains(s, "version 1")
 	})
@@ -283,11 +284,11 @@ func TestServer_RejectsClientsWithoutACertificate(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
 	conn, err := net.Dial("tcp", a.relay.addr)
-	must(t, err)
+	celltest.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	_, err = conn.Write([]byte("POST /parley.cell.v1.ChannelService/Serve HTTP/1.1\r\nHost: x\r\n\r\n"))
-	must(t, err)
-	must(t, conn.SetReadDeadline(time.Now().Add(waitMax)))
+	celltest.Must(t, err)
+	celltest.Must(t, conn.SetReadDeadline(time.Now().Add(waitMax)))
 	var answer bytes.Buffer
 	_, _ = answer.ReadFrom(conn)
 	if strings.Contains(answer.String(), "200") {

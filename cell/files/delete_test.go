@@ -1,39 +1,29 @@
 package files_test
 
 import (
-	"log/slog"
 	"testing"
 	"time"
 
 	"parley/cell/directory"
 	"parley/cell/files"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
 
 func TestPurgeChannel_WaitsForARestore(t *testing.T) {
 	t.Parallel()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	ctx, log := t.Context(), slog.New(slog.DiscardHandler)
-	d, err := directory.Open(ctx, migrated.File(t, t.TempDir()), time.Now, log)
-	check(err)
-	t.Cleanup(func() { check(d.Close()) })
-	rows := directory.NewCache(d, directory.CacheConfig{})
-	s := files.New(files.Config{}, files.Deps{Directory: rows, Now: time.Now, Log: log})
+	c := celltest.New(t, celltest.Config{})
+	ctx, rows, check := t.Context(), c.Cache, c.Must
+	s := files.New(files.Config{}, files.Deps{Directory: rows, Now: time.Now, Log: c.Log})
 	ch := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}
-	check(rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	c.AddWorkspace(ch.Place)
 	check(rows.UpdateFiles(ctx, ch.Place, func(tx *directory.FileTx) error {
 		return tx.Put(ctx, directory.File{ID: "F1", State: directory.FilePosted, Owner: "U1", Channel: ch.Channel, TS: 1})
 	}))
 
 	order := cellapi.RestoreOrder{Number: 9, Epoch: 1, Keep: 1, Owner: "eu-1", Slug: "acme", Name: "Acme"}
-	_, err = rows.BeginRestore(ctx, "W1", order)
+	_, err := rows.BeginRestore(ctx, "W1", order)
 	check(err)
 	if done, err := s.PurgeChannel(ctx, ch); done || err != nil {
 		t.Errorf("during the restore, PurgeChannel = %t, %v; want it to wait", done, err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"parley/cell/gateway"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -16,8 +17,8 @@ import (
 
 func (c *cell) conversation(u topology.UserID, others ...topology.UserID) topology.ChannelRef {
 	c.tb.Helper()
-	row, err := c.roster.OpenConversation(c.ctx(), place, u, others)
-	c.must(err)
+	row, err := c.Roster.OpenConversation(c.ctx(), place, u, others)
+	c.Must(err)
 	return topology.ChannelRef{Place: place, Channel: row.ID}
 }
 
@@ -39,17 +40,17 @@ func TestConversation_PostsRaceWithCloses(t *testing.T) {
 			dm := c.conversation("U1", "U2")
 			for i := range 60 {
 				var race sync.WaitGroup
-				race.Go(func() { c.must(c.roster.CloseConversation(c.ctx(), dm, "U2")) })
+				race.Go(func() { c.Must(c.Roster.CloseConversation(c.ctx(), dm, "U2")) })
 				var last topology.Rev
 				for range 1 + i%4 {
 					last = c.say(dm, "U1", "hello").Rev
 				}
 				race.Wait()
-				if m, _, err := c.rows.Member(c.ctx(), place, dm.Channel, "U2"); err != nil || m.Closed && m.ClosedRev < last {
+				if m, _, err := c.Rows.Member(c.ctx(), place, dm.Channel, "U2"); err != nil || m.Closed && m.ClosedRev < last {
 					t.Fatalf("membership %+v after a post at rev %d: %v", m, last, err)
 				}
 			}
-			c.must(c.roster.CloseConversation(c.ctx(), dm, "U2"))
+			c.Must(c.Roster.CloseConversation(c.ctx(), dm, "U2"))
 			bob.receives(dm.Channel, 1, c.head(dm))
 			bob.reach(chat.UserCursor, topology.Rev(c.urev("U2")))
 			bob.see("the subscription ends", func() bool { return bob.in[dm.Channel] == nil })
@@ -87,7 +88,7 @@ func TestConversation_Resume(t *testing.T) {
 			resume(0, 2, 3) // the events overtook "gained"
 			resume(1, 2, 3)
 			resume(topology.Rev(c.urev("U2")), 2, 3) // "lost" overtook the events
-			c.must(c.roster.CloseConversation(c.ctx(), dm, "U2"))
+			c.Must(c.Roster.CloseConversation(c.ctx(), dm, "U2"))
 		}
 	}
 	resume(2, 0, 4)
@@ -112,16 +113,16 @@ func TestConversation_ReadStateOfAClosedOneIsRetried(t *testing.T) {
 	c.people(2)
 	dm := c.conversation("U1", "U2")
 	c.say(dm, "U1", "hello")
-	c.must(c.roster.CloseConversation(c.ctx(), dm, "U2"))
+	c.Must(c.Roster.CloseConversation(c.ctx(), dm, "U2"))
 	g := c.gateway("g1", func(_ *gateway.Config, d *gateway.Deps) { d.Unread = &timingOutUnread{Unread: d.Unread} })
 	bob := c.edge(g, 1).open("U2", map[topology.ChannelID]topology.Rev{chat.UserCursor: 0})
-	eventually(t, "the read state arrives", func() bool { return len(bob.got(chat.TypeReadState)) > 0 })
+	celltest.Eventually(t, "the read state arrives", func() bool { return len(bob.got(chat.TypeReadState)) > 0 })
 }
 
 func TestConversation_OpenOnesAreBounded(t *testing.T) {
 	c := newCell(t)
 	us := c.people(chat.OpenDMsMax + 9)
-	run(t, "roster", c.roster.Run)
+	celltest.Run(t, c.Roster.Run)
 	e := c.edge(c.gateway("g1"), 1)
 	online := e.open("U1", nil)
 	online.see("hello", func() bool { return online.opened })
@@ -131,11 +132,11 @@ func TestConversation_OpenOnesAreBounded(t *testing.T) {
 		c.say(dms[len(dms)-1], u, "hello")
 		c.say(dms[0], "U2", "still active")
 	}
-	eventually(t, "inactive conversations are closed", func() bool {
-		ms, err := c.cached.ChannelsOf(c.ctx(), place, "U1") // the gateway's view, which lags behind a commit
+	celltest.Eventually(t, "inactive conversations are closed", func() bool {
+		ms, err := c.Cache.ChannelsOf(c.ctx(), place, "U1") // the gateway's view, which lags behind a commit
 		return err == nil && len(ms) == chat.OpenDMsMax
 	})
-	if m, _, err := c.rows.Member(c.ctx(), place, dms[0].Channel, "U1"); err != nil || m.ClosedRev > 0 {
+	if m, _, err := c.Rows.Member(c.ctx(), place, dms[0].Channel, "U1"); err != nil || m.ClosedRev > 0 {
 		t.Errorf("the active conversation was closed: %+v, %v", m, err)
 	}
 	offline := e.open("U1", map[topology.ChannelID]topology.Rev{chat.UserCursor: 0})
@@ -144,7 +145,7 @@ func TestConversation_OpenOnesAreBounded(t *testing.T) {
 		online.receives(dm.Channel, 1, c.head(dm))
 		offline.receives(dm.Channel, 1, c.head(dm))
 	}
-	eventually(t, "a resumed session learns of unread messages in a closed conversation", func() bool {
+	celltest.Eventually(t, "a resumed session learns of unread messages in a closed conversation", func() bool {
 		return slices.ContainsFunc(offline.got(chat.TypeReadState), func(ev event) bool { return ev.ChannelID == dms[1].Channel })
 	})
 }

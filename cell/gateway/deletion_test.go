@@ -27,7 +27,7 @@ func TestGateway_G2_ChannelDeletionReachesAllMembers(t *testing.T) {
 				c.bus.losing(func(topic string, _ []byte) bool { return topic == router.ChannelTopic("C1") })
 			}
 			said := c.say(ref, us[0], "the last word")
-			c.must(c.roster.Delete(c.ctx(), ref, said.Rev, us[0]))
+			c.Must(c.Roster.Delete(c.ctx(), ref, said.Rev, us[0]))
 			c.bus.losing(nil)
 			for _, s := range []*client{one, two} {
 				s.see("the channel list update arrives", func() bool { return slices.ContainsFunc(s.events, lostC1) })
@@ -51,9 +51,9 @@ func TestGateway_ChannelDeletionKeepsSessionsOpen(t *testing.T) {
 	c.say(ref, us[0], "one")
 	c.say(ref, us[0], "two")
 	c.join(ref, us[0], us[1])
-	deletion, err := c.cached.DeleteChannel(c.ctx(), ref.Place, ref.Channel, 0, us[0], time.Now())
-	c.must(err)
-	c.must(c.cached.OutboxDone(c.ctx(), deletion, 5, 2))
+	deletion, err := c.Cache.DeleteChannel(c.ctx(), ref.Place, ref.Channel, 0, us[0], time.Now())
+	c.Must(err)
+	c.Must(c.Cache.OutboxDone(c.ctx(), deletion, 5, 2))
 	s := c.edge(c.gateway("gw"), 1).open(us[1], map[topology.ChannelID]topology.Rev{"C1": 1, "C2": 1})
 	s.live("C2")
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
@@ -66,14 +67,13 @@ type event struct {
 
 func (c *cell) edge(g *running, run topology.Incarnation) *edge {
 	c.tb.Helper()
-	b, err := c.ca.Issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "eu-edge-1"}, []string{"127.0.0.1"})
-	c.must(err)
+	b := c.ca.Issue(pki.RoleEdge, "", "eu-edge-1")
 	e := &edge{tb: c.tb, sessions: map[topology.SessionID]*client{}, groups: map[frame.GroupID]*group{}}
 	conn, _, err := link.Dial(c.ctx(), link.DialConfig{
-		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: quiet(), Liveness: patientLink,
+		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: celltest.Logger(), Liveness: patientLink,
 		Hello: frame.Hello{Edge: "eu-edge-1", Region: "eu", Incarnation: run},
 	})
-	c.must(err)
+	c.Must(err)
 	e.conn = conn
 	c.tb.Cleanup(func() {
 		e.conn.Close(nil)
@@ -306,7 +306,7 @@ func (c *client) close() map[topology.ChannelID]topology.Rev {
 // see waits until ok returns true. It calls ok with e.mu held.
 func (c *client) see(what string, ok func() bool) {
 	c.e.tb.Helper()
-	eventually(c.e.tb, what, func() bool {
+	celltest.Eventually(c.e.tb, what, func() bool {
 		c.e.mu.Lock()
 		defer c.e.mu.Unlock()
 		return ok()

@@ -11,6 +11,7 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/inbox"
 	"parley/cell/readstate"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -24,7 +25,7 @@ func TestInbox_EventsReachAllDevices(t *testing.T) {
 	if !ok {
 		t.Fatal("the test cell has no cluster")
 	}
-	service := &inbox.Service{Directory: c.cached, Channels: cluster, Store: c.marks, Unread: c.unread, Bus: c.bus, Now: time.Now}
+	service := &inbox.Service{Directory: c.Cache, Channels: cluster, Store: c.marks, Unread: c.unread, Bus: c.bus, Now: time.Now}
 	withInbox := func(_ *gateway.Config, d *gateway.Deps) { d.Inbox = service }
 	e := c.edge(c.gateway("gw", withInbox), 1)
 	devices := []*client{e.open(us[1], nil), c.edge(c.gateway("gw2", withInbox), 1).open(us[1], nil)}
@@ -41,28 +42,28 @@ func TestInbox_EventsReachAllDevices(t *testing.T) {
 	}
 	index := func(rev topology.Rev) {
 		es, err := cluster.Changes(c.ctx(), ref, rev-1, 1)
-		c.must(err)
-		c.must(inbox.Derive(ref, []*change.Change{&es[0].Change}).Apply(c.ctx(), c.marks, c.bus))
+		c.Must(err)
+		c.Must(inbox.Derive(ref, []*change.Change{&es[0].Change}).Apply(c.ctx(), c.marks, c.bus))
 	}
 
 	root := c.say(ref, us[1], "question")
 	reply, err := cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: us[0], Root: root.ID, Text: "answer"})
-	c.must(err)
+	c.Must(err)
 	index(reply.Rev)
 	thread := chat.ThreadState{ChannelID: "C1", ThreadRoot: root.ID, Following: true, UnreadCount: 1}
 	expect(chat.Encode(chat.ThreadStateEvent{Type: chat.TypeThreadState, ThreadState: thread}))
 
 	c.say(ref, us[0], "stays")
 	deleted, err := cluster.Amend(c.ctx(), channel.Amendment{Channel: ref, Kind: change.MessageDeleted, User: us[0], Message: c.say(ref, us[0], "goes").ID})
-	c.must(err)
-	eventually(t, "the count is cached, so that the scan's timeout cannot affect the event", func() bool {
+	c.Must(err)
+	celltest.Eventually(t, "the count is cached, so that the scan's timeout cannot affect the event", func() bool {
 		st, err := c.unread.State(c.ctx(), place, us[1], "C1")
 		return err == nil && st.UnreadCount == 1
 	})
 	index(deleted.Rev)
 	expect(chat.Encode(chat.ReadStateEvent{Type: chat.TypeReadState, ReadState: chat.ReadState{ChannelID: "C1", UnreadCount: 1}}))
 
-	c.must(service.SetMuted(c.ctx(), readstate.User{Place: place, ID: us[1]}, "C1", true))
+	c.Must(service.SetMuted(c.ctx(), readstate.User{Place: place, ID: us[1]}, "C1", true))
 	whole := chat.Encode(chat.InboxEvent{Type: chat.TypeInbox, Inbox: chat.Inbox{
 		UnreadThreads: []chat.ThreadState{thread}, MutedChannelIDs: []topology.ChannelID{"C1"}, SavedMessageIDs: []topology.MessageID{}, Preferences: map[string]any{},
 	}})

@@ -14,6 +14,7 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/readstate"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -224,7 +225,7 @@ func TestGateway_G2_URevCheckUnsubscribesAFormerMember(t *testing.T) {
 	s := c.edge(c.gateway("gw"), 1).open(us[1], nil)
 	s.live("C1")
 	// Simulate a crash between the directory write and the log write.
-	if _, err := c.cached.RemoveMember(c.ctx(), place, "C1", us[1], us[0], time.Now()); err != nil {
+	if _, err := c.Cache.RemoveMember(c.ctx(), place, "C1", us[1], us[0], time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	s.see("the session is unsubscribed", func() bool { return s.in["C1"] == nil })
@@ -307,15 +308,15 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 		e.send(frame.LaneOf("C1"), frame.MarkRead{Session: s.id, Req: req, Channel: "C1", Message: m})
 		stored := func() bool {
 			marks, err := c.marks.Marks(c.ctx(), readstate.User{Place: place, ID: us[0]})
-			c.must(err)
+			c.Must(err)
 			return marks["C1"].Message == m
 		}
-		eventually(t, "the read position is stored", stored)
+		celltest.Eventually(t, "the read position is stored", stored)
 	}
 	move := func(m topology.Move, steps ...directory.Step) {
 		for _, step := range steps {
-			_, err := c.cached.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: m, Step: step, Epoch: 4, Owner: "eu-2"})
-			c.must(err)
+			_, err := c.Cache.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: m, Step: step, Epoch: 4, Owner: "eu-2"})
+			c.Must(err)
 		}
 	}
 	move(7, directory.StepClosing, directory.StepFence)
@@ -374,8 +375,8 @@ func TestGateway_AnnouncesTheTargetOfAMove(t *testing.T) {
 	s := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
 	s.see("the session is open", func() bool { return s.opened })
 	for _, step := range []directory.Step{directory.StepLend, directory.StepClosing} {
-		_, err := c.cached.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: 7, Step: step, Epoch: 3, Owner: "eu-2"})
-		c.must(err)
+		_, err := c.Cache.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: 7, Step: step, Epoch: 3, Owner: "eu-2"})
+		c.Must(err)
 		c.bus.Publish(router.MovesTopic, []byte(place.Workspace))
 	}
 	s.see("the edge receives a Moving frame", func() bool { return len(e.moving) > 0 })
@@ -413,8 +414,8 @@ func TestGateway_RejectsSessionsOfAMovedWorkspace(t *testing.T) {
 	leave := func() {
 		once.Do(func() {
 			for _, step := range []directory.Step{directory.StepClosing, directory.StepFence, directory.StepMoved} {
-				_, err := c.cached.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: 7, Step: step, Epoch: 4, Owner: "eu-2"})
-				c.must(err)
+				_, err := c.Cache.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: 7, Step: step, Epoch: 4, Owner: "eu-2"})
+				c.Must(err)
 			}
 		})
 	}
@@ -469,17 +470,16 @@ func TestGateway_RestartedEdgeReplacesItsOldLinks(t *testing.T) {
 	s.live("C1")
 	c.edge(g, 2)
 	s.see("the former link is closed", func() bool { return old.closed })
-	eventually(t, "its sessions are gone", func() bool { return g.Connections() == 0 })
+	celltest.Eventually(t, "its sessions are gone", func() bool { return g.Connections() == 0 })
 }
 
 // An edge's identity must match its certificate. Otherwise one edge could close another's links.
 func TestGateway_EdgeIdentityMustMatchItsCertificate(t *testing.T) {
 	c := newCell(t)
 	g := c.gateway("gw")
-	b, err := c.ca.Issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "eu-edge-2"}, []string{"127.0.0.1"})
-	c.must(err)
+	b := c.ca.Issue(pki.RoleEdge, "", "eu-edge-2")
 	for _, h := range []frame.Hello{{Edge: "eu-edge-1", Region: "eu", Incarnation: 9}, {Edge: "eu-edge-2", Region: "us", Incarnation: 9}} {
-		_, _, err := link.Dial(c.ctx(), link.DialConfig{Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: &edge{tb: t}, Log: quiet(), Hello: h})
+		_, _, err := link.Dial(c.ctx(), link.DialConfig{Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: &edge{tb: t}, Log: celltest.Logger(), Hello: h})
 		if err == nil || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("%s of %s got %v", h.Edge, h.Region, err)
 		}

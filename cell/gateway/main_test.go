@@ -3,8 +3,6 @@ package gateway_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -15,13 +13,11 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/gateway"
-	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/readstate"
-	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/cell/unread"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/topology"
@@ -40,91 +36,25 @@ var place = topology.Place{Workspace: "W1", Generation: 1}
 // cell is a complete cell without edges. It has real stores, channel servers and a directory, and a
 // router that can drop messages.
 type cell struct {
+	*celltest.Cell
 	tb      testing.TB
-	ca      *pki.Authority
-	rows    *directory.Directory
-	cached  *directory.Cache
+	ca      *celltest.CA
 	bus     *lossyBus
 	servers *tappedServers
 	marks   readstate.Store
 	unread  *unread.Counter
-	roster  *roster.Roster
 	there   presence.Store
 }
 
 func newCell(tb testing.TB) *cell {
 	tb.Helper()
-	dir := tb.TempDir()
-	c := &cell{tb: tb, bus: &lossyBus{Bus: router.NewLocal(router.LocalConfig{})}, there: presence.NewMemory(time.Now)}
-	var err error
-	if c.ca, err = pki.OpenAuthority(filepath.Join(dir, "ca")); err != nil {
-		tb.Fatal(err)
-	}
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(dir, "store")})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := db.Close(); err != nil {
-			tb.Error(err)
-		}
-	})
-	if c.rows, err = directory.Open(tb.Context(), migrated.File(tb, dir), time.Now, quiet()); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := c.rows.Close(); err != nil {
-			tb.Error(err)
-		}
-	})
-	c.cached = directory.NewCache(c.rows, directory.CacheConfig{})
-	cluster := channel.NewCluster(channel.ClusterConfig{Cell: "eu-1", Logger: quiet()})
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell = "eu-1-cs-1", "eu-1"
-	cfg.OwnershipEvery, cfg.BeaconEvery = 20*time.Millisecond, 50*time.Millisecond
-	s, err := channel.New(cfg, channel.Deps{
-		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.cached.Fresh()), Peers: cluster, Logger: quiet(),
-	})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	cluster.Add(s)
-	run(tb, "channel server", s.Run)
-	c.servers = &tappedServers{Servers: cluster}
-	c.marks = db.ReadState()
-	c.unread = unread.New(c.cached, cluster, c.marks, c.bus)
-	c.roster = roster.New(roster.Config{}, c.cached, cluster, c.bus, time.Now, quiet())
+	c := &cell{tb: tb, ca: celltest.NewCA(tb), bus: &lossyBus{Bus: router.NewLocal(router.LocalConfig{})}}
+	c.Cell = celltest.New(tb, celltest.Config{Bus: c.bus})
+	c.StartServer("eu-1-cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.BeaconEvery = 50 * time.Millisecond })
+	c.servers, c.marks, c.there = &tappedServers{Servers: c.Servers}, c.DB.ReadState(), c.Presence
+	c.unread = unread.New(c.Cache, c.Servers, c.marks, c.bus)
 	c.open(1, directory.StateOpen)
 	return c
-}
-
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
-
-// run runs a component until the test ends or stop is called.
-func run(tb testing.TB, name string, part func(context.Context, func()) error) (stop func()) {
-	tb.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- part(ctx, func() { close(ready) }) }()
-	var once sync.Once
-	stop = func() {
-		once.Do(func() {
-			cancel()
-			if err := <-done; err != nil {
-				tb.Errorf("%s: %v", name, err)
-			}
-		})
-	}
-	tb.Cleanup(stop)
-	select {
-	case <-ready:
-	case err := <-done:
-		done <- nil
-		tb.Fatalf("%s did not start: %v", name, err)
-	case <-time.After(patience):
-		tb.Fatalf("%s is not ready", name)
-	}
-	return stop
 }
 
 func (c *cell) ctx() context.Context {
@@ -133,17 +63,10 @@ func (c *cell) ctx() context.Context {
 	return ctx
 }
 
-func (c *cell) must(err error) {
-	c.tb.Helper()
-	if err != nil {
-		c.tb.Fatal(err)
-	}
-}
-
 // open stores the workspace's row.
 func (c *cell) open(epoch topology.Epoch, state directory.State) {
 	c.tb.Helper()
-	c.must(c.cached.PutWorkspace(c.ctx(), directory.Workspace{ID: place.Workspace, Epoch: epoch, Generation: place.Generation, State: state, Slug: "w", Name: "W"}))
+	c.Must(c.Cache.PutWorkspace(c.ctx(), directory.Workspace{ID: place.Workspace, Epoch: epoch, Generation: place.Generation, State: state, Slug: "w", Name: "W"}))
 }
 
 // people adds users U1 … Un.
@@ -155,15 +78,15 @@ func (c *cell) people(n int) []topology.UserID {
 		ids[i] = topology.UserID(fmt.Sprintf("U%d", i+1))
 		us[i] = directory.User{ID: ids[i], Name: fmt.Sprintf("name%d", i+1)}
 	}
-	_, err := c.cached.PutUsers(c.ctx(), place, us)
-	c.must(err)
+	_, err := c.Cache.PutUsers(c.ctx(), place, us)
+	c.Must(err)
 	return ids
 }
 
 func (c *cell) channel(id topology.ChannelID, private bool, us ...topology.UserID) topology.ChannelRef {
 	c.tb.Helper()
-	_, err := c.roster.Create(c.ctx(), place, directory.Channel{ID: id, Name: "n" + string(id), Private: private, CreatedBy: us[0], CreatedTS: 1}, us)
-	c.must(err)
+	_, err := c.Roster.Create(c.ctx(), place, directory.Channel{ID: id, Name: "n" + string(id), Private: private, CreatedBy: us[0], CreatedTS: 1}, us)
+	c.Must(err)
 	return topology.ChannelRef{Place: place, Channel: id}
 }
 
@@ -171,35 +94,35 @@ func (c *cell) channel(id topology.ChannelID, private bool, us ...topology.UserI
 func (c *cell) say(ref topology.ChannelRef, u topology.UserID, text string) change.Change {
 	c.tb.Helper()
 	done, err := c.servers.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: u, Text: text})
-	c.must(err)
+	c.Must(err)
 	return done
 }
 
 func (c *cell) join(ref topology.ChannelRef, by topology.UserID, us ...topology.UserID) topology.Rev {
 	c.tb.Helper()
-	rev, err := c.roster.Add(c.ctx(), place, ref.Channel, us, by)
-	c.must(err)
+	rev, err := c.Roster.Add(c.ctx(), place, ref.Channel, us, by)
+	c.Must(err)
 	return rev
 }
 
 func (c *cell) leave(ref topology.ChannelRef, u topology.UserID) topology.Rev {
 	c.tb.Helper()
-	rev, err := c.roster.Remove(c.ctx(), place, ref.Channel, u, u)
-	c.must(err)
+	rev, err := c.Roster.Remove(c.ctx(), place, ref.Channel, u, u)
+	c.Must(err)
 	return rev
 }
 
 func (c *cell) urev(u topology.UserID) topology.URev {
 	c.tb.Helper()
-	urevs, err := c.rows.URevs(c.ctx(), place, []topology.UserID{u})
-	c.must(err)
+	urevs, err := c.Rows.URevs(c.ctx(), place, []topology.UserID{u})
+	c.Must(err)
 	return urevs[u]
 }
 
 func (c *cell) head(ref topology.ChannelRef) topology.Rev {
 	c.tb.Helper()
 	heads, err := c.servers.Heads(c.ctx(), []topology.ChannelRef{ref})
-	c.must(err)
+	c.Must(err)
 	return heads[0].Rev
 }
 
@@ -211,21 +134,20 @@ type running struct {
 
 func (c *cell) gateway(id topology.GatewayID, alter ...func(*gateway.Config, *gateway.Deps)) *running {
 	c.tb.Helper()
-	b, err := c.ca.Issue(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleGateway, Name: string(id)}, []string{"127.0.0.1"})
-	c.must(err)
+	b := c.ca.Issue(pki.RoleGateway, "eu-1", string(id))
 	cfg := gateway.Config{
 		ID: id, Cell: "eu-1", Region: "eu", Incarnation: 1, Listen: "127.0.0.1:0", URevEvery: 50 * time.Millisecond,
 		OfflineGrace: 50 * time.Millisecond, BeaconGrace: 20 * time.Millisecond, DrainAfter: 2 * time.Second, Liveness: patientLink,
 	}
 	deps := gateway.Deps{
-		TLS: b.Server(pki.RoleEdge), Directory: c.cached, Servers: c.servers, Bus: c.bus, Unread: c.unread, Presence: c.there, Log: quiet(),
+		TLS: b.Server(pki.RoleEdge), Directory: c.Cache, Servers: c.servers, Bus: c.bus, Unread: c.unread, Presence: c.there, Log: celltest.Logger(),
 	}
 	for _, f := range alter {
 		f(&cfg, &deps)
 	}
 	g, err := gateway.New(cfg, deps)
-	c.must(err)
-	return &running{Gateway: g, stop: run(c.tb, string(id), g.Run)}
+	c.Must(err)
+	return &running{Gateway: g, stop: celltest.Run(c.tb, g.Run)}
 }
 
 // lossyBus drops the messages that a test selects.
@@ -331,19 +253,4 @@ func (s *tappedServers) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reads
-}
-
-// eventually waits for a condition.
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			tb.Fatalf("timed out after %v waiting for condition: %s", patience, what)
-		case <-tick.C:
-		}
-	}
 }

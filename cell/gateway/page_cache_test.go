@@ -24,7 +24,7 @@ func TestGateway_CatchUpOmitsDeletedText(t *testing.T) {
 	live := resume(old.Rev - 1)
 	for _, m := range []change.Change{c.say(ref, us[0], "secret among the recent events"), old} {
 		done, err := c.servers.Amend(c.ctx(), channel.Amendment{Channel: ref, Kind: change.MessageDeleted, Message: m.ID, User: us[0]})
-		c.must(err)
+		c.Must(err)
 		live.reach("C1", done.Rev)
 		if raw := string(resume(m.Rev - 1).got(chat.TypeMessage)[0].raw); !strings.Contains(raw, `"text":""`) || !strings.Contains(raw, `"deleted":true`) {
 			t.Errorf("catch-up sent %s", raw)
@@ -46,7 +46,7 @@ func TestGateway_CatchUpOmitsExpiredMessages(t *testing.T) {
 	live := resume(old.Rev - 1)
 	live.live("C1")
 	_, err := c.servers.Servers.(channel.Expirer).Expire(c.ctx(), channel.Expiration{Channel: ref, Before: kept.TS})
-	c.must(err)
+	c.Must(err)
 	for _, s := range []*client{live, resume(old.Rev)} {
 		s.reach("C1", kept.Rev+1)
 		if expiries, resets := len(s.got(chat.TypeMessagesExpired)), len(s.got(chat.TypeReset)); expiries != 1 || resets != 0 {

@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/gateway"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -17,14 +18,14 @@ import (
 
 func (c *cell) setRole(u topology.UserID, role chat.Role) {
 	c.tb.Helper()
-	_, _, err := c.cached.SetRole(c.ctx(), place, directory.RoleChange{User: u, Role: role})
-	c.must(err)
+	_, _, err := c.Cache.SetRole(c.ctx(), place, directory.RoleChange{User: u, Role: role})
+	c.Must(err)
 }
 
 func (c *cell) setTitle(u topology.UserID, title string) {
 	c.tb.Helper()
-	_, err := c.cached.UpdateProfile(c.ctx(), place, u, func(u *directory.User) { u.Profile.Title = title })
-	c.must(err)
+	_, err := c.Cache.UpdateProfile(c.ctx(), place, u, func(u *directory.User) { u.Profile.Title = title })
+	c.Must(err)
 }
 
 // TestGuest_FramesDoNotRevealChannels sends each frame that names a channel, for a public channel, a
@@ -43,7 +44,7 @@ func TestGuest_FramesDoNotRevealChannels(t *testing.T) {
 	colleague.live("Cpublic")
 	c.setRole(us[0], chat.RoleGuest) // applies to the open session
 	req := uint64(0)
-	eventually(t, "a public channel no longer exists for the guest", func() bool {
+	celltest.Eventually(t, "a public channel no longer exists for the guest", func() bool {
 		req++
 		guest.post(req, "Cpublic", "hi")
 		return guest.answer(req).Kind == problem.NotFound
@@ -64,7 +65,7 @@ func TestGuest_FramesDoNotRevealChannels(t *testing.T) {
 	e.send(frame.LaneOf("Cpublic"), frame.Typing{Session: colleague.id, Channel: "Cpublic"})
 	colleague.reach("Cpublic", c.say(public, us[1], "hidden too").Rev)
 	guest.reach("Cshared", c.say(shared, us[1], "visible").Rev)
-	eventually(t, "each cursor is rejected", func() bool { return len(guest.got(chat.TypeError)) == len(others) })
+	celltest.Eventually(t, "each cursor is rejected", func() bool { return len(guest.got(chat.TypeError)) == len(others) })
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, ev := range guest.events {
@@ -94,7 +95,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 	guest.awaitStatus(t, colleague, "online")
 	c.setTitle(stranger, "Top secret")
 	c.setTitle(colleague, "Engineer")
-	eventually(t, "the colleague's profile arrives", func() bool { return len(guest.got(chat.TypeUserUpdated)) > 0 })
+	celltest.Eventually(t, "the colleague's profile arrives", func() bool { return len(guest.got(chat.TypeUserUpdated)) > 0 })
 	for _, u := range []topology.UserID{stranger, "Uabsent"} {
 		got := slices.DeleteFunc(guest.presenceEntries(t), func(p chat.UserPresence) bool { return p.UserID != u })
 		if !slices.Equal(got, []chat.UserPresence{{UserID: u, Status: "offline"}}) {
@@ -109,7 +110,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 
 	await := func(status string) {
 		t.Helper()
-		eventually(t, "the stranger is "+status, func() bool {
+		celltest.Eventually(t, "the stranger is "+status, func() bool {
 			ahead.Add(int64(time.Second))
 			return guest.displayedStatus(t, stranger) == status
 		})
@@ -120,7 +121,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 	await("offline")
 	c.setRole(self, chat.RoleMember)
 	await("online")
-	eventually(t, "the session learns its new role", func() bool {
+	celltest.Eventually(t, "the session learns its new role", func() bool {
 		u := latestEvent[chat.UserUpdatedEvent](t, guest, chat.TypeUserUpdated).User
 		return u.ID == self && !u.Guest
 	})

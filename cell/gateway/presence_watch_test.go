@@ -10,6 +10,7 @@ import (
 	"parley/cell/dnd"
 	"parley/cell/gateway"
 	"parley/cell/presence"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -43,7 +44,7 @@ func (c *client) displayedStatus(t *testing.T, u topology.UserID) (status string
 
 func (c *client) awaitStatus(t *testing.T, u topology.UserID, want string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s sees %s as %s", c.user, u, want), func() bool { return c.displayedStatus(t, u) == want })
+	celltest.Eventually(t, fmt.Sprintf("%s sees %s as %s", c.user, u, want), func() bool { return c.displayedStatus(t, u) == want })
 }
 
 func latestEvent[T any](t *testing.T, c *client, kind string) (last T) {
@@ -65,7 +66,7 @@ func TestPresenceSubscription_LargeWorkspace(t *testing.T) {
 		online = append(online, presence.Change{Place: place, User: u, Status: presence.Online})
 	}
 	_, err := c.there.Set(c.ctx(), "crashing", online)
-	c.must(err)
+	c.Must(err)
 	var ahead atomic.Int64
 	a := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) {
 		d.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
@@ -84,7 +85,7 @@ func TestPresenceSubscription_LargeWorkspace(t *testing.T) {
 	other.send(frame.Control, frame.Activity{Session: b.id})
 	a.awaitStatus(t, us[1], "away")
 
-	c.must(c.there.Leave(c.ctx(), "crashing")) // publishes nothing, like an expired lease
+	c.Must(c.there.Leave(c.ctx(), "crashing")) // publishes nothing, like an expired lease
 	ahead.Add(int64(time.Minute))
 	a.awaitStatus(t, us[2], "offline")
 	if got := a.presenceEntries(t)[500:]; len(got) != 4 {
@@ -107,25 +108,25 @@ func TestPresenceSubscription_SettingsAndExpiry(t *testing.T) {
 	colleague.subscribePresence(us[0])
 	colleague.awaitStatus(t, us[0], "online")
 	singleEvents := len(colleague.got(chat.TypePresence))
-	_, err := c.cached.UpdateProfile(c.ctx(), place, us[0], func(u *directory.User) {
+	_, err := c.Cache.UpdateProfile(c.ctx(), place, us[0], func(u *directory.User) {
 		u.Profile = directory.Profile{
 			Away: true, TimeZone: "Asia/Tokyo", Status: directory.CustomStatus{Text: "Dinner", Expires: evening.Add(2 * time.Hour).UnixMicro()},
 			DND: dnd.Settings{Schedule: dnd.Schedule{Days: 1 << time.Friday, Start: 22 * 60, End: 8 * 60}},
 		}
 	})
-	c.must(err)
+	c.Must(err)
 	for _, step := range []struct {
 		hours        int64
 		status, text string
 	}{{0, "away", "Dinner"}, {1, "dnd", "Dinner"}, {2, "dnd", ""}, {11, "away", ""}} {
 		hours.Store(step.hours)
-		eventually(t, fmt.Sprintf("the events for %+v arrive", step), func() bool {
+		celltest.Eventually(t, fmt.Sprintf("the events for %+v arrive", step), func() bool {
 			own := latestEvent[chat.PresenceSettingsEvent](t, self, chat.TypePresenceSettings)
 			return own.Away && own.DND.Active == (step.status == "dnd") && colleague.displayedStatus(t, us[0]) == step.status &&
 				latestEvent[chat.UserUpdatedEvent](t, colleague, chat.TypeUserUpdated).User.StatusText == step.text
 		})
 	}
-	eventually(t, "a client without a subscription sees the away setting", func() bool {
+	celltest.Eventually(t, "a client without a subscription sees the away setting", func() bool {
 		for _, ev := range unsubscribed.got(chat.TypePresence) {
 			var p chat.PresenceEvent
 			if decode(t, ev.raw, &p); p.UserID == us[0] && p.Status == "away" {
@@ -156,7 +157,7 @@ func TestPresenceSubscription_StoreOutage(t *testing.T) {
 	a.subscribePresence(us[0])
 	for _, want := range []string{"online", "unknown", "online"} {
 		store.away.Store(want == "unknown")
-		eventually(t, "the status is "+want, func() bool {
+		celltest.Eventually(t, "the status is "+want, func() bool {
 			ahead.Add(int64(50 * time.Millisecond))
 			return a.displayedStatus(t, us[0]) == want
 		})

@@ -14,6 +14,7 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/presence"
 	"parley/cell/unread"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -173,7 +174,7 @@ func TestGateway_ReadStateNeverGoesBack(t *testing.T) {
 	first, second := c.say(ref, us[0], "one"), c.say(ref, us[0], "two")
 	mark := func(m topology.MessageID) {
 		_, err := c.unread.MarkRead(c.ctx(), place, us[1], "C1", m)
-		c.must(err)
+		c.Must(err)
 	}
 	mark(first.ID)
 	slow := &slowUnread{Counter: c.unread, read: sync.OnceFunc(func() {
@@ -255,14 +256,14 @@ func TestGateway_PresenceReachesUsersWhoShareAChannel(t *testing.T) {
 		}
 		return last
 	}
-	eventually(t, "the first user's presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
+	celltest.Eventually(t, "the first user's presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	b := other.open(us[1], nil)
-	eventually(t, "the online status arrives", func() bool { return status(a, us[1]) == "online" })
-	eventually(t, "a new session receives current presence", func() bool { return status(b, us[0]) == "online" })
+	celltest.Eventually(t, "the online status arrives", func() bool { return status(a, us[1]) == "online" })
+	celltest.Eventually(t, "a new session receives current presence", func() bool { return status(b, us[0]) == "online" })
 	other.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	eventually(t, "the away status arrives", func() bool { return status(a, us[1]) == "away" })
+	celltest.Eventually(t, "the away status arrives", func() bool { return status(a, us[1]) == "away" })
 	b.close()
-	eventually(t, "the offline status arrives", func() bool { return status(a, us[1]) == "offline" })
+	celltest.Eventually(t, "the offline status arrives", func() bool { return status(a, us[1]) == "offline" })
 	if statusOf(c, us[1]) != presence.Offline {
 		t.Fatal("the offline status was not stored")
 	}
@@ -289,10 +290,10 @@ func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
 		}
 		return statuses
 	}
-	eventually(t, "both users receive each other's presence", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
+	celltest.Eventually(t, "both users receive each other's presence", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
 	for _, later := range us[2:] { // each is announced in a later broadcast than the previous user
 		e.open(later, nil)
-		eventually(t, "the later user's presence arrives", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
+		celltest.Eventually(t, "the later user's presence arrives", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
 	}
 	for _, got := range [][]string{told(a, us[1]), told(b, us[0])} {
 		if !slices.Equal(got, []string{"online"}) {
@@ -300,12 +301,12 @@ func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
 		}
 	}
 	e.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	eventually(t, "the status change arrives", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
+	celltest.Eventually(t, "the status change arrives", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
 }
 
 func statusOf(c *cell, u topology.UserID) presence.Status {
 	st, err := c.there.Read(c.ctx(), place, []topology.UserID{u})
-	c.must(err)
+	c.Must(err)
 	return st[u]
 }
 
@@ -316,7 +317,7 @@ func TestGateway_PresenceEndsWithTheGateway(t *testing.T) {
 	g := c.gateway("gw")
 	s := c.edge(g, 1).open(us[0], nil)
 	s.live("C1")
-	eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
+	celltest.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	begun := time.Now()
 	g.stop()
 	if statusOf(c, us[0]) != presence.Offline || time.Since(begun) > 10*time.Second {

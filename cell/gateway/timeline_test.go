@@ -19,13 +19,13 @@ import (
 // assign stores the workspace's timeline and standby.
 func (c *cell) assign(t topology.Timeline, s cellapi.Standby) {
 	c.tb.Helper()
-	row, err := c.rows.Workspace(c.ctx(), place.Workspace)
-	c.must(err)
-	done, err := c.cached.Assign(c.ctx(), "eu-1", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
+	row, err := c.Rows.Workspace(c.ctx(), place.Workspace)
+	c.Must(err)
+	done, err := c.Cache.Assign(c.ctx(), "eu-1", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
 		Workspace: place.Workspace, Version: row.Assigned + 1, Primary: "eu-1", Epoch: 1, Generation: place.Generation, Timeline: t, Standby: s,
 	}}})
-	c.must(err)
-	c.must(done[0].Err)
+	c.Must(err)
+	c.Must(done[0].Err)
 }
 
 // allOn checks that every number in the session's events that is named like a rev is on timeline t.
@@ -60,7 +60,7 @@ func TestGateway_G5_RevsCarryTheTimeline(t *testing.T) {
 	s.live("C1")
 	m := c.say(ref, us[0], "one")
 	_, err := c.servers.Amend(c.ctx(), channel.Amendment{Channel: ref, Kind: change.Edited, Message: m.ID, User: us[0], Text: "two"})
-	c.must(err)
+	c.Must(err)
 	e.send(frame.LaneOf("C1"), frame.Post{Session: s.id, Req: 1, Channel: "C1", Key: "k", Text: "three"})
 	s.see("the post is acknowledged", func() bool { return s.answers[1].Rev == tl.Rev(4) })
 	s.reach("C1", tl.Rev(4))
@@ -98,7 +98,7 @@ func TestGateway_G5_CursorOfAnotherTimelineIsReset(t *testing.T) {
 				c.say(open, us[0], "before")
 				c.say(closed, us[1], "before")
 			}
-			c.must(c.roster.CloseConversation(c.ctx(), closed, us[1]))
+			c.Must(c.Roster.CloseConversation(c.ctx(), closed, us[1]))
 			old := tc.cursor.Rev(1)
 			cursors := map[topology.ChannelID]topology.Rev{chat.UserCursor: old, "C1": old, "Cother": old, "Clost": old, open.Channel: old, closed.Channel: old}
 			s := c.edge(c.gateway("gw"), 1).openAs(us[1], cursors, frame.Open{Workspace: place.Workspace, Epoch: 1, Rehomed: tc.rehomed, ResumeExpected: !tc.rehomed})
@@ -130,16 +130,16 @@ func TestGateway_G6_URevWaitsForTheStandby(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	other := topology.Place{Workspace: "W2", Generation: 1}
-	c.must(c.cached.PutWorkspace(c.ctx(), directory.Workspace{ID: other.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}))
-	_, err := c.cached.PutUsers(c.ctx(), other, []directory.User{{ID: "Uother", Name: "other"}})
-	c.must(err)
+	c.Must(c.Cache.PutWorkspace(c.ctx(), directory.Workspace{ID: other.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	_, err := c.Cache.PutUsers(c.ctx(), other, []directory.User{{ID: "Uother", Name: "other"}})
+	c.Must(err)
 	c.channel("C1", false, us[0])
 	e := c.edge(c.gateway("gw"), 1)
 	live := e.open(us[1], nil)
 	live.see("the session is open", func() bool { return live.opened })
 
 	asked, confirm := make(chan struct{}, 1000), make(chan struct{})
-	c.rows.SetConfirmer(func(ctx context.Context, _ directory.Confirmation) error {
+	c.Rows.SetConfirmer(func(ctx context.Context, _ directory.Confirmation) error {
 		select {
 		case asked <- struct{}{}:
 		default:
@@ -154,7 +154,7 @@ func TestGateway_G6_URevWaitsForTheStandby(t *testing.T) {
 	c.assign(0, cellapi.Standby{ID: 9, Cell: "eu-2", Generation: 9, Status: cellapi.StandbyReady})
 	joined := make(chan error, 1)
 	go func() {
-		_, err := c.roster.Add(t.Context(), place, "C1", us[1:], us[0])
+		_, err := c.Roster.Add(t.Context(), place, "C1", us[1:], us[0])
 		joined <- err
 	}()
 	<-asked             // the join is committed, and its urev can be read
@@ -179,7 +179,7 @@ func TestGateway_G6_URevWaitsForTheStandby(t *testing.T) {
 		t.Fatalf("before the confirmation: hello sent: %v; list changes: %v", early, list)
 	}
 	close(confirm)
-	c.must(<-joined)
+	c.Must(<-joined)
 	live.live("C1")
 	last := e.open(us[1], nil)
 	last.see("the hello has the urev", func() bool { return last.hello.URev == 1 })

@@ -14,6 +14,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/presence"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -54,7 +55,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%v deliveries with the outcome %s, want 1", n, outcome)
 		}
 	}
-	c.eventually("an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
+	celltest.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
 }
 
 // TestBroadcast sends @channel to several pages of members while the push service hangs for all of
@@ -68,12 +69,12 @@ func TestBroadcast(t *testing.T) {
 	}
 	c := newCell(t, append([]user{"oncall", "other"}, members...)...)
 	ch, incident := c.channel("everyone", append([]user{"other"}, members...)...), c.channel("incident", "oncall")
-	c.must(c.SetIncident(t.Context(), c.ref(incident), true))
+	c.Must(c.SetIncident(t.Context(), c.ref(incident), true))
 	c.subscribe(append([]user{"oncall"}, members...)...)
 	healthy := pushtest.Start()
 	defer healthy.Close()
 	_, err := c.AddDevice(t.Context(), c.place, "other", "", healthy.Subscribe("other", "").Request())
-	c.must(err)
+	c.Must(err)
 	for _, u := range members[:connected] {
 		c.setPresence(u, presence.Online)
 	}
@@ -89,11 +90,11 @@ func TestBroadcast(t *testing.T) {
 	c.startWorker()
 
 	m := c.post(ch, "@channel all hands")
-	c.eventually("the backlog", func() bool { return c.metric("backlog", "webpush") >= size-connected })
+	celltest.Eventually(c.t, "the backlog", func() bool { return c.metric("backlog", "webpush") >= size-connected })
 	c.expect("other", m, "sent", "channel_mention")
 	c.expect("oncall", c.post(incident, "@oncall the site is down"), "sent", "mention")
 	unblock()
-	c.eventually("an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
+	celltest.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
 	var got []user
 	for _, p := range c.service.Received()[1:] {
 		got = append(got, user(p.Device.Name))
@@ -109,7 +110,7 @@ func TestDelay_IsSkippedInIncidentChannels(t *testing.T) {
 	c := newCell(t, "bob")
 	c.cfg.PushDelay = 10 * time.Minute
 	ch, incident := c.channel("general", "bob"), c.channel("incident", "bob")
-	c.must(c.SetIncident(t.Context(), c.ref(incident), true))
+	c.Must(c.SetIncident(t.Context(), c.ref(incident), true))
 	c.subscribe("bob")
 	c.startWorker()
 	c.post(ch, "@bob later")
@@ -127,12 +128,12 @@ func TestStalePresence(t *testing.T) {
 	c.setAddress("left")
 	c.setPresence("stays", presence.Online)
 	c.cfg.PushDelay = 50 * time.Millisecond
-	c.deps.Presence = &staleAtFirst{Store: c.online, user: "left"}
+	c.deps.Presence = &staleAtFirst{Store: c.Presence, user: "left"}
 	c.startWorker()
 	m := c.post(ch, "@left @stays hello")
-	c.eventually("the push", func() bool { return len(c.pushes("left")) == 1 })
-	c.eventually("the email", func() bool { return c.mail.count(m.Text) == 1 })
-	c.eventually("the second check", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
+	celltest.Eventually(c.t, "the push", func() bool { return len(c.pushes("left")) == 1 })
+	celltest.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) == 1 })
+	celltest.Eventually(c.t, "the second check", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
 	c.expect("stays", m, "active", "mention")
 	c.wantPushes("stays")
 }
@@ -159,19 +160,19 @@ func TestDigest(t *testing.T) {
 	general, random := c.channel("general", "bob"), c.channel("random", "bob")
 	c.setAddress("bob")
 	c.update("bob", chat.NotificationSettingsRequest{Level: new(chat.NotifyAll)})
-	_, err := c.dir.UpdateProfile(t.Context(), c.place, "ann", func(u *directory.User) { u.DisplayName = "<i>Ann</i>\nBcc: x" })
-	c.must(err)
+	_, err := c.Cache.UpdateProfile(t.Context(), c.place, "ann", func(u *directory.User) { u.DisplayName = "<i>Ann</i>\nBcc: x" })
+	c.Must(err)
 	c.mail.hold.Lock() // the next digest collects messages until this one is finished
 	unblock := sync.OnceFunc(c.mail.hold.Unlock)
 	defer unblock()
 	c.startWorker()
 	c.post(general, "@bob first")
-	c.eventually("the first digest", func() bool { return c.mail.attempts.Load() == 1 })
+	celltest.Eventually(c.t, "the first digest", func() bool { return c.mail.attempts.Load() == 1 })
 	read, unread := c.post(general, "@bob seen"), c.post(general, "@bob <script>alert(1)</script>\nsecond line")
 	chatter, other := c.post(random, "chatter"), c.post(random, "@bob & more")
 	_, err = c.inbox.Unread.MarkRead(t.Context(), c.place, "bob", general, read.ID)
-	c.must(err)
-	c.eventually("the second digest", func() bool { return c.metric("backlog", "email") == 4 })
+	c.Must(err)
+	celltest.Eventually(c.t, "the second digest", func() bool { return c.metric("backlog", "email") == 4 })
 	unblock()
 
 	c.expect("bob", read, "read", "mention")
@@ -209,7 +210,7 @@ func TestDigest(t *testing.T) {
 	if err := c.Unsubscribe(t.Context(), c.place, forged); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("unsubscribing another user: %v", err)
 	}
-	c.must(c.Unsubscribe(t.Context(), c.place, unsubscribe))
+	c.Must(c.Unsubscribe(t.Context(), c.place, unsubscribe))
 	c.expect("bob", c.post(general, "@bob again"), "no_devices", "mention")
 }
 
@@ -232,9 +233,9 @@ func TestDeliveryLogIsBounded(t *testing.T) {
 		ms = append(ms, c.post(ch, fmt.Sprint("@bob ", i)))
 	}
 	c.startWorker()
-	c.eventually("all pushes", func() bool { return c.metric("deliveries_total", "sent", "webpush") == 60 })
+	celltest.Eventually(c.t, "all pushes", func() bool { return c.metric("deliveries_total", "sent", "webpush") == 60 })
 	c.expect("bob", ms[59], "sent", "mention")
-	c.eventually("the eviction", func() bool { return c.explain("bob", ms[39]).Reason == "too_old" })
+	celltest.Eventually(c.t, "the eviction", func() bool { return c.explain("bob", ms[39]).Reason == "too_old" })
 
 	c.crashed.Store(true)
 	c.stopWorker()
@@ -250,7 +251,7 @@ func TestDevicesAreLimited(t *testing.T) {
 	var added []chat.Device
 	for i := range chat.DevicesMax + 2 {
 		d, err := c.AddDevice(t.Context(), c.place, "bob", "", c.service.Subscribe(fmt.Sprint("browser", i), "").Request())
-		c.must(err)
+		c.Must(err)
 		added = append(added, d)
 	}
 	if list, err := c.Devices(t.Context(), c.place, "bob"); err != nil || !slices.Equal(list.Devices, added[2:]) {
@@ -266,7 +267,7 @@ func TestSendTest(t *testing.T) {
 	c.setPresence("bob", presence.Online)
 	c.mail.down.Store(true)
 	got, err := c.SendTest(t.Context(), c.place, "bob")
-	c.must(err)
+	c.Must(err)
 	email := chat.Delivery{Kind: "email", Name: "bob@example.com", Status: "failed", Error: "the mail server is down"}
 	if len(got.Deliveries) != 2 || got.Deliveries[0].Status != "sent" || got.Deliveries[1] != email || len(c.pushes("bob")) != 1 {
 		t.Errorf("deliveries = %+v, pushes = %+v", got, c.pushes("bob"))

@@ -6,24 +6,25 @@ import (
 	"testing"
 
 	"parley/cell/directory"
+	"parley/internal/celltest"
 	"parley/internal/wire/chat"
 )
 
 func TestGuestNotificationsNameOnlyTheirChannel(t *testing.T) {
 	t.Parallel()
 	c := newCell(t, "bob", "gus")
-	_, err := c.dir.PutUsers(t.Context(), c.place, []directory.User{{ID: "U9", Name: "stranger"}})
-	c.must(err)
-	_, _, err = c.dir.SetRole(t.Context(), c.place, directory.RoleChange{User: "gus", Role: chat.RoleGuest})
-	c.must(err)
-	_, err = c.roster.Create(t.Context(), c.place, directory.Channel{ID: "C9", Name: "roadmap", CreatedBy: "ann"}, []user{"ann"})
-	c.must(err)
+	_, err := c.Cache.PutUsers(t.Context(), c.place, []directory.User{{ID: "U9", Name: "stranger"}})
+	c.Must(err)
+	_, _, err = c.Cache.SetRole(t.Context(), c.place, directory.RoleChange{User: "gus", Role: chat.RoleGuest})
+	c.Must(err)
+	_, err = c.Roster.Create(t.Context(), c.place, directory.Channel{ID: "C9", Name: "roadmap", CreatedBy: "ann"}, []user{"ann"})
+	c.Must(err)
 	ch := c.channel("project", "bob", "gus")
 	c.subscribe("bob", "gus")
 	c.setAddress("gus")
 	c.startWorker()
 	m := c.post(ch, "<@bob> <@gus> ask <@U9> in <#C9>")
-	c.eventually("the pushes and the email", func() bool {
+	celltest.Eventually(c.t, "the pushes and the email", func() bool {
 		return len(c.pushes("bob")) > 0 && len(c.pushes("gus")) > 0 && c.mail.count(string(m.ID)) > 0
 	})
 	for u, want := range map[user]string{"bob": "@bob @gus ask @stranger in #roadmap", "gus": "@bob @gus ask @U9 in #private-channel"} {

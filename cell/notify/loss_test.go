@@ -8,6 +8,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/cell/recovery"
+	"parley/internal/celltest"
 	"parley/internal/wire/cellapi"
 )
 
@@ -18,8 +19,8 @@ func TestLoss(t *testing.T) {
 	ch := c.channel("general", "bob")
 	c.subscribe("bob")
 	c.setAddress("bob")
-	c.must(c.dir.PutSetting(ctx, c.place, directory.SettingKey{Name: "notify/cursor", Channel: ch}, "50"))
-	c.must(c.marks.PutRecords(ctx, []readstate.Record{{
+	c.Must(c.Cache.PutSetting(ctx, c.place, directory.SettingKey{Name: "notify/cursor", Channel: ch}, "50"))
+	c.Must(c.marks.PutRecords(ctx, []readstate.Record{{
 		User: c.reader("bob"), Channel: ch, Kind: readstate.KindNotified, Item: string(ch), Version: 9,
 		Value: `{"e":[{"r":3,"t":"mention","d":[{"to":"email","k":"email","r":"sent"}]}],"p":40,"m":40}`,
 	}}))
@@ -27,11 +28,11 @@ func TestLoss(t *testing.T) {
 		Workspace: "W1", Version: 5, Primary: "eu-1", Epoch: 2, Generation: 1, Timeline: 1, Promoted: true,
 		Loss: cellapi.Loss{Cause: cellapi.LossRestore, Until: time.Now().UnixMicro()},
 	}
-	done, err := c.dir.Assign(ctx, "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
-	c.must(errors.Join(err, done[0].Err))
-	c.must(recovery.AfterLoss(ctx, recovery.Deps{Directory: c.dir, Channels: c.servers, Marks: c.marks, Now: time.Now}, a))
-	_, err = c.dir.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
-	c.must(err)
+	done, err := c.Cache.Assign(ctx, "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
+	c.Must(errors.Join(err, done[0].Err))
+	c.Must(recovery.AfterLoss(ctx, recovery.Deps{Directory: c.Cache, Channels: c.Servers, Marks: c.marks, Now: time.Now}, a))
+	_, err = c.Cache.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
+	c.Must(err)
 
 	c.startWorker()
 	c.post(ch, "@bob while locked")
@@ -39,8 +40,8 @@ func TestLoss(t *testing.T) {
 	if sent := c.mail.messages(); len(sent) > 0 {
 		t.Fatalf("a locked workspace sent %+v", sent)
 	}
-	c.must(c.dir.Unlock(ctx, c.place))
+	c.Must(c.Cache.Unlock(ctx, c.place))
 	m := c.post(ch, "@bob after the unlock")
-	c.eventually("the email", func() bool { return c.mail.count(m.Text) > 0 })
+	celltest.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) > 0 })
 	c.wantPushes("bob") // the loss has signed out his browser
 }

@@ -3,10 +3,7 @@ package notify_test
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -27,15 +24,12 @@ import (
 	"parley/cell/notify/push"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/notify/webpush"
-	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/replica"
-	"parley/cell/roster"
-	"parley/cell/router"
 	"parley/cell/unread"
 	"parley/cell/worker"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -52,15 +46,10 @@ type user = topology.UserID
 
 // cell runs the notifications worker on real stores, with a mock push service and mail server.
 type cell struct {
+	*celltest.Cell
 	t       *testing.T
 	place   topology.Place
-	db      *pebbledb.DB
-	dir     *directory.Cache
-	servers *channel.Cluster
-	roster  *roster.Roster
 	inbox   *inbox.Service
-	online  *presence.Memory
-	bus     router.Bus
 	marks   *replica.Readers
 	service *pushtest.Service
 	mail    *mailServer
@@ -82,49 +71,25 @@ func newCell(t *testing.T, users ...user) *cell {
 	t.Cleanup(service.Close)
 	c := newEmptyCell(t, service, &mailServer{})
 	c.place = topology.Place{Workspace: "W1", Generation: 1}
-	c.must(c.dir.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
-	rows := []directory.User{{ID: "ann", Name: "ann", DisplayName: "Ann"}}
-	for _, u := range users {
-		rows = append(rows, directory.User{ID: u, Name: string(u)})
-	}
-	_, err := c.dir.PutUsers(t.Context(), c.place, rows)
-	c.must(err)
+	c.AddWorkspace(c.place, append(celltest.Users(users...), directory.User{ID: "ann", Name: "ann", DisplayName: "Ann"})...)
 	return c
 }
 
 func newEmptyCell(t *testing.T, service *pushtest.Service, mailer *mailServer) *cell {
 	t.Helper()
-	c := &cell{
-		t: t, saveEvery: time.Hour, service: service, mail: mailer, online: presence.NewMemory(time.Now), bus: router.NewLocal(router.LocalConfig{}),
-		servers: channel.NewCluster(channel.ClusterConfig{Cell: "eu-1"}),
-	}
-	log := slog.New(slog.DiscardHandler)
-	var err error
-	c.db, err = pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.db.Close()) })
-	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
-	c.must(err)
-	t.Cleanup(func() { c.must(rows.Close()) })
-	c.dir, c.marks = directory.NewCache(rows, directory.CacheConfig{}), replica.NewReaders(c.db.ReadState())
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell, cfg.OwnershipEvery = "cs", "eu-1", 20*time.Millisecond
-	server, err := channel.New(cfg, channel.Deps{
-		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.dir.Fresh()), Peers: c.servers, Logger: log,
-	})
-	c.must(err)
-	c.run(server.Run)
-	c.roster = roster.New(roster.Config{}, c.dir, c.servers, c.bus, time.Now, log)
-	c.inbox = &inbox.Service{Directory: c.dir, Channels: c.servers, Store: c.marks, Unread: unread.New(c.dir, c.servers, c.marks, c.bus), Bus: c.bus, Now: time.Now}
+	c := &cell{Cell: celltest.New(t, celltest.Config{}), t: t, saveEvery: time.Hour, service: service, mail: mailer}
+	c.StartServer("cs")
+	c.marks = replica.NewReaders(c.DB.ReadState())
+	c.inbox = &inbox.Service{Directory: c.Cache, Channels: c.Servers, Store: c.marks, Unread: unread.New(c.Cache, c.Servers, c.marks, c.Bus), Bus: c.Bus, Now: time.Now}
 
 	client := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: true}})
 	t.Cleanup(client.Close)
 	sender, err := webpush.New(client, "")
-	c.must(err)
+	c.Must(err)
 	c.cfg = notify.Config{PublicURL: "https://chat.example.com/", MaxAge: time.Hour, PushRate: 10_000, EmailRate: 1000}
 	c.deps = notify.Deps{
-		Directory: c.dir, Changes: countedChanges{worker.FromLog(c.db.Log()), &c.reads}, Channels: c.servers, History: c.db.History(),
-		ReadState: crashingStore{c.marks, &c.crashed}, Presence: c.online, Providers: notify.Providers{WebPush: sender, Mail: mailer},
+		Directory: c.Cache, Changes: countedChanges{worker.FromLog(c.DB.Log()), &c.reads}, Channels: c.Servers, History: c.DB.History(),
+		ReadState: crashingStore{c.marks, &c.crashed}, Presence: c.Presence, Providers: notify.Providers{WebPush: sender, Mail: mailer},
 	}
 	c.Service = notify.New(c.cfg, c.deps)
 	return c
@@ -135,46 +100,14 @@ func (c *cell) startWorker() {
 	c.t.Helper()
 	c.crashed.Store(false)
 	c.metrics = prometheus.NewRegistry()
-	w, err := notify.New(c.cfg, c.deps).SavingEvery(c.saveEvery).NewWorker(crashingLog{c.db.Events(), &c.crashed}, c.metrics)
-	c.must(err)
-	c.stopWorker = c.run(w.Run)
-}
-
-func (c *cell) run(part func(context.Context, func()) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ready := make(chan struct{})
-	var work sync.WaitGroup
-	work.Go(func() {
-		if err := part(ctx, func() { close(ready) }); err != nil {
-			c.t.Error(err)
-		}
-	})
-	<-ready
-	stop = func() { cancel(); work.Wait() }
-	c.t.Cleanup(stop)
-	return stop
-}
-
-func (c *cell) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-func (c *cell) eventually(what string, done func() bool) {
-	c.t.Helper()
-	for deadline := time.Now().Add(patience); !done(); {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("timed out waiting for %s", what)
-		}
-		c.pause(10 * time.Millisecond)
-	}
+	w, err := notify.New(c.cfg, c.deps).SavingEvery(c.saveEvery).NewWorker(crashingLog{c.DB.Events(), &c.crashed}, c.metrics)
+	c.Must(err)
+	c.stopWorker = celltest.Run(c.t, w.Run)
 }
 
 func (c *cell) pause(d time.Duration) {
 	c.t.Helper()
-	c.must(sleep.For(c.t.Context(), d))
+	c.Must(sleep.For(c.t.Context(), d))
 }
 
 func (c *cell) ref(ch topology.ChannelID) topology.ChannelRef {
@@ -187,8 +120,8 @@ func (c *cell) reader(u user) readstate.User { return readstate.User{Place: c.pl
 func (c *cell) channel(id topology.ChannelID, members ...user) topology.ChannelID {
 	c.t.Helper()
 	row := directory.Channel{ID: id, Name: string(id), CreatedBy: "ann", Private: true}
-	_, err := c.roster.Create(c.t.Context(), c.place, row, append([]user{"ann"}, members...))
-	c.must(err)
+	_, err := c.Roster.Create(c.t.Context(), c.place, row, append([]user{"ann"}, members...))
+	c.Must(err)
 	return id
 }
 
@@ -197,26 +130,26 @@ func (c *cell) subscribe(users ...user) {
 	c.t.Helper()
 	for _, u := range users {
 		settings, err := c.Settings(c.t.Context(), c.place, u)
-		c.must(err)
+		c.Must(err)
 		_, err = c.AddDevice(c.t.Context(), c.place, u, "", c.service.Subscribe(string(u), settings.VAPIDPublicKey).Request())
-		c.must(err)
+		c.Must(err)
 	}
 }
 
 func (c *cell) setAddress(u user) {
 	c.t.Helper()
-	c.must(c.SetEmailAddress(c.t.Context(), c.place, u, string(u)+"@example.com"))
+	c.Must(c.SetEmailAddress(c.t.Context(), c.place, u, string(u)+"@example.com"))
 }
 
 func (c *cell) update(u user, r chat.NotificationSettingsRequest) {
 	c.t.Helper()
-	c.must(c.UpdateSettings(c.t.Context(), c.place, u, r))
+	c.Must(c.UpdateSettings(c.t.Context(), c.place, u, r))
 }
 
 func (c *cell) setPresence(u user, s presence.Status) {
 	c.t.Helper()
-	_, err := c.online.Set(c.t.Context(), "gw", []presence.Change{{Place: c.place, User: u, Status: s}})
-	c.must(err)
+	_, err := c.Presence.Set(c.t.Context(), "gw", []presence.Change{{Place: c.place, User: u, Status: s}})
+	c.Must(err)
 }
 
 // post posts as ann.
@@ -228,22 +161,22 @@ func (c *cell) post(ch topology.ChannelID, text string) change.Change {
 func (c *cell) send(ch topology.ChannelID, p channel.Post) change.Change {
 	c.t.Helper()
 	p.Channel, p.Key = c.ref(ch), rand.Text()
-	m, err := c.servers.Post(c.t.Context(), p)
-	c.must(err)
+	m, err := c.Servers.Post(c.t.Context(), p)
+	c.Must(err)
 	return m
 }
 
 func (c *cell) explain(u user, m change.Change) chat.NotificationExplanation {
 	c.t.Helper()
 	why, err := c.Explain(c.t.Context(), c.ref(""), u, m.ID)
-	c.must(err)
+	c.Must(err)
 	return why
 }
 
 // expect waits until no delivery of a message to a user is pending, and checks the explanation.
 func (c *cell) expect(u user, m change.Change, reason, trigger string) (why chat.NotificationExplanation) {
 	c.t.Helper()
-	c.eventually("the result for "+string(u)+" of "+m.Text, func() bool {
+	celltest.Eventually(c.t, "the result for "+string(u)+" of "+m.Text, func() bool {
 		why = c.explain(u, m)
 		return why.Reason != "pending" && !slices.ContainsFunc(why.Deliveries, func(d chat.Delivery) bool { return d.Status == "pending" })
 	})
@@ -259,7 +192,7 @@ func (c *cell) pushes(u user) (out []chat.PushPayload) {
 	for _, p := range c.service.Received() {
 		if p.Device.Name == string(u) {
 			payload, err := p.Payload()
-			c.must(err)
+			c.Must(err)
 			out = append(out, payload)
 		}
 	}
@@ -287,7 +220,7 @@ func (c *cell) wantPushes(u user, ms ...change.Change) {
 func (c *cell) metric(name string, values ...string) float64 {
 	c.t.Helper()
 	families, err := c.metrics.Gather()
-	c.must(err)
+	c.Must(err)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			var labels []string
@@ -391,26 +324,19 @@ func newMove(from *cell) *move {
 	t.Helper()
 	m := &move{from: from, to: newEmptyCell(t, from.service, from.mail), orders: map[*cell]*replica.Orders{}}
 	m.to.place = topology.Place{Workspace: "W1", Generation: 7}
-	ca, err := pki.OpenAuthority(t.TempDir())
-	from.must(err)
+	ca := celltest.NewCA(t)
 	for id, c := range map[topology.CellID]*cell{"eu-1": m.from, "eu-2": m.to} {
-		certs, err := ca.Issue(pki.Identity{Region: "eu", Cell: id, Role: pki.RoleGateway, Name: string(id)}, []string{"127.0.0.1"})
-		c.must(err)
-		source := &replica.Source{Directory: c.dir, Channels: c.servers, Log: c.db.Log(), History: c.db.History(), Marks: c.marks, Readers: c.marks, Presence: c.online}
+		certs := ca.Issue(pki.RoleGateway, id, string(id))
+		source := &replica.Source{Directory: c.Cache, Channels: c.Servers, Log: c.DB.Log(), History: c.DB.History(), Marks: c.marks, Readers: c.marks, Presence: c.Presence}
 		mux := http.NewServeMux()
 		source.Register(mux)
-		web := httptest.NewUnstartedServer(mux)
-		web.Listener = tls.NewListener(web.Listener, certs.Server(pki.RoleGateway))
-		web.Start()
-		t.Cleanup(web.Close)
 		if c == from {
-			m.source = web.Listener.Addr().String()
+			m.source = celltest.Serve(t, mux, certs.Server(pki.RoleGateway))
 		}
-		transport := &http.Transport{TLSClientConfig: certs.Client(pki.RoleGateway)}
-		t.Cleanup(transport.CloseIdleConnections)
-		target := replica.Target{Directory: c.dir, Channels: c.servers, Marks: c.marks, Web: transport, Own: source, Log: slog.New(slog.DiscardHandler)}
-		m.orders[c] = replica.NewOrders(target, c.bus)
-		c.run(m.orders[c].Run)
+		transport := celltest.Transport(t, certs.Client(pki.RoleGateway))
+		target := replica.Target{Directory: c.Cache, Channels: c.Servers, Marks: c.marks, Web: transport, Own: source, Log: c.Log}
+		m.orders[c] = replica.NewOrders(target, c.Bus)
+		celltest.Run(c.t, m.orders[c].Run)
 	}
 	return m
 }
@@ -418,9 +344,9 @@ func newMove(from *cell) *move {
 func (m *move) order(c *cell, o cellapi.MoveOrder) {
 	c.t.Helper()
 	o.Move, o.Slug, o.Name = 7, "acme", "Acme"
-	c.eventually("the step "+o.Step, func() bool {
+	celltest.Eventually(c.t, "the step "+o.Step, func() bool {
 		s, err := m.orders[c].Carry(c.t.Context(), "W1", o)
-		c.must(err)
+		c.Must(err)
 		return s.Copy == nil || s.Copy.Level >= o.Await
 	})
 }

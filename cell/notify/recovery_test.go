@@ -13,6 +13,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -32,10 +33,10 @@ func TestRestart_N1_N3(t *testing.T) {
 	c.cfg.EmailDelay, c.saveEvery = 30*time.Minute, time.Millisecond
 	c.startWorker()
 	pushed := c.post(ch, "@bob pushed")
-	c.eventually("the first push", func() bool { return c.explain("bob", pushed).Notified })
+	celltest.Eventually(c.t, "the first push", func() bool { return c.explain("bob", pushed).Notified })
 	c.service.Respond(unavailable)
 	retried := c.post(ch, "@bob retried")
-	c.eventually("the failure", func() bool { return c.explain("bob", retried).Deliveries[0].Error != "" })
+	celltest.Eventually(c.t, "the failure", func() bool { return c.explain("bob", retried).Deliveries[0].Error != "" })
 	c.stopWorker()
 
 	unseen := c.post(ch, "@bob unseen")
@@ -49,10 +50,10 @@ func TestRestart_N1_N3(t *testing.T) {
 		}
 	}
 	c.wantPushes("bob", pushed, retried, unseen)
-	c.eventually("the worker to commit everything", func() bool {
+	celltest.Eventually(c.t, "the worker to commit everything", func() bool {
 		c.stopWorker()
-		n, err := worker.Waiting(t.Context(), c.db.Events(), notify.Group)
-		c.must(err)
+		n, err := worker.Waiting(t.Context(), c.DB.Events(), notify.Group)
+		c.Must(err)
 		c.startWorker()
 		c.pause(400 * time.Millisecond)
 		return n == 0
@@ -69,7 +70,7 @@ func TestCrash_RepeatHasSameID(t *testing.T) {
 	c.startWorker()
 	c.crashed.Store(true)
 	m := c.post(ch, "@bob hello")
-	c.eventually("the push and the email", func() bool { return len(c.pushes("bob")) == 1 && c.mail.count(m.Text) == 1 })
+	celltest.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) == 1 && c.mail.count(m.Text) == 1 })
 	c.stopWorker()
 	c.startWorker()
 	c.expect("bob", m, "sent", "mention")
@@ -99,8 +100,8 @@ func TestMove_N2(t *testing.T) {
 	for i := range 200 {
 		last = from.post(ch, fmt.Sprint("@ann finished ", i))
 	}
-	from.eventually("the cursor", func() bool {
-		cursor, err := from.dir.Setting(t.Context(), from.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
+	celltest.Eventually(from.t, "the cursor", func() bool {
+		cursor, err := from.Cache.Setting(t.Context(), from.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
 		return err == nil && cursor == fmt.Sprint(last.Rev)
 	})
 	sent := from.post(ch, "@channel sent")
@@ -110,7 +111,7 @@ func TestMove_N2(t *testing.T) {
 	from.service.Respond(unavailable)
 	from.mail.down.Store(true)
 	failing := from.post(ch, "@bob failing")
-	from.eventually("the failures", func() bool {
+	celltest.Eventually(from.t, "the failures", func() bool {
 		d := from.explain("bob", failing).Deliveries
 		return d[0].Error != "" && d[1].Error != ""
 	})
@@ -147,10 +148,10 @@ func TestMove_N2(t *testing.T) {
 			t.Errorf("%q was emailed %d times, want %d", text, n, want)
 		}
 	}
-	from.eventually("the source to drop its backlog", func() bool { return from.metric("backlog", "webpush")+from.metric("backlog", "email") == 0 })
+	celltest.Eventually(from.t, "the source to drop its backlog", func() bool { return from.metric("backlog", "webpush")+from.metric("backlog", "email") == 0 })
 
 	accepted := to.mail.messages()
-	to.must(to.Unsubscribe(t.Context(), to.place, parseLink(t, accepted[0].UnsubscribeURL)))
+	to.Must(to.Unsubscribe(t.Context(), to.place, parseLink(t, accepted[0].UnsubscribeURL)))
 	if settings, err := to.Settings(t.Context(), to.place, "bob"); err != nil || settings.Email {
 		t.Errorf("after unsubscribing with a link from the source cell: %+v, %v", settings, err)
 	}
@@ -163,8 +164,8 @@ func TestAbortedMove(t *testing.T) {
 	c.subscribe("bob")
 	c.startWorker()
 	step := func(s directory.Step) {
-		_, err := c.dir.Move(t.Context(), directory.Order{Workspace: "W1", Move: 7, Step: s, Epoch: 1, Owner: "eu-2"})
-		c.must(err)
+		_, err := c.Cache.Move(t.Context(), directory.Order{Workspace: "W1", Move: 7, Step: s, Epoch: 1, Owner: "eu-2"})
+		c.Must(err)
 	}
 	step(directory.StepClosing)
 	m := c.post(ch, "@bob hello")
@@ -203,7 +204,7 @@ func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCell(t, "bob")
 	ch := c.channel("general", "bob")
-	c.must(c.dir.SetEmailAddress(t.Context(), c.place, "bob", "bob@example.com"))
+	c.Must(c.Cache.SetEmailAddress(t.Context(), c.place, "bob", "bob@example.com"))
 	var old change.Change
 	for i := range 300 {
 		old = c.post(ch, fmt.Sprint("@bob old ", i))
@@ -252,16 +253,16 @@ func TestImport(t *testing.T) {
 	c.subscribe("bob")
 	c.update("bob", chat.NotificationSettingsRequest{Level: new(chat.NotifyAll)})
 	const ch topology.ChannelID = "imported"
-	_, err := c.roster.Create(t.Context(), c.place, directory.Channel{ID: ch, Name: "imported", CreatedBy: "ann", Importing: true}, []user{"ann", "bob"})
-	c.must(err)
+	_, err := c.Roster.Create(t.Context(), c.place, directory.Channel{ID: ch, Name: "imported", CreatedBy: "ann", Importing: true}, []user{"ann", "bob"})
+	c.Must(err)
 	messages := make([]channel.Imported, 1000)
 	start := time.Now().UnixMicro() // recent, so that only the missing idempotency key marks them
 	for i := range messages {
 		messages[i] = channel.Imported{Author: "ann", Text: "<@bob> imported", TS: start + int64(i)}
 	}
-	_, err = c.servers.Import(t.Context(), channel.Import{Channel: c.ref(ch), Messages: messages})
-	c.must(err)
-	c.must(c.dir.FinishImport(t.Context(), c.place, ch))
+	_, err = c.Servers.Import(t.Context(), channel.Import{Channel: c.ref(ch), Messages: messages})
+	c.Must(err)
+	c.Must(c.Cache.FinishImport(t.Context(), c.place, ch))
 	live := c.post(ch, "live")
 	c.startWorker()
 	c.expect("bob", live, "sent", "all_messages")
@@ -269,7 +270,7 @@ func TestImport(t *testing.T) {
 	if n := c.reads.Load(); n > 500 {
 		t.Errorf("the worker read %d changes to skip 1000", n)
 	}
-	imported, err := c.db.History().Get(t.Context(), c.ref(ch), 1000)
-	c.must(err)
+	imported, err := c.DB.History().Get(t.Context(), c.ref(ch), 1000)
+	c.Must(err)
 	c.expect("bob", imported.Change, "imported", "")
 }

@@ -8,17 +8,18 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/wire/cellapi"
 )
 
 // becomeStandby makes the cell the standby of its workspace, with the data that it has.
 func (c *cell) becomeStandby() {
 	c.t.Helper()
-	done, err := c.dir.Assign(c.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
+	done, err := c.Cache.Assign(c.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
 		Workspace: "W1", Version: 5, Primary: "eu-2", Epoch: 2, Generation: 3,
 		Standby: cellapi.Standby{ID: 3, Cell: "eu-1", Generation: 1, Status: cellapi.StandbyReady},
 	}}})
-	c.must(errors.Join(err, done[0].Err))
+	c.Must(errors.Join(err, done[0].Err))
 }
 
 func TestStandby_ReleasesOldPosts(t *testing.T) {
@@ -27,16 +28,16 @@ func TestStandby_ReleasesOldPosts(t *testing.T) {
 	c.subscribe("bob")
 	c.post(c.channel("general", "bob"), "@bob old")
 	waiting := func() bool {
-		n, err := worker.Waiting(t.Context(), c.db.Events(), notify.Group)
-		c.must(err)
+		n, err := worker.Waiting(t.Context(), c.DB.Events(), notify.Group)
+		c.Must(err)
 		return n > 0
 	}
-	c.eventually("the events", waiting)
+	celltest.Eventually(c.t, "the events", waiting)
 	c.pause(500 * time.Millisecond)
 	c.becomeStandby()
 	c.saveEvery = time.Millisecond
 	c.startWorker()
-	c.eventually("the worker to commit everything", func() bool { return !waiting() })
+	celltest.Eventually(c.t, "the worker to commit everything", func() bool { return !waiting() })
 	c.wantPushes("bob")
 }
 
@@ -56,10 +57,10 @@ func TestStandby_NotifiesRecentPostsAfterPromotion(t *testing.T) {
 	c.wantPushes("bob")
 
 	a := cellapi.Assignment{Workspace: "W1", Version: 6, Primary: "eu-1", Epoch: 3, Generation: 1, Promoted: true}
-	done, err := c.dir.Assign(ctx, "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
-	c.must(errors.Join(err, done[0].Err))
-	_, err = c.dir.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
-	c.must(err)
-	c.eventually("the push", func() bool { return len(c.pushes("bob")) > 0 })
+	done, err := c.Cache.Assign(ctx, "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
+	c.Must(errors.Join(err, done[0].Err))
+	_, err = c.Cache.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
+	c.Must(err)
+	celltest.Eventually(c.t, "the push", func() bool { return len(c.pushes("bob")) > 0 })
 	c.wantPushes("bob", m)
 }

@@ -13,6 +13,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/presence"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -29,16 +30,16 @@ func TestTriggers(t *testing.T) {
 	for _, u := range []user{"all", "quiet", "ann"} {
 		c.update(u, chat.NotificationSettingsRequest{Level: new(chat.NotifyAll)})
 	}
-	c.must(c.SetChannelLevel(t.Context(), c.ref(ch), "quiet", chat.NotifyMentions))
+	c.Must(c.SetChannelLevel(t.Context(), c.ref(ch), "quiet", chat.NotifyMentions))
 	c.update("override", chat.NotificationSettingsRequest{Level: new(chat.NotifyNone)})
-	c.must(c.SetChannelLevel(t.Context(), c.ref(ch), "override", chat.NotifyAll))
+	c.Must(c.SetChannelLevel(t.Context(), c.ref(ch), "override", chat.NotifyAll))
 	c.setPresence("idle", presence.Away)
 	c.startWorker()
 
 	ordinary, keyword := c.post(ch, "we redeployed"), c.post(ch, "DEPLOY at noon")
 	mention, everyone, here := c.post(ch, "@plain @outsider look"), c.post(ch, "<!channel> lunch"), c.post(ch, "@here coffee")
-	dm, err := c.roster.OpenConversation(t.Context(), c.place, "ann", []user{"plain"})
-	c.must(err)
+	dm, err := c.Roster.OpenConversation(t.Context(), c.place, "ann", []user{"plain"})
+	c.Must(err)
 	direct := c.post(dm.ID, "psst")
 
 	c.expect("ann", everyone, "own_message", "")
@@ -74,8 +75,8 @@ func TestTriggers(t *testing.T) {
 
 	small := c.post(c.channel("small", "all"), "fewer members than users with the level")
 	c.expect("all", small, "sent", "all_messages")
-	_, err = c.roster.Add(t.Context(), c.place, ch, []user{"outsider"}, "ann")
-	c.must(err)
+	_, err = c.Roster.Add(t.Context(), c.place, ch, []user{"outsider"}, "ann")
+	c.Must(err)
 	welcome := c.post(ch, "welcome")
 	c.expect("outsider", welcome, "sent", "all_messages")
 	c.expect("outsider", everyone, "not_member", "")
@@ -93,7 +94,7 @@ func TestThreads(t *testing.T) {
 	}
 	follow := func(u user, on bool) {
 		_, err := c.inbox.SetFollowing(t.Context(), c.reader(u), ch, root.ID, on)
-		c.must(err)
+		c.Must(err)
 	}
 	c.subscribe(append(members, "ann")...)
 	c.update("off", chat.NotificationSettingsRequest{Threads: new(false)})
@@ -105,11 +106,11 @@ func TestThreads(t *testing.T) {
 	follow("leaver", false)
 	shared := c.send(ch, channel.Post{Author: "off", Root: root.ID, Text: "third", Broadcast: true})
 	_, err := c.inbox.MarkThreadRead(t.Context(), c.reader("replier"), ch, root.ID, second.ID)
-	c.must(err)
+	c.Must(err)
 	c.startWorker()
 
 	for _, m := range []change.Change{first, second, shared} {
-		c.eventually("the thread's records", func() bool { return c.explain("ann", m).Trigger != "" })
+		celltest.Eventually(c.t, "the thread's records", func() bool { return c.explain("ann", m).Trigger != "" })
 		c.expect("ann", m, "sent", "thread")
 	}
 	c.expect("replier", second, "read", "thread")
@@ -144,7 +145,7 @@ func TestCheckBeforeSending(t *testing.T) {
 	})
 	c.startWorker()
 	m, regretted := c.post(ch, "@channel hello"), c.post(ch, "@control oops")
-	c.eventually("the first attempts", func() bool { return len(arrived) > len(members) })
+	celltest.Eventually(c.t, "the first attempts", func() bool { return len(arrived) > len(members) })
 	if why := c.explain("control", m); why.Reason != "pending" || why.Notified {
 		t.Errorf("during the attempt: %+v", why)
 	}
@@ -152,19 +153,19 @@ func TestCheckBeforeSending(t *testing.T) {
 	ctx := t.Context()
 	c.setPresence("active", presence.Online)
 	_, err := c.inbox.Unread.MarkRead(ctx, c.place, "read", ch, m.ID)
-	c.must(err)
-	c.must(c.inbox.SetMuted(ctx, c.reader("muted"), ch, true))
-	_, err = c.dir.UpdateProfile(ctx, c.place, "do_not_disturb", func(u *directory.User) { u.Profile.DND.SnoozeUntil = time.Now().Add(time.Hour).UnixMicro() })
-	c.must(err)
+	c.Must(err)
+	c.Must(c.inbox.SetMuted(ctx, c.reader("muted"), ch, true))
+	_, err = c.Cache.UpdateProfile(ctx, c.place, "do_not_disturb", func(u *directory.User) { u.Profile.DND.SnoozeUntil = time.Now().Add(time.Hour).UnixMicro() })
+	c.Must(err)
 	c.update("level_none", chat.NotificationSettingsRequest{Level: new(chat.NotifyNone)})
-	_, err = c.roster.Remove(ctx, c.place, ch, "left", "ann")
-	c.must(err)
-	_, err = c.dir.PutStanding(ctx, c.place, "deactivated", directory.Deactivate, time.Now())
-	c.must(err)
-	_, err = c.dir.PutStanding(ctx, c.place, "signedout", directory.SignOut, time.Now())
-	c.must(err)
-	_, err = c.servers.Amend(ctx, channel.Amendment{Channel: c.ref(ch), Kind: change.MessageDeleted, Message: regretted.ID, User: "ann"})
-	c.must(err)
+	_, err = c.Roster.Remove(ctx, c.place, ch, "left", "ann")
+	c.Must(err)
+	_, err = c.Cache.PutStanding(ctx, c.place, "deactivated", directory.Deactivate, time.Now())
+	c.Must(err)
+	_, err = c.Cache.PutStanding(ctx, c.place, "signedout", directory.SignOut, time.Now())
+	c.Must(err)
+	_, err = c.Servers.Amend(ctx, channel.Amendment{Channel: c.ref(ch), Kind: change.MessageDeleted, Message: regretted.ID, User: "ann"})
+	c.Must(err)
 	c.service.Respond(nil)
 	unblock()
 
@@ -175,7 +176,7 @@ func TestCheckBeforeSending(t *testing.T) {
 	}
 	c.expect("deactivated", m, "not_member", "channel_mention")
 	c.expect("signedout", m, "no_devices", "channel_mention")
-	c.eventually("all suppressions", func() bool { return int(c.metric("deliveries_total", "suppressed", "webpush")) == len(members) })
+	celltest.Eventually(c.t, "all suppressions", func() bool { return int(c.metric("deliveries_total", "suppressed", "webpush")) == len(members) })
 	if n := len(c.service.Received()); n != 1 {
 		t.Errorf("%d pushes were sent, want 1", n)
 	}
@@ -188,17 +189,17 @@ func TestRevokedSessionStopsItsDevice(t *testing.T) {
 	c, now := newCell(t, "bob"), time.Now()
 	ch := c.channel("general", "bob")
 	for _, id := range []string{"lost", "kept"} {
-		c.must(c.dir.PutLink(t.Context(), c.place, id, directory.Link{Person: "bob", Until: now.Add(time.Hour).UnixMicro()}))
-		_, err := c.dir.BeginSignIn(t.Context(), c.place, id, id, directory.SignIn{ID: id}, now)
-		c.must(err)
+		c.Must(c.Cache.PutLink(t.Context(), c.place, id, directory.Link{Person: "bob", Until: now.Add(time.Hour).UnixMicro()}))
+		_, err := c.Cache.BeginSignIn(t.Context(), c.place, id, id, directory.SignIn{ID: id}, now)
+		c.Must(err)
 		_, err = c.AddDevice(t.Context(), c.place, "bob", id, c.service.Subscribe(id, "").Request())
-		c.must(err)
+		c.Must(err)
 	}
-	c.must(c.dir.EndSignIn(t.Context(), c.place, "bob", "lost", now))
+	c.Must(c.Cache.EndSignIn(t.Context(), c.place, "bob", "lost", now))
 	c.startWorker()
 	m := c.post(ch, "@bob secret")
 	c.expect("bob", m, "sent", "mention")
-	c.eventually("the suppression", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
+	celltest.Eventually(c.t, "the suppression", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
 	c.wantPushes("kept", m)
 	c.wantPushes("lost")
 	if list, err := c.Devices(t.Context(), c.place, "bob"); err != nil || len(list.Devices) != 1 {
@@ -212,8 +213,8 @@ func TestContent(t *testing.T) {
 	c.deps.Channels = nil // as in a process that runs only workers
 	ch := c.channel("general", "bob")
 	c.channel("merger")
-	dm, err := c.roster.OpenConversation(t.Context(), c.place, "ann", []user{"bob"})
-	c.must(err)
+	dm, err := c.Roster.OpenConversation(t.Context(), c.place, "ann", []user{"bob"})
+	c.Must(err)
 	c.subscribe("bob")
 	c.setAddress("bob")
 	c.startWorker()
@@ -228,10 +229,10 @@ func TestContent(t *testing.T) {
 		{dm.ID, channel.Post{Files: files}, false, "Ann", "Attached: payroll.pdf"},
 		{dm.ID, channel.Post{Text: "salaries", Files: files}, true, "Ann", "New message"},
 	} {
-		c.must(c.SetPolicy(t.Context(), c.place, chat.NotificationPolicy{HideText: want.hide}))
+		c.Must(c.SetPolicy(t.Context(), c.place, chat.NotificationPolicy{HideText: want.hide}))
 		want.post.Author = "ann"
 		m := c.send(want.channel, want.post)
-		c.eventually("the push and the email", func() bool { return len(c.pushes("bob")) > i && c.mail.count(string(m.ID)) > 0 })
+		celltest.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) > i && c.mail.count(string(m.ID)) > 0 })
 		if got := c.pushes("bob")[i]; got.Title != want.title || got.Body != want.body {
 			t.Errorf("push = %+v, want title %q and body %q", got, want.title, want.body)
 		}

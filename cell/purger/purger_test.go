@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
 	"parley/cell/blob"
@@ -19,16 +17,14 @@ import (
 	"parley/cell/directory"
 	"parley/cell/files"
 	"parley/cell/history"
-	"parley/cell/pebbledb"
 	"parley/cell/purge"
 	"parley/cell/purger"
 	"parley/cell/readstate"
 	"parley/cell/roster"
-	"parley/cell/router"
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/worker"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -36,10 +32,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const (
-	patience = 30 * time.Second
-	every    = 2 * time.Millisecond
-)
+const every = 2 * time.Millisecond
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
@@ -83,73 +76,39 @@ func one(l *life, call func() error) error {
 
 // cell holds the stores, channel server and workers, which survive simulated crashes.
 type cell struct {
-	t       *testing.T
-	clock   clock
-	db      *pebbledb.DB
-	rows    *directory.Directory
-	index   *embedded.DB
-	bus     *router.Local
-	servers *channel.Cluster
-	blobs   *blob.Dir
-	files   *files.Service
+	*celltest.Cell
+	t     *testing.T
+	clock clock
+	index *embedded.DB
+	blobs *blob.Dir
+	files *files.Service
 }
 
 func newCell(t *testing.T) *cell {
 	t.Helper()
-	c := &cell{t: t, bus: router.NewLocal(router.LocalConfig{}), servers: channel.NewCluster(channel.ClusterConfig{Cell: "eu-1"})}
-	log := slog.New(slog.DiscardHandler)
+	c := &cell{t: t}
+	c.Cell = celltest.New(t, celltest.Config{Now: c.clock.now})
+	c.AddWorkspace(place, celltest.Users("ann", "bob")...)
 	var err error
-	c.db, err = pebbledb.Open(pebbledb.Config{Dir: "db", FS: vfs.NewMem()})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.db.Close()) })
-	c.rows, err = directory.Open(t.Context(), migrated.File(t, t.TempDir()), c.clock.now, nil)
-	c.must(err)
-	t.Cleanup(func() { c.must(c.rows.Close()) })
 	c.index, err = embedded.Open(embedded.Config{Dir: t.TempDir()})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.index.Close()) })
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell, cfg.OwnershipEvery, cfg.BeaconEvery = "cs", "eu-1", 20*time.Millisecond, 10*time.Millisecond
-	s, err := channel.New(cfg, channel.Deps{
-		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: c.bus, Directory: directory.ForChannels(c.rows), Peers: c.servers, Logger: log,
+	c.Must(err)
+	celltest.CloseAtEnd(t, c.index)
+	c.StartServer("cs", func(cfg *channel.Config, d *channel.Deps) {
+		cfg.BeaconEvery, d.Directory, d.Now = 10*time.Millisecond, directory.ForChannels(c.Rows), time.Now
 	})
-	c.must(err)
 	c.blobs, err = blob.OpenDir(t.TempDir(), 0)
-	c.must(err)
+	c.Must(err)
 	c.files = files.New(files.Config{}, files.Deps{
-		Directory: directory.NewCache(c.rows, directory.CacheConfig{TTL: time.Nanosecond}), Blobs: c.blobs, Channels: c.servers, Changes: worker.FromLog(c.db.Log()), Now: c.clock.now, Log: log,
+		Directory: directory.NewCache(c.Rows, directory.CacheConfig{TTL: time.Nanosecond}), Blobs: c.blobs, Channels: c.Servers, Changes: worker.FromLog(c.DB.Log()), Now: c.clock.now, Log: c.Log,
 	})
-	changes := worker.FromMemory(c.servers, worker.FromLog(c.db.Log()))
-	mentions, err := worker.NewMentions(c.db.Events(), changes, c.db.ReadState(), log)
-	c.must(err)
-	indexer, err := worker.NewSearch(c.db.Events(), changes, directory.NewCache(c.rows, directory.CacheConfig{}), c.index, log)
-	c.must(err)
-	for _, part := range []func(context.Context, func()) error{s.Run, mentions.Run, indexer.Run} {
-		t.Cleanup(c.start(part))
-	}
-	c.must(c.rows.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
-	_, err = c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "ann", Name: "ann"}, {ID: "bob", Name: "bob"}})
-	c.must(err)
+	changes := worker.FromMemory(c.Servers, worker.FromLog(c.DB.Log()))
+	mentions, err := worker.NewMentions(c.DB.Events(), changes, c.DB.ReadState(), c.Log)
+	c.Must(err)
+	indexer, err := worker.NewSearch(c.DB.Events(), changes, directory.NewCache(c.Rows, directory.CacheConfig{}), c.index, c.Log)
+	c.Must(err)
+	celltest.Run(t, mentions.Run)
+	celltest.Run(t, indexer.Run)
 	return c
-}
-
-func (c *cell) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// start starts a component and returns a function that stops it.
-func (c *cell) start(part func(context.Context, func()) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := part(ctx, func() {}); err != nil {
-			c.t.Error(err)
-		}
-	})
-	return func() { cancel(); wg.Wait() }
 }
 
 // process holds the components that are subject to simulated crashes.
@@ -161,13 +120,13 @@ type process struct {
 }
 
 func (c *cell) process(l *life) *process {
-	p := &process{life: l, Directory: c.rows, c: c}
-	p.roster = roster.New(roster.Config{Every: every}, p, p, c.bus, c.clock.now, slog.New(slog.DiscardHandler))
+	p := &process{life: l, Directory: c.Rows, c: c}
+	p.roster = roster.New(roster.Config{Every: every}, p, p, c.Bus, c.clock.now, slog.New(slog.DiscardHandler))
 	return p
 }
 
 func (p *process) Member(ctx context.Context, m channel.Member) (change.Change, error) {
-	return during(p.life, func() (change.Change, error) { return p.c.servers.Member(ctx, m) })
+	return during(p.life, func() (change.Change, error) { return p.c.Servers.Member(ctx, m) })
 }
 
 func (p *process) DeleteChannel(ctx context.Context, at topology.Place, ch topology.ChannelID, rev topology.Rev, by topology.UserID, now time.Time) (directory.Entry, error) {
@@ -214,41 +173,31 @@ func (f forgetting) ForgetDocs(ctx context.Context, p topology.Place, chs []topo
 // process crashes.
 func (p *process) run(done func() bool) {
 	p.c.t.Helper()
-	log, ok := p.c.db.Log().(purge.Channels)
-	past, also := p.c.db.History().(purge.Channels)
-	reading, too := p.c.db.ReadState().(purge.Reading)
+	log, ok := p.c.DB.Log().(purge.Channels)
+	past, also := p.c.DB.History().(purge.Channels)
+	reading, too := p.c.DB.ReadState().(purge.Reading)
 	if !ok || !also || !too {
 		p.c.t.Fatal("a store does not support purging")
 	}
 	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{
-		Log: p.c.db.Log(), History: p.c.db.History(), Reading: forgetting{Reading: reading, life: p.life}, Index: forgetting{Index: p.c.index, life: p.life},
+		Log: p.c.DB.Log(), History: p.c.DB.History(), Reading: forgetting{Reading: reading, life: p.life}, Index: forgetting{Index: p.c.index, life: p.life},
 		Forgetting: []purge.Channels{forgetting{Channels: log, life: p.life}, forgetting{Channels: past, life: p.life}}, Files: p.c.files,
 	}, p.c.clock.now, slog.New(slog.DiscardHandler))
-	defer p.c.start(g.Run)()
-	defer p.c.start(p.roster.Run)()
-	p.c.eventually("the purge completes", func() bool {
-		p.c.clock.add(10 * time.Second)
-		return p.dead() || done()
-	})
-}
-
-func (c *cell) eventually(what string, done func() bool) {
-	c.t.Helper()
-	tick := time.NewTicker(every)
+	defer celltest.Run(p.c.t, g.Run)()
+	defer celltest.Run(p.c.t, p.roster.Run)()
+	tick := time.NewTicker(every) // the clock needs many small steps, so the interval must not grow
 	defer tick.Stop()
-	for late := time.After(patience); !done(); {
-		select {
-		case <-tick.C:
-		case <-late:
-			c.t.Fatalf("timed out waiting until %s", what)
+	for late := time.Now().Add(celltest.Timeout); !p.dead() && !done(); p.c.clock.add(10 * time.Second) {
+		if (<-tick.C).After(late) {
+			p.c.t.Fatal("timed out waiting for the purge")
 		}
 	}
 }
 
 // noPurges reports whether no purges are pending.
 func (c *cell) noPurges() bool {
-	ps, err := c.rows.Purges(c.t.Context(), 0, 10)
-	c.must(err)
+	ps, err := c.Rows.Purges(c.t.Context(), 0, 10)
+	c.Must(err)
 	return len(ps) == 0
 }
 
@@ -260,19 +209,19 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	ref := topology.ChannelRef{Place: place, Channel: ch}
 	r := c.process(lives(1 << 30)).roster
 	_, err := r.Create(ctx, place, directory.Channel{ID: ch, Name: "lunch", CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
-	c.must(err)
+	c.Must(err)
 	menu := files.Ref{Place: place, User: "ann", ID: topology.FileID(ids.New(ids.File))}
 	_, err = c.files.Create(ctx, menu, "menu", 4)
-	c.must(err)
+	c.Must(err)
 	_, err = c.files.Append(ctx, menu, files.Part{Size: 4, Body: strings.NewReader("soup")})
-	c.must(err)
+	c.Must(err)
 	post, err := c.files.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: "soup, <@bob|bob>?", Key: "k"}, []topology.FileID{menu.ID})
-	c.must(err)
-	_, err = c.db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
-	c.must(err)
-	c.eventually("the message is indexed", func() bool {
+	c.Must(err)
+	_, err = c.DB.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
+	c.Must(err)
+	celltest.Eventually(c.t, "the message is indexed", func() bool {
 		hits, err := c.index.Find(ctx, search.Query{Place: place, Channels: []topology.ChannelID{ch}, Everything: true, Limit: 5})
-		c.must(err)
+		c.Must(err)
 		return len(hits) == 1
 	})
 	return ref
@@ -283,12 +232,12 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 	c.t.Helper()
 	collect := func(name string, each func(context.Context, func(topology.ChannelRef) error) error) {
 		found := false
-		c.must(each(c.t.Context(), func(r topology.ChannelRef) error { found = found || r == ref; return nil }))
+		c.Must(each(c.t.Context(), func(r topology.ChannelRef) error { found = found || r == ref; return nil }))
 		if found {
 			in = append(in, name)
 		}
 	}
-	for name, s := range map[string]any{"log": c.db.Log(), "history": c.db.History(), "read state": c.db.ReadState(), "index": c.index} {
+	for name, s := range map[string]any{"log": c.DB.Log(), "history": c.DB.History(), "read state": c.DB.ReadState(), "index": c.index} {
 		switch s := s.(type) {
 		case purge.Channels:
 			collect(name, s.EachChannel)
@@ -300,9 +249,9 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 			c.t.Errorf("%s does not support purging", name)
 		}
 	}
-	c.must(c.files.Sweep(c.t.Context()))
+	c.Must(c.files.Sweep(c.t.Context()))
 	for b, err := range c.blobs.List(c.t.Context(), "") {
-		c.must(err)
+		c.Must(err)
 		in = append(in, b.Key)
 	}
 	return in
@@ -324,18 +273,18 @@ func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
 			first.run(c.noPurges)
 		}
 		c.process(lives(1 << 30)).run(func() bool {
-			es, err := c.rows.OutboxPending(ctx, 0, 10)
-			c.must(err)
+			es, err := c.Rows.OutboxPending(ctx, 0, 10)
+			c.Must(err)
 			return len(es) == 0 && c.noPurges()
 		})
 		if in := c.left(ref); len(in) > 0 {
 			t.Fatalf("after %d calls: data remains in %v", calls, in)
 		}
-		if _, err := c.rows.Channel(ctx, place, ref.Channel); !problem.Is(err, problem.NotFound) {
+		if _, err := c.Rows.Channel(ctx, place, ref.Channel); !problem.Is(err, problem.NotFound) {
 			t.Fatalf("after %d calls: %v", calls, err)
 		}
 		for _, u := range []topology.UserID{"ann", "bob"} {
-			cs, err := c.rows.UserChanges(ctx, place, u, topology.URev(2*calls-2), 10)
+			cs, err := c.Rows.UserChanges(ctx, place, u, topology.URev(2*calls-2), 10)
 			if err != nil || len(cs) != 2 || cs[1].Kind != directory.Lost {
 				t.Fatalf("after %d calls: UserChanges(%s) = %+v, %v", calls, u, cs, err)
 			}
@@ -353,9 +302,9 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 	c := newCell(t)
 	ctx := t.Context()
 	refs := []topology.ChannelRef{c.fill("C1")}
-	c.must(c.process(lives(1<<30)).roster.Delete(ctx, refs[0], 0, "ann")) // leaves a channel purge pending
+	c.Must(c.process(lives(1<<30)).roster.Delete(ctx, refs[0], 0, "ann")) // leaves a channel purge pending
 	refs = append(refs, c.fill("C2"))
-	c.must(c.rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateDeleted}))
+	c.Must(c.Rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateDeleted}))
 	for calls := int64(5); !c.noPurges(); calls++ {
 		c.process(lives(calls)).run(c.noPurges)
 	}
@@ -364,7 +313,7 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 			t.Errorf("%s: data remains in %v", ref.Channel, in)
 		}
 	}
-	if us, err := c.rows.Users(ctx, place, "", 10); err != nil || len(us) > 0 {
+	if us, err := c.Rows.Users(ctx, place, "", 10); err != nil || len(us) > 0 {
 		t.Errorf("remaining users: %v, %v", us, err)
 	}
 }
@@ -373,14 +322,14 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 func TestPurger_P1_WaitsUntilAllIsDerived(t *testing.T) {
 	c := newCell(t)
 	ref := c.fill("C1")
-	c.must(c.process(lives(1<<30)).roster.Delete(t.Context(), ref, 0, "ann"))
-	late := &lateHistory{Store: c.db.History()}
+	c.Must(c.process(lives(1<<30)).roster.Delete(t.Context(), ref, 0, "ann"))
+	late := &lateHistory{Store: c.DB.History()}
 	late.lag.Store(true)
-	log, _ := c.db.Log().(purge.Channels)
+	log, _ := c.DB.Log().(purge.Channels)
 	p := c.process(lives(1 << 30))
-	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{Log: c.db.Log(), History: late, Forgetting: []purge.Channels{log}}, c.clock.now, slog.New(slog.DiscardHandler))
-	stop := c.start(g.Run)
-	c.eventually("the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
+	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{Log: c.DB.Log(), History: late, Forgetting: []purge.Channels{log}}, c.clock.now, slog.New(slog.DiscardHandler))
+	stop := celltest.Run(c.t, g.Run)
+	celltest.Eventually(c.t, "the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
 	stop()
 	if len(c.left(ref)) != 5 {
 		t.Errorf("data remains only in %v", c.left(ref))

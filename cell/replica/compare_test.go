@@ -60,8 +60,8 @@ func (c *cell) amendFirst(p topology.Place, m change.Change, kinds ...change.Kin
 		if kind == change.Reacted || kind == change.Unreacted {
 			a.Emoji = "tada"
 		}
-		_, err := c.servers.Amend(c.t.Context(), a)
-		c.must(err)
+		_, err := c.Servers.Amend(c.t.Context(), a)
+		c.Must(err)
 	}
 }
 
@@ -75,7 +75,7 @@ func (c *cell) awaitErased(p topology.Place, m change.Change) {
 		if time.Since(began) > time.Minute {
 			c.t.Fatalf("cell %s still stores the text of message %s", c.id, m.ID)
 		}
-		c.must(sleep.For(c.t.Context(), 5*time.Millisecond))
+		c.Must(sleep.For(c.t.Context(), 5*time.Millisecond))
 	}
 }
 
@@ -94,7 +94,7 @@ func TestCompare_Amendments(t *testing.T) {
 	for i, kind := range []change.Kind{change.Unreacted, change.Unpinned, change.Edited, change.MessageDeleted} {
 		to.amendFirst(there, ms[2+i], kind)
 	}
-	to.must(to.roster.Delete(t.Context(), topology.ChannelRef{Place: there, Channel: "C1"}, 0, "ann"))
+	to.Must(to.Roster.Delete(t.Context(), topology.ChannelRef{Place: there, Channel: "C1"}, 0, "ann"))
 	to.awaitErased(there, ms[5])
 	if got := to.compareWith(from, 7); got != (cellapi.CopyCompared{Done: true, Messages: 6}) {
 		t.Fatalf("comparison = %+v", got)
@@ -174,11 +174,11 @@ func TestCompare_Batches(t *testing.T) {
 	posts.SetLimit(256)
 	for range replies {
 		posts.Go(func() error {
-			_, err := from.servers.Post(t.Context(), channel.Post{Channel: topology.ChannelRef{Place: here, Channel: "C0"}, Author: "ann", Text: "reply", Root: root.ID})
+			_, err := from.Servers.Post(t.Context(), channel.Post{Channel: topology.ChannelRef{Place: here, Channel: "C0"}, Author: "ann", Text: "reply", Root: root.ID})
 			return err
 		})
 	}
-	from.must(posts.Wait())
+	from.Must(posts.Wait())
 	for i := range channels {
 		from.post(here, i, "last")
 	}
@@ -212,16 +212,16 @@ func TestMoveBack_KeepsTextDeleted(t *testing.T) {
 	to.moveTo(from, 9, 2)
 
 	back := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 9}, Channel: "C0"}
-	ms, err := from.servers.Page(t.Context(), back, history.PageQuery{Limit: 10})
+	ms, err := from.Servers.Page(t.Context(), back, history.PageQuery{Limit: 10})
 	if err != nil || len(ms) != 2 || ms[0].Text+ms[1].Text != "" {
 		t.Errorf("history = %+v, %v", ms, err)
 	}
-	es, err := from.servers.Changes(t.Context(), back, 0, 100)
+	es, err := from.Servers.Changes(t.Context(), back, 0, 100)
 	if err != nil || slices.ContainsFunc(es, func(e channel.Event) bool { return e.Text != "" }) {
 		t.Errorf("catch-up = %+v, %v", es, err)
 	}
 	from.awaitErased(back.Place, after)
-	purges, err := from.rows.Purges(t.Context(), 0, 10)
+	purges, err := from.Cache.Purges(t.Context(), 0, 10)
 	if err != nil || !slices.ContainsFunc(purges, func(p directory.Purge) bool { return p.Place == here && p.Channel == "" }) {
 		t.Errorf("the old copy is not queued for purging: %+v, %v", purges, err)
 	}

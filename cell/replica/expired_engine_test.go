@@ -64,14 +64,14 @@ func TestCassandra_MoveFromTrimmedLog(t *testing.T) {
 			g.SetLimit(256)
 			for i := range 4096 {
 				g.Go(func() error {
-					_, err := c.servers.Post(ctx, channel.Post{Channel: ch, Author: "bob", Text: "filler", Key: fmt.Sprint(name, i)})
+					_, err := c.Servers.Post(ctx, channel.Post{Channel: ch, Author: "bob", Text: "filler", Key: fmt.Sprint(name, i)})
 					return err
 				})
 			}
-			c.must(g.Wait())
+			c.Must(g.Wait())
 			for ok, err := done(); !ok; ok, err = done() {
-				c.must(err)
-				c.must(sleep.For(ctx, 50*time.Millisecond))
+				c.Must(err)
+				c.Must(sleep.For(ctx, 50*time.Millisecond))
 			}
 		}
 		fill("a", func() (bool, error) {

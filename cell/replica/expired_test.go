@@ -30,8 +30,8 @@ func (c *cell) amendRandomly(ch topology.ChannelRef, ids []topology.MessageID) [
 		if i%2 == 1 {
 			p.Root, p.Broadcast = ids[random.IntN(len(ids))&^1], i%3 == 0
 		}
-		m, err := c.servers.Post(c.t.Context(), p)
-		c.must(err)
+		m, err := c.Servers.Post(c.t.Context(), p)
+		c.Must(err)
 		ids = append(ids, m.ID)
 	}
 	kinds := []change.Kind{change.Edited, change.Reacted, change.Reacted, change.Unreacted, change.Pinned, change.Unpinned}
@@ -45,8 +45,8 @@ func (c *cell) amendRandomly(ch topology.ChannelRef, ids []topology.MessageID) [
 		} else if a.Kind != change.Edited && i%2 == 0 {
 			a.User = "bob"
 		}
-		if _, err := c.servers.Amend(c.t.Context(), a); !problem.Is(err, problem.NotFound) {
-			c.must(err)
+		if _, err := c.Servers.Amend(c.t.Context(), a); !problem.Is(err, problem.NotFound) {
+			c.Must(err)
 		}
 	}
 	return ids
@@ -55,13 +55,13 @@ func (c *cell) amendRandomly(ch topology.ChannelRef, ids []topology.MessageID) [
 // visibleState returns what clients can read of the given messages and the channel's indexes.
 func (c *cell) visibleState(ch topology.ChannelRef, ids []topology.MessageID) []any {
 	c.t.Helper()
-	ms, err := c.servers.Pins(c.t.Context(), ch)
-	c.must(err)
+	ms, err := c.Servers.Pins(c.t.Context(), ch)
+	c.Must(err)
 	for _, id := range ids {
-		m, err := c.servers.Get(c.t.Context(), ch, id)
-		c.must(err)
-		at, err := c.servers.Page(c.t.Context(), ch, history.PageQuery{At: m.TS})
-		c.must(err)
+		m, err := c.Servers.Get(c.t.Context(), ch, id)
+		c.Must(err)
+		at, err := c.Servers.Page(c.t.Context(), ch, history.PageQuery{At: m.TS})
+		c.Must(err)
 		if at[0].ID != id {
 			c.t.Errorf("the timestamp of %s finds %s", id, at[0].ID)
 		}
@@ -71,10 +71,10 @@ func (c *cell) visibleState(ch topology.ChannelRef, ids []topology.MessageID) []
 	for i := range ms {
 		wire[i] = history.ToWire(ch.Channel, &ms[i])
 	}
-	deleted, err := c.servers.DeletedSeqs(c.t.Context(), ch, 0, 1000)
-	c.must(err)
-	heads, err := c.servers.Heads(c.t.Context(), []topology.ChannelRef{ch})
-	c.must(err)
+	deleted, err := c.Servers.DeletedSeqs(c.t.Context(), ch, 0, 1000)
+	c.Must(err)
+	heads, err := c.Servers.Heads(c.t.Context(), []topology.ChannelRef{ch})
+	c.Must(err)
 	return []any{wire, deleted, heads}
 }
 
@@ -92,8 +92,8 @@ func testTrimmedAmendments(t *testing.T, alter func(*channel.Deps), trim func(*c
 	ids = append(from.amendRandomly(ch, ids), from.post(here, 1, "secret").ID)
 	from.order("lend", 7)
 	copyTo(cellapi.CopyOnce)
-	_, err := from.servers.Amend(t.Context(), channel.Amendment{Channel: ch, Kind: change.MessageDeleted, Message: ids[len(ids)-1], User: "ann"})
-	from.must(err)
+	_, err := from.Servers.Amend(t.Context(), channel.Amendment{Channel: ch, Kind: change.MessageDeleted, Message: ids[len(ids)-1], User: "ann"})
+	from.Must(err)
 	copyWhole(from, copyTo)
 
 	forgotten := 0

@@ -29,7 +29,7 @@ func storeFiles(t *testing.T, cells ...*cell) *blob.Dir {
 	}
 	for _, c := range cells {
 		c.source.Files = files.New(files.Config{}, files.Deps{
-			Directory: c.rows, Blobs: store, Channels: c.servers, Changes: worker.FromLog(c.db.Log()), Now: time.Now, Log: slog.New(slog.DiscardHandler),
+			Directory: c.Cache, Blobs: store, Channels: c.Servers, Changes: worker.FromLog(c.DB.Log()), Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		})
 	}
 	return store
@@ -40,7 +40,7 @@ func (c *cell) upload(size int64, part string) files.Ref {
 	c.t.Helper()
 	r := files.Ref{Place: here, User: "ann", ID: topology.FileID(ids.New(ids.File))}
 	_, err := c.source.Files.Create(c.t.Context(), r, "name", size)
-	c.must(err)
+	c.Must(err)
 	c.appendPart(r, 0, part)
 	return r
 }
@@ -48,15 +48,15 @@ func (c *cell) upload(size int64, part string) files.Ref {
 func (c *cell) appendPart(r files.Ref, offset int64, part string) {
 	c.t.Helper()
 	_, err := c.source.Files.Append(c.t.Context(), r, files.Part{Offset: offset, Size: int64(len(part)), Body: strings.NewReader(part)})
-	c.must(err)
+	c.Must(err)
 }
 
 func (c *cell) content(r files.Ref) string {
 	c.t.Helper()
 	f, err := c.source.Files.Find(c.t.Context(), r, func(topology.ChannelID) error { return nil })
-	c.must(err)
+	c.Must(err)
 	b, err := io.ReadAll(c.source.Files.Content(c.t.Context(), r.Place, &f))
-	c.must(err)
+	c.Must(err)
 	return string(b)
 }
 
@@ -66,7 +66,7 @@ func TestFiles_M6_AreCopiedOnceAndBeforeTheFence(t *testing.T) {
 	store := storeFiles(t, from, to)
 	posted, deleted, partial := from.upload(6, "posted"), from.upload(7, "deleted"), from.upload(6, "ab")
 	_, err := from.source.Files.Post(t.Context(), channel.Post{Channel: topology.ChannelRef{Place: here, Channel: "C0"}, Author: "ann"}, []topology.FileID{posted.ID})
-	from.must(err)
+	from.Must(err)
 	var requests atomic.Int32
 	from.serveWith(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		switch {
@@ -100,18 +100,18 @@ func TestFiles_M6_AreCopiedOnceAndBeforeTheFence(t *testing.T) {
 		t.Errorf("comparison = %+v", got)
 	}
 
-	from.must(from.source.Files.PurgeWorkspace(t.Context(), here))
+	from.Must(from.source.Files.PurgeWorkspace(t.Context(), here))
 	posted.Place, partial.Place = there, there
 	to.appendPart(partial, 4, "ef")
 	if got := to.content(posted) + " " + to.content(partial); got != "posted abcdef" {
 		t.Errorf("the target cell has %q", got)
 	}
-	if used, err := to.rows.FileUsage(t.Context(), there); used != 12 || err != nil {
+	if used, err := to.Cache.FileUsage(t.Context(), there); used != 12 || err != nil {
 		t.Errorf("usage = %d, %v; want 12", used, err)
 	}
 	for b, err := range store.List(t.Context(), "W1/7/"+string(posted.ID)) {
-		to.must(err)
-		to.must(store.Delete(t.Context(), b.Key))
+		to.Must(err)
+		to.Must(store.Delete(t.Context(), b.Key))
 	}
 	if got := to.compareWith(from, 7); !strings.Contains(got.Differs, string(posted.ID)) {
 		t.Errorf("with a blob missing, comparison = %+v", got)
@@ -135,8 +135,8 @@ func TestFiles_CorruptBlobStopsTheMove(t *testing.T) {
 	store := storeFiles(t, from, to)
 	from.upload(1, "x")
 	for b, err := range store.List(t.Context(), "") {
-		from.must(err)
-		from.must(store.Put(t.Context(), b.Key, strings.NewReader("y"), 1))
+		from.Must(err)
+		from.Must(store.Put(t.Context(), b.Key, strings.NewReader("y"), 1))
 	}
 	from.order("lend", 7)
 	for p := (cellapi.CopyProgress{}); !strings.Contains(p.Trouble, "is corrupt"); {

@@ -32,10 +32,10 @@ func TestFollower_ContinuesAfterAnotherProcessSeeded(t *testing.T) {
 		Workspace: "W1", Version: 7, Primary: "eu-1", Epoch: 1, Generation: 1,
 		Standby: cellapi.Standby{ID: 7, Cell: "eu-2", Generation: 7, Status: cellapi.StandbyDegraded},
 	}}}
-	_, err := from.rows.Assign(ctx, from.id, orders)
-	from.must(err)
-	results, err := to.rows.Assign(ctx, to.id, orders)
-	to.must(err)
+	_, err := from.Cache.Assign(ctx, from.id, orders)
+	from.Must(err)
+	results, err := to.Cache.Assign(ctx, to.id, orders)
+	to.Must(err)
 
 	target := to.orders.Target()
 	network := &interruptedSeed{RoundTripper: target.Web, broken: true}
@@ -45,12 +45,12 @@ func TestFollower_ContinuesAfterAnotherProcessSeeded(t *testing.T) {
 		t.Fatal("the seed was not interrupted")
 	}
 	_, err = replica.NewFollower(to.orders.Target(), results[0].Row).Pass(ctx, options)
-	to.must(err)
+	to.Must(err)
 
 	network.broken = false
 	file := from.upload(4, "data")
 	_, err = first.Pass(ctx, options)
-	to.must(err)
+	to.Must(err)
 	if file.Place = there; to.content(file) != "data" {
 		t.Error("the file differs")
 	}

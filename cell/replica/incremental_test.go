@@ -19,17 +19,17 @@ import (
 // create adds channel i to the source cell's workspace.
 func (c *cell) create(i int) {
 	c.t.Helper()
-	_, err := c.roster.Create(c.t.Context(), here, directory.Channel{ID: c.channel(i), Name: fmt.Sprint("c", i), CreatedBy: "ann"}, []topology.UserID{"ann"})
-	c.must(err)
+	_, err := c.Roster.Create(c.t.Context(), here, directory.Channel{ID: c.channel(i), Name: fmt.Sprint("c", i), CreatedBy: "ann"}, []topology.UserID{"ann"})
+	c.Must(err)
 }
 
 // wantSameHeads checks that the copy has reached the source's heads in the first n channels.
 func wantSameHeads(from, to *cell, n int) {
 	from.t.Helper()
 	for i := range n {
-		want, err := from.servers.Heads(from.t.Context(), []topology.ChannelRef{{Place: here, Channel: from.channel(i)}})
-		from.must(err)
-		got, err := to.servers.Heads(to.t.Context(), []topology.ChannelRef{{Place: there, Channel: to.channel(i)}})
+		want, err := from.Servers.Heads(from.t.Context(), []topology.ChannelRef{{Place: here, Channel: from.channel(i)}})
+		from.Must(err)
+		got, err := to.Servers.Heads(to.t.Context(), []topology.ChannelRef{{Place: there, Channel: to.channel(i)}})
 		if err != nil || got[0] != want[0] {
 			from.t.Errorf("channel %d: the copy is at %+v (%v), want %+v", i, got, err, want)
 		}
@@ -67,7 +67,7 @@ func TestLaterPasses_OmitIdleChannels(t *testing.T) {
 	from.order("fence", 7)
 	copyTo(cellapi.CopyWhole)
 	wantSameHeads(from, to, 6)
-	if _, member, err := to.rows.Directory.Member(t.Context(), there, "C5", "ann"); err != nil || !member {
+	if _, member, err := to.Cache.Directory.Member(t.Context(), there, "C5", "ann"); err != nil || !member {
 		t.Errorf("the new channel's member was not copied: %v", err)
 	}
 }
@@ -127,14 +127,14 @@ func TestChannelPurgedBetweenPasses(t *testing.T) {
 	from.serveWith(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
-	from.must(from.roster.Delete(t.Context(), topology.ChannelRef{Place: here, Channel: "C4"}, 0, "ann"))
-	purges, err := from.rows.Purges(t.Context(), 0, 1)
-	from.must(err)
-	_, err = from.rows.ForgetRows(t.Context(), purges[0], 1000)
-	from.must(err)
+	from.Must(from.Roster.Delete(t.Context(), topology.ChannelRef{Place: here, Channel: "C4"}, 0, "ann"))
+	purges, err := from.Cache.Purges(t.Context(), 0, 1)
+	from.Must(err)
+	_, err = from.Cache.ForgetRows(t.Context(), purges[0], 1000)
+	from.Must(err)
 	from.intercept.Store(nil)
 	copyWhole(from, copyTo)
-	if queued, err := to.rows.IsDeleted(t.Context(), topology.ChannelRef{Place: there, Channel: "C4"}); err != nil || !queued {
+	if queued, err := to.Cache.IsDeleted(t.Context(), topology.ChannelRef{Place: there, Channel: "C4"}); err != nil || !queued {
 		t.Errorf("the target cell has no purge for the channel: %v", err)
 	}
 }

@@ -26,10 +26,10 @@ func TestRecords_Move(t *testing.T) {
 	for i := range bulk {
 		bulk[i] = readstate.Record{User: readstate.User{Place: here, ID: "ann"}, Kind: readstate.KindPreference, Item: fmt.Sprint("p", i), Value: strings.Repeat("v", readstate.ValueBytesMax)}
 	}
-	from.must(from.marks.PutRecords(t.Context(), bulk))
+	from.Must(from.marks.PutRecords(t.Context(), bulk))
 	write := func(item string) {
 		for _, kind := range readstate.AuthoredKinds() {
-			from.must(from.marks.PutRecords(t.Context(), []readstate.Record{{User: readstate.User{Place: here, ID: "bob"}, Channel: "C0", Kind: kind, Item: item, Version: 1<<63 + 1, Value: "\xff"}}))
+			from.Must(from.marks.PutRecords(t.Context(), []readstate.Record{{User: readstate.User{Place: here, ID: "bob"}, Channel: "C0", Kind: kind, Item: item, Version: 1<<63 + 1, Value: "\xff"}}))
 		}
 	}
 	write("a")
@@ -45,7 +45,7 @@ func TestRecords_Move(t *testing.T) {
 	}
 	copied := func(u topology.UserID, kind readstate.Kind) []readstate.Record {
 		rs, err := readstate.AllRecords(t.Context(), to.marks, readstate.Query{User: readstate.User{Place: there, ID: u}, Channel: "C0", Kind: kind})
-		to.must(err)
+		to.Must(err)
 		return rs
 	}
 	for _, kind := range readstate.AuthoredKinds() {

@@ -135,7 +135,7 @@ func TestPartlyUpgradedTarget(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			from, to, copyTo := pair(t)
-			defer to.servers.TrackLevel(level)()
+			defer to.Servers.TrackLevel(level)()
 			from.order("lend", 7)
 			if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, "the target cell run different releases") || p.Rows != 0 {
 				t.Errorf("progress = %+v, want a permanent failure", p)

@@ -2,16 +2,12 @@ package replica_test
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,14 +22,11 @@ import (
 	"parley/cell/history"
 	"parley/cell/msglog"
 	"parley/cell/pace"
-	"parley/cell/pebbledb"
 	"parley/cell/presence"
 	"parley/cell/purge"
 	"parley/cell/readstate"
 	"parley/cell/replica"
-	"parley/cell/roster"
-	"parley/cell/router"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -45,14 +38,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // cell is a test cell that can be the source or the target of a move.
 type cell struct {
+	*celltest.Cell
 	id            topology.CellID
 	t             *testing.T
-	rows          *directory.Cache
-	db            *pebbledb.DB
 	marks         *replica.Readers
-	servers       *channel.Cluster
-	roster        *roster.Roster
-	there         presence.Store
 	orders        *replica.Orders
 	source        *replica.Source
 	addr          string
@@ -66,44 +55,23 @@ type cell struct {
 	spoil         atomic.Int32                           // number of responses to corrupt
 }
 
-func newCell(t *testing.T, ca *pki.Authority, id topology.CellID, alter ...func(*channel.Config, *channel.Deps)) *cell {
+func newCell(t *testing.T, ca *celltest.CA, id topology.CellID, alter ...celltest.ServerOption) *cell {
 	t.Helper()
-	c := &cell{id: id, t: t, pacer: pace.New(nil), there: presence.NewMemory(time.Now), servers: channel.NewCluster(channel.ClusterConfig{Cell: id})}
-	log, bus := slog.New(slog.DiscardHandler), router.NewLocal(router.LocalConfig{})
-	var err error
-	c.db, err = pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.db.Close()) })
-	c.marks = replica.NewReaders(c.db.ReadState())
-	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, log)
-	c.must(err)
-	t.Cleanup(func() { c.must(d.Close()) })
-	c.rows = directory.NewCache(d, directory.CacheConfig{})
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell, cfg.OwnershipEvery = topology.ServerID(id+"-cs"), id, 20*time.Millisecond
-	deps := channel.Deps{
-		Log: c.db.Log(), History: c.db.History(), Events: c.db.Events(), Bus: bus, Directory: directory.ForChannels(c.rows.Fresh()), Peers: c.servers, Logger: log,
-	}
-	for _, f := range alter {
-		f(&cfg, &deps)
-	}
-	stopServer := func() {}
+	c := &cell{Cell: celltest.New(t, celltest.Config{ID: id}), id: id, t: t, pacer: pace.New(nil)}
+	c.marks = replica.NewReaders(c.DB.ReadState())
+	var cfg channel.Config
+	var deps channel.Deps
+	_, stop := c.StartServer(topology.ServerID(id+"-cs"), append(alter, func(c *channel.Config, d *channel.Deps) { cfg, deps = *c, *d })...)
 	c.restartServer = func() {
-		stopServer()
-		s, err := channel.New(cfg, deps)
-		c.must(err)
-		stopServer = c.run(s.Run)
+		stop()
+		_, stop = c.StartServer(cfg.ID, func(c *channel.Config, d *channel.Deps) { *c, *d = cfg, deps })
 	}
-	c.restartServer()
-	c.roster = roster.New(roster.Config{}, c.rows, c.servers, bus, time.Now, log)
-
-	certs, err := ca.Issue(pki.Identity{Region: "eu", Cell: id, Role: pki.RoleGateway, Name: string(id)}, []string{"127.0.0.1"})
-	c.must(err)
+	certs := ca.Issue(pki.RoleGateway, id, string(id))
 	mux := http.NewServeMux()
-	source := &replica.Source{Directory: c.rows, Channels: c.servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.there, Pacer: c.pacer}
+	source := &replica.Source{Directory: c.Cache, Channels: c.Servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.Presence, Pacer: c.pacer}
 	source.Register(mux)
 	c.source = source
-	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	c.addr = celltest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/"+cellapi.CopyLog) {
 			c.asked.Add(1)
 		}
@@ -115,15 +83,10 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID, alter ...func(
 			return
 		}
 		mux.ServeHTTP(w, r)
-	}))
-	web.Listener = tls.NewListener(web.Listener, certs.Server(pki.RoleGateway)) // StartTLS would use its own certificate
-	web.Start()
-	t.Cleanup(web.Close)
-	c.addr = web.Listener.Addr().String()
-	transport := &http.Transport{TLSClientConfig: certs.Client(pki.RoleGateway)}
-	t.Cleanup(transport.CloseIdleConnections)
-	c.orders = replica.NewOrders(replica.Target{Directory: c.rows, Channels: c.servers, Marks: c.marks, Web: transport, Own: source, Log: log}, bus)
-	c.run(c.orders.Run)
+	}), certs.Server(pki.RoleGateway))
+	transport := celltest.Transport(t, certs.Client(pki.RoleGateway))
+	c.orders = replica.NewOrders(replica.Target{Directory: c.Cache, Channels: c.Servers, Marks: c.marks, Web: transport, Own: source, Log: c.Log}, c.Bus)
+	celltest.Run(c.t, c.orders.Run)
 	return c
 }
 
@@ -136,28 +99,6 @@ func (w spoiled) Write(b []byte) (int, error) {
 
 func (w spoiled) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (c *cell) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-func (c *cell) run(part func(context.Context, func()) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ready := make(chan struct{})
-	var work sync.WaitGroup
-	work.Go(func() {
-		if err := part(ctx, func() { close(ready) }); err != nil {
-			c.t.Error(err)
-		}
-	})
-	<-ready
-	stop = func() { cancel(); work.Wait() }
-	c.t.Cleanup(stop)
-	return stop
-}
-
 // order sends a move order and retries until it completes.
 func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.MoveOrder)) cellapi.MoveState {
 	c.t.Helper()
@@ -167,7 +108,7 @@ func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.Mov
 	}
 	for range 200 { // each call waits a few seconds, and a copy is slow on a busy machine
 		s, err := c.orders.Carry(c.t.Context(), "W1", o)
-		c.must(err)
+		c.Must(err)
 		if s.Copy == nil || s.Copy.Level >= o.Await || s.Copy.Hopeless {
 			return s
 		}
@@ -179,17 +120,12 @@ func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.Mov
 // pair returns a source cell with a workspace, and a target cell.
 func pair(t *testing.T, alter ...func(*channel.Config, *channel.Deps)) (from, to *cell, copyTo func(cellapi.CopyLevel) cellapi.CopyProgress) {
 	t.Helper()
-	ca, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	ca := celltest.NewCA(t)
 	from, to = newCell(t, ca, "eu-1", alter...), newCell(t, ca, "eu-2")
-	from.must(from.rows.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
-	_, err = from.rows.PutUsers(t.Context(), here, []directory.User{{ID: "ann", Name: "ann"}, {ID: "bob", Name: "bob"}})
-	from.must(err)
+	from.AddWorkspace(here, celltest.Users("ann", "bob")...)
 	for i := range 5 {
-		_, err := from.roster.Create(t.Context(), here, directory.Channel{ID: from.channel(i), Name: fmt.Sprint("c", i), CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
-		from.must(err)
+		_, err := from.Roster.Create(t.Context(), here, directory.Channel{ID: from.channel(i), Name: fmt.Sprint("c", i), CreatedBy: "ann"}, []topology.UserID{"ann", "bob"})
+		from.Must(err)
 	}
 	return from, to, func(level cellapi.CopyLevel) cellapi.CopyProgress {
 		t.Helper()
@@ -216,8 +152,8 @@ func (c *cell) channel(i int) topology.ChannelID { return topology.ChannelID(fmt
 
 func (c *cell) post(p topology.Place, i int, text string) change.Change {
 	c.t.Helper()
-	m, err := c.servers.Post(c.t.Context(), channel.Post{Channel: topology.ChannelRef{Place: p, Channel: c.channel(i)}, Author: "ann", Text: text, Key: text})
-	c.must(err)
+	m, err := c.Servers.Post(c.t.Context(), channel.Post{Channel: topology.ChannelRef{Place: p, Channel: c.channel(i)}, Author: "ann", Text: text, Key: text})
+	c.Must(err)
 	return m
 }
 
@@ -257,7 +193,7 @@ func testMove(t *testing.T, older bool) {
 	say(2)
 	mark := readstate.Position{Seq: last[0].Seq, Message: last[0].ID}
 	_, err := from.marks.Put(t.Context(), readstate.User{Place: here, ID: "bob"}, "C0", mark)
-	from.must(err)
+	from.Must(err)
 	from.order("closing", 7)
 	copyTo(cellapi.CopyClosed)
 	say(3)
@@ -270,15 +206,15 @@ func testMove(t *testing.T, older bool) {
 	}
 	for i := range 5 {
 		all := func(c *cell, p topology.Place) []channel.Event {
-			es, err := c.servers.Changes(t.Context(), topology.ChannelRef{Place: p, Channel: c.channel(i)}, 0, 1000)
-			c.must(err)
+			es, err := c.Servers.Changes(t.Context(), topology.ChannelRef{Place: p, Channel: c.channel(i)}, 0, 1000)
+			c.Must(err)
 			return es
 		}
 		if diff := cmp.Diff(all(from, here), all(to, there), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("channel %d differs:\n%s", i, diff)
 		}
 	}
-	marks, err := to.db.ReadState().Marks(t.Context(), readstate.User{Place: there, ID: "bob"})
+	marks, err := to.DB.ReadState().Marks(t.Context(), readstate.User{Place: there, ID: "bob"})
 	if err != nil || marks["C0"] != mark {
 		t.Errorf("bob has read %+v, %v", marks, err)
 	}
@@ -326,8 +262,8 @@ func TestCompare(t *testing.T) {
 	if is := compare(); is != (cellapi.CopyCompared{Done: true, Messages: 40}) {
 		t.Errorf("comparison result = %+v", is)
 	}
-	_, err := to.roster.Remove(t.Context(), there, to.channel(2), "bob", "ann")
-	to.must(err)
+	_, err := to.Roster.Remove(t.Context(), there, to.channel(2), "bob", "ann")
+	to.Must(err)
 	from.logOf(topology.ChannelRef{Place: here, Channel: from.channel(3)})
 	from.oldest.Store(4)
 	from.lost.Store(2)
@@ -344,23 +280,23 @@ func TestCompare(t *testing.T) {
 func TestForeseen(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
-	_, err := from.there.Set(t.Context(), "eu-1-gw", []presence.Change{{Place: here, User: "bob", Status: presence.Online}})
-	from.must(err)
+	_, err := from.Presence.Set(t.Context(), "eu-1-gw", []presence.Change{{Place: here, User: "bob", Status: presence.Online}})
+	from.Must(err)
 	copyWhole(from, copyTo)
 	to.order("open", 7, func(o *cellapi.MoveOrder) { o.Epoch = 2 })
-	rows, bob := to.rows.Fresh(), []topology.UserID{"bob"}
+	rows, bob := to.Cache.Fresh(), []topology.UserID{"bob"}
 	in := func() (urev topology.URev, channels int) {
 		urevs, err := rows.URevs(t.Context(), there, bob)
-		to.must(err)
+		to.Must(err)
 		ms, err := rows.ChannelsOf(t.Context(), there, "bob")
-		to.must(err)
+		to.Must(err)
 		return urevs["bob"], len(ms)
 	}
 	if urev, n := in(); urev != 5 || n != 5 {
 		t.Errorf("at first bob is in %d channels, with urev %d", n, urev)
 	}
-	_, err = to.roster.Remove(t.Context(), there, to.channel(3), "bob", "ann")
-	to.must(err)
+	_, err = to.Roster.Remove(t.Context(), there, to.channel(3), "bob", "ann")
+	to.Must(err)
 	if urev, n := in(); urev != 6 || n != 4 {
 		t.Errorf("after one removal, bob is in %d channels, with urev %d", n, urev)
 	}
@@ -428,22 +364,22 @@ func (h lossyHistory) Page(ctx context.Context, ch topology.ChannelRef, q histor
 // logOf returns a channel's entire log after waiting for history to apply it.
 func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 	c.t.Helper()
-	rows, err := c.db.Log().Tail(c.t.Context(), ref, 1, 10_000)
-	c.must(err)
+	rows, err := c.DB.Log().Tail(c.t.Context(), ref, 1, 10_000)
+	c.Must(err)
 	for _, row := range rows {
 		ch, err := change.Decode(row.Blob)
-		c.must(err)
+		c.Must(err)
 		log = append(log, ch)
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	for {
-		m, err := c.db.History().Mark(ctx, ref)
-		c.must(err)
+		m, err := c.DB.History().Mark(ctx, ref)
+		c.Must(err)
 		if m.Applied >= topology.Rev(len(log)) {
 			return log
 		}
-		c.must(sleep.For(ctx, 5*time.Millisecond))
+		c.Must(sleep.For(ctx, 5*time.Millisecond))
 	}
 }
 
@@ -460,16 +396,16 @@ func TestTrimmed(t *testing.T) {
 		if len(roots) > 0 && random.IntN(2) == 0 {
 			p.Root = roots[random.IntN(1+random.IntN(len(roots)))] // early messages get long threads
 		}
-		m, err := from.servers.Post(t.Context(), p)
-		from.must(err)
+		m, err := from.Servers.Post(t.Context(), p)
+		from.Must(err)
 		if p.Root == "" {
 			roots = append(roots, m.ID)
 		}
 		if i%400 == 50 {
-			_, err := from.roster.Remove(t.Context(), here, ch.Channel, "bob", "ann")
-			from.must(err)
-			_, err = from.roster.Add(t.Context(), here, ch.Channel, []topology.UserID{"bob"}, "ann")
-			from.must(err)
+			_, err := from.Roster.Remove(t.Context(), here, ch.Channel, "bob", "ann")
+			from.Must(err)
+			_, err = from.Roster.Add(t.Context(), here, ch.Channel, []topology.UserID{"bob"}, "ann")
+			from.Must(err)
 		}
 	}
 	want := from.logOf(ch)
@@ -494,10 +430,10 @@ func TestTrimmed(t *testing.T) {
 	if forgotten != 9 { // the creation, plus four leaves and four joins by bob
 		t.Errorf("%d changes have kind Forgotten, want 9", forgotten)
 	}
-	if es, err := to.servers.Changes(t.Context(), copied, 0, 1000); !problem.Is(err, problem.Conflict) {
+	if es, err := to.Servers.Changes(t.Context(), copied, 0, 1000); !problem.Is(err, problem.Conflict) {
 		t.Errorf("an expired cursor returned %d changes, %v", len(es), err)
 	}
-	if es, err := to.servers.Changes(t.Context(), copied, oldest, 1000); err != nil || len(es) != 20 {
+	if es, err := to.Servers.Changes(t.Context(), copied, oldest, 1000); err != nil || len(es) != 20 {
 		t.Errorf("a recent cursor returned %d changes, %v", len(es), err)
 	}
 }
@@ -508,11 +444,11 @@ func TestLost(t *testing.T) {
 	t.Parallel()
 	for why, lose := range map[string]func(from *cell, ref topology.ChannelRef){
 		"is missing rev 1": func(from *cell, ref topology.ChannelRef) {
-			log, ok := from.db.Log().(purge.Channels)
+			log, ok := from.DB.Log().(purge.Channels)
 			if !ok {
 				t.Fatal("the log does not support purging")
 			}
-			from.must(log.ForgetChannel(t.Context(), ref))
+			from.Must(log.ForgetChannel(t.Context(), ref))
 		},
 		"the source cell has lost messages": func(from *cell, _ topology.ChannelRef) {
 			from.oldest.Store(3)

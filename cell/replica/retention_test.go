@@ -22,8 +22,8 @@ func firstChannel(p topology.Place) topology.ChannelRef {
 // expireBefore removes the first channel's posts that are older than m.
 func (c *cell) expireBefore(p topology.Place, m change.Change) {
 	c.t.Helper()
-	out, err := c.servers.Expire(c.t.Context(), channel.Expiration{Channel: firstChannel(p), Before: m.TS})
-	if c.must(err); out.Messages == 0 {
+	out, err := c.Servers.Expire(c.t.Context(), channel.Expiration{Channel: firstChannel(p), Before: m.TS})
+	if c.Must(err); out.Messages == 0 {
 		c.t.Fatalf("nothing expired before rev %d", m.Rev)
 	}
 }
@@ -31,13 +31,13 @@ func (c *cell) expireBefore(p topology.Place, m change.Change) {
 // visibleMessages returns the first channel's pins, messages and replies.
 func (c *cell) visibleMessages(p topology.Place) (out []chat.Message) {
 	c.t.Helper()
-	ms, err := c.servers.Pins(c.t.Context(), firstChannel(p))
-	c.must(err)
-	page, err := c.servers.Page(c.t.Context(), firstChannel(p), history.PageQuery{Limit: 100})
-	c.must(err)
+	ms, err := c.Servers.Pins(c.t.Context(), firstChannel(p))
+	c.Must(err)
+	page, err := c.Servers.Page(c.t.Context(), firstChannel(p), history.PageQuery{Limit: 100})
+	c.Must(err)
 	for _, m := range page {
-		replies, err := c.servers.Thread(c.t.Context(), firstChannel(p), m.ID, 0, 100)
-		c.must(err)
+		replies, err := c.Servers.Thread(c.t.Context(), firstChannel(p), m.ID, 0, 100)
+		c.Must(err)
 		ms = append(append(ms, m), replies...)
 	}
 	for i := range ms {
@@ -52,8 +52,8 @@ func (c *cell) wantErasedBefore(p topology.Place, ms []change.Change, n int) {
 	c.logOf(firstChannel(p)) // waits for history, and so for the redaction
 	log := fmt.Sprint(c.logOf(firstChannel(p)))
 	for i, m := range ms {
-		stored, err := history.GetAt(c.t.Context(), c.db.History(), firstChannel(p), history.PositionOf(m.Root, m.Seq))
-		c.must(err)
+		stored, err := history.GetAt(c.t.Context(), c.DB.History(), firstChannel(p), history.PositionOf(m.Root, m.Seq))
+		c.Must(err)
 		for _, data := range []string{log, fmt.Sprint(stored)} {
 			if kept := i >= n; strings.Contains(data, m.Text) != kept || strings.Contains(data, m.Files[0].Name) != kept {
 				c.t.Errorf("cell %s, with %d posts expired: wrong contents for post %d in %s", c.id, n, i, data)
@@ -86,8 +86,8 @@ func testMoveWithRetention(t *testing.T, trimmed bool, alter func(*channel.Deps)
 		if i%2 == 1 {
 			p.Root = ms[0].ID
 		}
-		m, err := from.servers.Post(t.Context(), p)
-		from.must(err)
+		m, err := from.Servers.Post(t.Context(), p)
+		from.Must(err)
 		from.amendFirst(here, m, change.Edited, change.Reacted, change.Pinned)
 		ms = append(ms, m)
 	}

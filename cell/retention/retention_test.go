@@ -17,6 +17,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/retention"
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -58,10 +59,8 @@ func (d *movingDirectory) Workspace(ctx context.Context, ws topology.WorkspaceID
 
 func newFixture(t *testing.T, channels ...topology.ChannelID) *fixture {
 	t.Helper()
-	dir, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
+	dir := migrated.Open(t, time.Now)
 	f := &fixture{t: t, dir: &movingDirectory{Directory: dir}, messages: map[topology.ChannelID][]int64{}, bounds: map[topology.ChannelID]change.Bound{}}
-	f.check(err)
-	t.Cleanup(func() { f.check(dir.Close()) })
 	f.check(dir.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	for i, id := range channels {
 		_, _, err := dir.CreateChannel(t.Context(), place, directory.Channel{ID: id, Name: fmt.Sprint("channel-", i)}, nil)
@@ -89,12 +88,7 @@ func (f *fixture) service(process string) *retention.Service {
 
 func (f *fixture) run(process string) (s *retention.Service, stop func()) {
 	s = f.service(process)
-	ctx, cancel := context.WithCancel(f.t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Run(ctx, func() {}) })
-	stop = func() { cancel(); wg.Wait() }
-	f.t.Cleanup(stop)
-	return s, stop
+	return s, celltest.Run(f.t, s.Run)
 }
 
 func (f *fixture) set(s *retention.Service, ch topology.ChannelID, days *int) {

@@ -18,7 +18,7 @@ import (
 	"parley/cell/notify/push"
 	"parley/cell/sso"
 	"parley/cell/sso/ssotest"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -42,17 +42,13 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{t: t, provider: ssotest.Start(t)}
-	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
-	f.check(err)
-	t.Cleanup(func() { f.check(rows.Close()) })
-	f.dir = directory.NewCache(rows, directory.CacheConfig{TTL: time.Millisecond})
-	f.check(f.dir.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme"}))
-	_, err = f.dir.PutUsers(t.Context(), place, []directory.User{{ID: "Uann", Name: "ann"}})
-	f.check(err)
+	c := celltest.New(t, celltest.Config{Cache: directory.CacheConfig{TTL: time.Millisecond}})
+	c.AddWorkspace(place, directory.User{ID: "Uann", Name: "ann"})
+	f.dir = c.Cache
 	f.check(f.dir.SetEmailAddress(t.Context(), place, "Uann", "ann@other.test"))
 	f.accounts = accounts.New(accounts.Config{}, accounts.Deps{Directory: f.dir})
 	f.Service = f.newService(push.Policy{AllowPrivate: true}, time.Minute)
-	_, err = f.Configure(t.Context(), place, f.settings(), false)
+	_, err := f.Configure(t.Context(), place, f.settings(), false)
 	f.check(err)
 	return f
 }

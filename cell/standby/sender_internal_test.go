@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,6 +16,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/router"
+	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -48,9 +48,7 @@ func must(t *testing.T, err error) {
 // newPrimary returns a primary of workspaces W0 and W1, each with the ready standby 5.
 func newPrimary(t *testing.T, store func(ctx context.Context, addr string, it item) error) *primary {
 	t.Helper()
-	rows, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, slog.New(slog.DiscardHandler))
-	must(t, err)
-	t.Cleanup(func() { must(t, rows.Close()) })
+	rows := migrated.Open(t, time.Now)
 	p := &primary{t: t, rows: rows, bus: router.NewLocal(router.LocalConfig{}), version: 10, store: store}
 	p.Sender = p.newSender()
 	for _, ws := range []topology.WorkspaceID{"W0", "W1"} {
@@ -66,9 +64,7 @@ func (p *primary) newSender() *Sender {
 		Directory: directory.NewCache(p.rows, directory.CacheConfig{}), Web: p, Bus: p.bus, Log: slog.New(slog.DiscardHandler),
 		Gateways: func(topology.CellID) []string { return []string{"gw-1", "gw-2"} },
 	})
-	var work sync.WaitGroup
-	work.Go(func() { _ = s.Run(p.t.Context(), func() {}) })
-	p.t.Cleanup(work.Wait)
+	celltest.Run(p.t, s.Run)
 	return s
 }
 

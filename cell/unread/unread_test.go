@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,10 +21,10 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
-	"parley/cell/pebbledb"
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/cell/unread"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -181,16 +180,7 @@ func (n *told) all() []router.Notice {
 
 func openMarks(t *testing.T) readstate.Store {
 	t.Helper()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(t.TempDir(), "db")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := db.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return db.ReadState()
+	return celltest.OpenStore(t, time.Now).ReadState()
 }
 
 // TestCounter_Counts checks the counting rules that users see. Each word of a scenario is one

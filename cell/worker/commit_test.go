@@ -10,6 +10,7 @@ import (
 
 	"parley/cell/eventlog"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 )
 
@@ -82,7 +83,7 @@ func TestRun_AlignsOffsetCommits(t *testing.T) {
 		l := newMemory()
 		var r record
 		w := newWorker(t, worker.Config{Group: "g", CommitEvery: time.Second}, worker.Deps{Events: l, Handle: r.handle})
-		defer start(t, w)()
+		defer celltest.Run(t, w.Run)()
 		began := time.Now()
 		for p := range topology.Shard(20) {
 			<-time.After(30 * time.Millisecond)

@@ -16,6 +16,7 @@ import (
 	"parley/cell/pebbledb"
 	"parley/cell/readstate"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -247,8 +248,8 @@ func (w *world) run(f *fuse) (blown bool) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	stop := start(w.t, mentions)
-	eventually(w.t, "everything is handled", func() bool {
+	stop := celltest.Run(w.t, mentions.Run)
+	celltest.Eventually(w.t, "everything is handled", func() bool {
 		select {
 		case <-f.blown:
 			return true
@@ -307,8 +308,8 @@ func TestMentions_SkipsDeletedData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer start(t, mentions)()
-	eventually(t, "the events are skipped", func() bool {
+	defer celltest.Run(t, mentions.Run)()
+	celltest.Eventually(t, "the events are skipped", func() bool {
 		lag, err := mentions.Lag(t.Context())
 		return err == nil && lag == 0
 	})

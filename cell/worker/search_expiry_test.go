@@ -9,6 +9,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/search"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/topology"
 )
 
@@ -49,8 +50,8 @@ func TestSearch_RemovesExpiredMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer start(t, indexer)()
-		eventually(t, "everything is indexed", func() bool {
+		defer celltest.Run(t, indexer.Run)()
+		celltest.Eventually(t, "everything is indexed", func() bool {
 			lag, err := indexer.Lag(t.Context())
 			return err == nil && lag == 0
 		})

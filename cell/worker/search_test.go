@@ -13,6 +13,7 @@ import (
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -56,8 +57,8 @@ func (w *world) runSearch(f *fuse, c worker.Changes, ix search.Index) (blown boo
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	stop := start(w.t, indexer)
-	eventually(w.t, "everything is indexed", func() bool {
+	stop := celltest.Run(w.t, indexer.Run)
+	celltest.Eventually(w.t, "everything is indexed", func() bool {
 		select {
 		case <-f.blown:
 			return true

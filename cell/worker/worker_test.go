@@ -3,7 +3,6 @@ package worker_test
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,59 +14,17 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/eventlog"
-	"parley/cell/pebbledb"
 	"parley/cell/worker"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is the timeout for waits in tests.
-const patience = time.Minute
-
-// eventually waits until a condition holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	late := time.After(patience)
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
-// start runs a worker. The returned function stops it and waits for it to exit.
-func start(t *testing.T, w *worker.Worker) (stop func()) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- w.Run(ctx, func() { close(ready) }) }()
-	<-ready
-	return sync.OnceFunc(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
-}
-
 func openEvents(t *testing.T) eventlog.Log {
 	t.Helper()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(t.TempDir(), "db")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := db.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return db.Events()
+	return celltest.OpenStore(t, time.Now).Events()
 }
 
 var general = topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}
@@ -146,10 +103,10 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	add(t, l, 3, revs(4, 12))
 	cfg := worker.Config{Group: "g", Batch: 7, CommitEvery: time.Hour}
 	w := newWorker(t, cfg, worker.Deps{Events: l, Handle: r.handle})
-	stop := start(t, w)
-	eventually(t, "12 are handled", func() bool { return w.Handled() == 12 })
+	stop := celltest.Run(t, w.Run)
+	celltest.Eventually(t, "12 are handled", func() bool { return w.Handled() == 12 })
 	add(t, l, 3, revs(9, 20))
-	eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
+	celltest.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
 	stop()
 	if d := cmp.Diff(revs(1, 20), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
@@ -163,8 +120,8 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	if lag, err := w.Lag(t.Context()); err != nil || lag != 5 {
 		t.Fatalf("lag before the start = %d, %v; want 5", lag, err)
 	}
-	defer start(t, w)()
-	eventually(t, "the rest is handled", func() bool { return w.Handled() == 5 })
+	defer celltest.Run(t, w.Run)()
+	celltest.Eventually(t, "the rest is handled", func() bool { return w.Handled() == 5 })
 	if d := cmp.Diff(revs(1, 25), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
@@ -184,10 +141,10 @@ func TestRun_CommitsWhileIdle(t *testing.T) {
 		return r.handle(ctx, es)
 	}
 	w := newWorker(t, worker.Config{Group: "g", Batch: 3, CommitEvery: time.Millisecond}, worker.Deps{Events: l, Handle: handle})
-	defer start(t, w)()
+	defer celltest.Run(t, w.Run)()
 	for upTo := topology.Rev(10); upTo <= 50; upTo += 10 {
 		add(t, l, 3, revs(upTo-9, upTo))
-		eventually(t, "the position is stored", func() bool {
+		celltest.Eventually(t, "the position is stored", func() bool {
 			at, err := l.Committed(t.Context(), "g", 3)
 			return err == nil && topology.Rev(at) == upTo
 		})
@@ -213,12 +170,12 @@ func TestRun_RetriesAFailedBatch(t *testing.T) {
 		return r.handle(ctx, es)
 	}
 	w := newWorker(t, worker.Config{Group: "g", RetryMax: 50 * time.Millisecond}, worker.Deps{Events: l, Handle: handle})
-	defer start(t, w)()
+	defer celltest.Run(t, w.Run)()
 	add(t, l, 3, revs(1, 10))
 	elsewhere := general
 	elsewhere.Channel = "C2"
 	add(t, l, 4, []eventlog.Event{{Channel: elsewhere, Rev: 1, Kind: change.Message}})
-	eventually(t, "all events are handled", func() bool { return w.Handled() == 11 })
+	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 11 })
 	if d := cmp.Diff(revs(1, 10), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
@@ -250,12 +207,12 @@ func TestRun_ActiveLimitsConcurrency(t *testing.T) {
 		}
 	}
 	w := newWorker(t, worker.Config{Group: "g", Active: active}, worker.Deps{Events: l, Handle: handle})
-	defer start(t, w)()
+	defer celltest.Run(t, w.Run)()
 	for range active {
 		<-begun
 	}
 	close(let)
-	eventually(t, "all events are handled", func() bool { return w.Handled() == 40 })
+	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 40 })
 	if most.Load() != active {
 		t.Errorf("%d batches at a time, want %d", most.Load(), active)
 	}
@@ -270,7 +227,7 @@ func TestRun_StopsWithinAHandler(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}})
-	stop := start(t, w)
+	stop := celltest.Run(t, w.Run)
 	add(t, l, 9, revs(1, 1))
 	<-begun
 	stop()
@@ -304,10 +261,10 @@ func TestCollect(t *testing.T) {
 	if d := cmp.Diff(want, values()); d != "" {
 		t.Errorf("before (-want +got):\n%s", d)
 	}
-	defer start(t, w)()
-	eventually(t, "all events are handled", func() bool { return w.Handled() == 9 })
+	defer celltest.Run(t, w.Run)()
+	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 9 })
 	want["parley_worker_handled_total"], want["parley_worker_lag_events"] = 9, 0
-	eventually(t, "the lag is zero", func() bool { return cmp.Equal(want, values()) })
+	celltest.Eventually(t, "the lag is zero", func() bool { return cmp.Equal(want, values()) })
 }
 
 // If retention has deleted all events of a partition, the worker commits the end offset and waits
@@ -317,16 +274,16 @@ func TestRun_SkipsTrimmedEvents(t *testing.T) {
 	add(t, l, 3, revs(1, 5))
 	var r record
 	w := newWorker(t, worker.Config{Group: "g", CommitEvery: time.Millisecond}, worker.Deps{Events: l, Handle: r.handle})
-	defer start(t, w)()
+	defer celltest.Run(t, w.Run)()
 	committed := func(to eventlog.Position) func() bool {
 		return func() bool {
 			at, err := l.Committed(t.Context(), "g", 3)
 			return err == nil && at == to
 		}
 	}
-	eventually(t, "the worker skips the expired events", committed(5))
+	celltest.Eventually(t, "the worker skips the expired events", committed(5))
 	add(t, l, 3, revs(6, 6))
-	eventually(t, "the worker commits the new event", committed(6))
+	celltest.Eventually(t, "the worker commits the new event", committed(6))
 	if n := len(r.all()); n != 1 {
 		t.Errorf("%d events were handled, want 1", n)
 	}

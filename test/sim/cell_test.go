@@ -5,28 +5,22 @@ package sim_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"parley/cell/api"
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/cell/directory"
 	"parley/cell/gateway"
 	"parley/cell/inbox"
 	"parley/cell/msglog"
-	"parley/cell/pebbledb"
-	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/recovery"
 	"parley/cell/replica"
-	"parley/cell/roster"
-	"parley/cell/router"
 	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/chaos/history"
-	"parley/internal/celltest/migrated"
+	"parley/internal/celltest"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
 	"parley/internal/link"
@@ -52,23 +46,18 @@ type cell struct {
 	// partnerFault alters the requests that this cell sends to its primary or its standby.
 	partnerFault atomic.Pointer[requestFault]
 
-	store *weakStore
-	db    *pebbledb.DB
-	marks readstate.Store
-	rows  *directory.Directory
+	store  *weakStore
+	stores *celltest.Cell
+	marks  readstate.Store
 	*process
 }
 
 // process is the in-memory state that a cell loses in a crash.
 type process struct {
-	cached   *directory.Cache
+	*celltest.Cell
 	readers  *replica.Readers
-	bus      *router.Local
-	cluster  *channel.Cluster
 	unread   *unread.Counter
 	inbox    *inbox.Service
-	roster   *roster.Roster
-	presence presence.Store
 	source   *replica.Source
 	orders   *replica.Orders
 	requests *link.Requests
@@ -88,40 +77,30 @@ func (w *world) newCell(id topology.CellID, number int, joined bool, writes time
 
 // createStores gives the cell empty stores. The cell must not be running.
 func (c *cell) createStores() {
-	dir := c.t.TempDir()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(dir, "store")})
-	must(c.t, err)
-	c.t.Cleanup(func() { must(c.t, db.Close()) })
-	rows, err := directory.Open(c.t.Context(), migrated.File(c.t, dir), time.Now, c.log)
-	must(c.t, err)
-	c.t.Cleanup(func() { must(c.t, rows.Close()) })
-	c.store, c.db, c.marks, c.rows = newWeakStore(c.writes), db, slowMarks{db.ReadState(), c.writes}, rows
+	c.stores = celltest.New(c.t, celltest.Config{ID: c.id, Log: c.log})
+	c.store, c.marks = newWeakStore(c.writes), slowMarks{c.stores.DB.ReadState(), c.writes}
 }
 
 func (c *cell) newProcess() *process {
-	p := &process{
-		cached: directory.NewCache(c.rows, directory.CacheConfig{}), bus: router.NewLocal(router.LocalConfig{}), readers: replica.NewReaders(c.marks),
-		cluster: channel.NewCluster(channel.ClusterConfig{Cell: c.id, Logger: c.log}), presence: presence.NewMemory(time.Now),
-	}
+	p := &process{Cell: c.stores.NewProcess(), readers: replica.NewReaders(c.marks)}
 	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.sender = standby.NewSender(standby.SenderDeps{
-		Directory: p.cached, Web: faultyTransport{p.partners, &c.partnerFault}, Gateways: c.leases.apiAddrs, Bus: p.bus, Log: c.log,
+		Directory: p.Cache, Web: faultyTransport{p.partners, &c.partnerFault}, Gateways: c.leases.apiAddrs, Bus: p.Bus, Log: c.log,
 	})
-	p.cached.SetConfirmer(p.sender.ConfirmDirectory)
+	p.Cache.SetConfirmer(p.sender.ConfirmDirectory)
 	p.forwarder = standby.NewForwarder(p.readers, p.sender)
-	p.unread = unread.New(p.cached, p.cluster, p.forwarder, p.bus)
-	p.inbox = &inbox.Service{Directory: p.cached, Channels: p.cluster, Store: p.forwarder, Unread: p.unread, Bus: p.bus, Now: time.Now}
-	p.roster = roster.New(roster.Config{}, p.cached, p.cluster, p.bus, time.Now, c.log)
-	p.source = &replica.Source{Directory: p.cached, Channels: p.cluster, Log: c.store, History: c.db.History(), Marks: p.readers, Readers: p.readers, Presence: p.presence}
+	p.unread = unread.New(p.Cache, p.Servers, p.forwarder, p.Bus)
+	p.inbox = &inbox.Service{Directory: p.Cache, Channels: p.Servers, Store: p.forwarder, Unread: p.unread, Bus: p.Bus, Now: time.Now}
+	p.source = &replica.Source{Directory: p.Cache, Channels: p.Servers, Log: c.store, History: p.DB.History(), Marks: p.readers, Readers: p.readers, Presence: p.Presence}
 	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.orders = replica.NewOrders(replica.Target{
-		Directory: p.cached, Channels: p.cluster, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
-	}, p.bus)
+		Directory: p.Cache, Channels: p.Servers, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
+	}, p.Bus)
 	p.standbys = standby.NewManager(standby.Deps{
-		Cell: c.id, Target: p.orders.Target(), Sender: p.sender, Channels: p.cluster, Bus: p.bus, DrainOutbox: p.roster.Drain, Log: c.log,
+		Cell: c.id, Target: p.orders.Target(), Sender: p.sender, Channels: p.Servers, Bus: p.Bus, DrainOutbox: p.Roster.Drain, Log: c.log,
 		ProbeLog: func(context.Context) error { return nil }, // a weakStore does not fail
 		AfterLoss: func(ctx context.Context, a cellapi.Assignment) error {
-			return recovery.AfterLoss(ctx, recovery.Deps{Directory: p.cached, Channels: p.cluster, Marks: p.readers, Now: time.Now}, a)
+			return recovery.AfterLoss(ctx, recovery.Deps{Directory: p.Cache, Channels: p.Servers, Marks: p.readers, Now: time.Now}, a)
 		},
 	})
 	return p
@@ -147,12 +126,12 @@ func (c *cell) gatewayID(i int) topology.GatewayID {
 }
 
 func (c *cell) certificate(name, host string) *pki.Bundle {
-	return c.issue(pki.Identity{Region: "eu", Cell: c.id, Role: pki.RoleGateway, Name: name}, host)
+	return c.ca.Issue(pki.RoleGateway, c.id, name, host)
 }
 
 func (c *cell) startAll() {
 	c.start(string(c.id)+"-standbys", c.runSender, c.forwarder.Run, c.standbys.Run)
-	c.start(string(c.id)+"-roster", c.roster.Run)
+	c.start(string(c.id)+"-roster", c.Roster.Run)
 	c.start(string(c.id)+"-moves", c.carryMoves)
 	for i := range servers {
 		c.startServer(c.serverID(i))
@@ -185,19 +164,14 @@ func (c *cell) carryMoves(ctx context.Context, ready func()) error {
 }
 
 func (c *cell) startServer(id topology.ServerID) {
-	cfg := channel.Default()
-	cfg.ID, cfg.Cell = id, c.id
 	store := msglog.Store(c.store)
 	if c.joined {
 		store = joinedStore{c.store}
 	}
-	s, err := channel.New(cfg, channel.Deps{
-		Log: msglog.Breakable(store, id), History: c.db.History(), Events: c.db.Events(), Bus: c.bus,
-		Directory: directory.ForChannels(c.cached.Fresh()), Peers: c.cluster, Now: failpoint.Clock(string(id)), Logger: c.log, Tap: c.tap(id),
-		Live: func() []topology.ServerID { return c.leases.servers(c.id) }, Standby: c.sender,
+	s := c.NewServer(id, func(_ *channel.Config, d *channel.Deps) {
+		d.Log, d.Now, d.Tap, d.Standby = msglog.Breakable(store, id), failpoint.Clock(string(id)), c.tap(id), c.sender
+		d.Live = func() []topology.ServerID { return c.leases.servers(c.id) }
 	})
-	must(c.t, err)
-	c.cluster.Add(s)
 	p := c.start(string(id), s.Run, c.leases.server(seat{c.id, id}))
 	p.drain = s.Drain
 }
@@ -227,15 +201,15 @@ func (c *cell) startGateway(i int) {
 	g, err := gateway.New(gateway.Config{
 		ID: id, Cell: c.id, Region: "eu", Incarnation: entry.Incarnation, Listen: entry.LinkAddr, Net: c.net.of(at),
 	}, gateway.Deps{
-		TLS: b.Server(pki.RoleEdge), Directory: c.cached.Fresh(), Servers: c.cluster, Bus: c.bus, Unread: c.unread, Inbox: c.inbox, Presence: c.presence,
+		TLS: b.Server(pki.RoleEdge), Directory: c.Cache.Fresh(), Servers: c.Servers, Bus: c.Bus, Unread: c.unread, Inbox: c.inbox, Presence: c.Presence,
 		Now: time.Now, Log: c.log,
 	})
 	must(c.t, err)
 	serve := &h3.Server{
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{
-			Cell: c.id, Directory: c.cached, Roles: c.cached, Roster: c.roster, Channels: c.cluster, Unread: c.unread, Inbox: c.inbox,
-			Marks: c.forwarder, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Standbys: c.standbys, Presence: c.presence,
+			Cell: c.id, Directory: c.Cache, Roles: c.Cache, Roster: c.Roster, Channels: c.Servers, Unread: c.unread, Inbox: c.inbox,
+			Marks: c.forwarder, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Standbys: c.standbys, Presence: c.Presence,
 		}),
 	}
 	p := c.start(string(id), g.Run, serve.Run, c.leases.gateway(entry))

@@ -89,7 +89,7 @@ func (c *controller) start() (name string) {
 	l := &leader{controller: c, term: c.term}
 	c.mu.Unlock()
 	name = fmt.Sprintf("%s-%d", controllerName, l.term)
-	id := c.w.issue(pki.Identity{Role: pki.RoleControl, Name: controllerName}, controllerHost)
+	id := c.w.ca.Issue(pki.RoleControl, "", controllerName, controllerHost)
 	requests := link.NewRequests(id.Client(pki.RoleGateway), c.w.net.of(controllerHost))
 	l.MoveOrders = controlplane.NewMoveOrders(requests, c.w.leases.gateways)
 	c.mu.Lock()

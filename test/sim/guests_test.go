@@ -26,7 +26,7 @@ type guest struct {
 // invite creates a guest. Calling leave closes its connections.
 func (w *world) invite() (g *guest, leave func()) {
 	g = &guest{user: "Uguest", room: firstRoom.Channel}
-	_, err := w.cells[0].cached.PutUsers(context.Background(), acme, []directory.User{{ID: g.user, Name: "guest"}})
+	_, err := w.cells[0].Cache.PutUsers(context.Background(), acme, []directory.User{{ID: g.user, Name: "guest"}})
 	must(w.t, err)
 	for i := range edges {
 		c, err := client.New(client.Config{URL: edgeURL(i), Token: w.tokenOf(g.user), Dial: w.people().DialContext})
@@ -83,7 +83,7 @@ func (g *guest) check(w *world) error {
 		}
 		in = c.Kind == change.Joined
 	}
-	row, member, err := home.rows.Member(context.Background(), place, g.room, g.user)
+	row, member, err := home.stores.Rows.Member(context.Background(), place, g.room, g.user)
 	must(w.t, err)
 	if member != in || member != g.in || member && row.JoinedRev == 0 {
 		return fmt.Errorf("inconsistent guest membership: log %v, directory %v (since rev %d), last response %v", in, member, row.JoinedRev, g.in)
@@ -94,7 +94,7 @@ func (g *guest) check(w *world) error {
 // home returns the cell that serves the workspace.
 func (w *world) home() (*cell, topology.Place) {
 	for _, c := range w.cells {
-		row, err := c.rows.Workspace(context.Background(), acme.Workspace)
+		row, err := c.stores.Rows.Workspace(context.Background(), acme.Workspace)
 		if err == nil && row.Open() {
 			return c, row.Place()
 		}

@@ -140,12 +140,12 @@ func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 		ids = append(ids, userID(i))
 		users = append(users, directory.User{ID: ids[i], Name: fmt.Sprintf("user%d", i+1)})
 	}
-	_, err := home.cached.PutUsers(ctx, acme, users)
+	_, err := home.Cache.PutUsers(ctx, acme, users)
 	must(w.t, err)
 	var channels []topology.ChannelID
 	for i := range sc.rooms {
 		id := roomID(i)
-		_, err := home.roster.Create(ctx, acme, directory.Channel{ID: id, Name: fmt.Sprintf("room%d", i+1), CreatedBy: ids[0], CreatedTS: 1}, ids)
+		_, err := home.Roster.Create(ctx, acme, directory.Channel{ID: id, Name: fmt.Sprintf("room%d", i+1), CreatedBy: ids[0], CreatedTS: 1}, ids)
 		must(w.t, err)
 		channels = append(channels, id)
 	}

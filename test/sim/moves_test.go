@@ -131,7 +131,7 @@ func (c *controller) settleCells() (err error) {
 func (c *controller) served() error {
 	placed, _ := c.placed()
 	for _, cell := range c.w.cells {
-		row, err := cell.rows.Workspace(context.Background(), acme.Workspace)
+		row, err := cell.stores.Rows.Workspace(context.Background(), acme.Workspace)
 		if problem.Is(err, problem.NotFound) { // no move has reached it yet
 			continue
 		}

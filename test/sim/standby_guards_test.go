@@ -115,10 +115,10 @@ func runSchedule(t *testing.T, schedule func(*fixture)) (violation error) {
 
 func (s *fixture) populate() {
 	alice, bob := userID(0), userID(1)
-	_, err := s.a.cached.PutUsers(s.ctx, acme, []directory.User{{ID: alice, Name: "alice"}, {ID: bob, Name: "bob"}})
+	_, err := s.a.Cache.PutUsers(s.ctx, acme, []directory.User{{ID: alice, Name: "alice"}, {ID: bob, Name: "bob"}})
 	must(s.t, err)
 	for i, members := range [][]topology.UserID{{alice, bob}, {bob}, {bob}} {
-		_, err := s.a.roster.Create(s.ctx, acme, directory.Channel{ID: roomID(i), Name: fmt.Sprintf("room%d", i+1), CreatedBy: bob, CreatedTS: 1}, members)
+		_, err := s.a.Roster.Create(s.ctx, acme, directory.Channel{ID: roomID(i), Name: fmt.Sprintf("room%d", i+1), CreatedBy: bob, CreatedTS: 1}, members)
 		must(s.t, err)
 	}
 	s.alice, s.bob = s.connect(alice, 0), s.connect(bob, 1)
@@ -196,7 +196,7 @@ func (s *fixture) block(c *cell, name string) (release func()) {
 }
 
 func (s *fixture) generalIn(c *cell) topology.ChannelRef {
-	row, err := c.rows.Workspace(s.ctx, acme.Workspace)
+	row, err := c.stores.Rows.Workspace(s.ctx, acme.Workspace)
 	must(s.t, err)
 	return topology.ChannelRef{Place: row.Place(), Channel: general}
 }

@@ -66,7 +66,7 @@ func (sc scenario) runWithStandby(t *testing.T) check.Report {
 func (sc scenario) runOutages(w *world, r *rand.Rand) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	_, err := w.cells[0].cached.PutUsers(ctx, acme, []directory.User{{ID: "Uvisitor", Name: "visitor"}})
+	_, err := w.cells[0].Cache.PutUsers(ctx, acme, []directory.User{{ID: "Uvisitor", Name: "visitor"}})
 	must(w.t, err)
 	visitor, member := w.newObserver(ctx, "Uvisitor", 0), w.newObserver(ctx, userID(0), 1)
 	visitor.ignoresMessages, member.ignoresMessages = true, true

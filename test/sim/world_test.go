@@ -11,15 +11,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"parley/cell/directory"
 	"parley/chaos/check"
 	"parley/chaos/history"
 	"parley/chaos/swarm"
 	"parley/edge"
+	"parley/internal/celltest"
 	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/token"
@@ -42,7 +41,7 @@ var acme = topology.Place{Workspace: "W00000000000000000000000001", Generation: 
 
 // world is one simulated region with its cells and edges.
 type world struct {
-	ca     *pki.Authority
+	ca     *celltest.CA
 	key    token.Key
 	net    *wires
 	log    *slog.Logger
@@ -58,8 +57,7 @@ type world struct {
 
 func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topology.CellID) *world {
 	t.Helper()
-	dir := t.TempDir()
-	w := &world{net: newWires(sc.seed), log: slog.New(slog.DiscardHandler), rec: rec, parts: newParts(t)}
+	w := &world{ca: celltest.NewCA(t), net: newWires(sc.seed), log: slog.New(slog.DiscardHandler), rec: rec, parts: newParts(t)}
 	if name := os.Getenv("PARLEY_TEST_LOG"); name != "" {
 		f, err := os.Create(name)
 		must(t, err)
@@ -67,8 +65,6 @@ func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topolog
 		w.log = slog.New(slog.NewTextHandler(f, nil))
 	}
 	var err error
-	w.ca, err = pki.OpenAuthority(filepath.Join(dir, "ca"))
-	must(t, err)
 	now := time.Now()
 	w.key, err = token.NewKey(now.Add(-time.Hour), now.Add(24*time.Hour))
 	must(t, err)
@@ -77,9 +73,7 @@ func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topolog
 	for i, id := range cells {
 		w.cells = append(w.cells, w.newCell(id, i+1, sc.seed%2 == 0, cmp.Or(sc.writes, writeTakes)))
 	}
-	must(t, w.cells[0].cached.PutWorkspace(t.Context(), directory.Workspace{
-		ID: acme.Workspace, Epoch: 1, Generation: acme.Generation, State: directory.StateOpen, Slug: "acme", Name: "Acme",
-	}))
+	w.cells[0].AddWorkspace(acme)
 	t.Cleanup(w.stopAll)
 	for _, c := range w.cells {
 		c.startAll()
@@ -108,12 +102,6 @@ func (w *world) stopAll() {
 	w.parts.stopAll()
 }
 
-func (w *world) issue(id pki.Identity, host string) *pki.Bundle {
-	b, err := w.ca.Issue(id, []string{host})
-	must(w.t, err)
-	return b
-}
-
 func (w *world) run() topology.Incarnation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,7 +119,7 @@ func (w *world) startEdge(i int) {
 	e, err := edge.New(edge.Config{
 		ID: topology.EdgeID(edgeName(i)), Region: "eu", Incarnation: w.run(), Listen: fmt.Sprintf("%s:%d", at, edgePort),
 		PlainHTTP: true, PublicURL: edgeURL(i), Net: w.net.of(at), DrainSpread: 2 * time.Second,
-	}, edge.Deps{Routes: table{w.leases.tables[i]}, Identity: w.issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: edgeName(i)}, at), Log: w.log})
+	}, edge.Deps{Routes: table{w.leases.tables[i]}, Identity: w.ca.Issue(pki.RoleEdge, "", edgeName(i), at), Log: w.log})
 	must(w.t, err)
 	p := w.start(edgeName(i), e.Run)
 	p.drain = e.Drain
