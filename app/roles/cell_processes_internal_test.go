@@ -25,6 +25,8 @@ import (
 	"parley/regions"
 )
 
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
 const startMax = time.Minute
 
 // cellOfProcesses runs a multi-process cell inside the test process, with shared stores and an
@@ -135,8 +137,7 @@ func (c *cellOfProcesses) ask(gateway, method, path string, body, into any) erro
 // TestCell_AsProcesses runs a cell as four processes: two channel servers, a gateway and a worker.
 // It stops and restarts one channel server between posts.
 func TestCell_AsProcesses(t *testing.T) {
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) }) // runs last, after everything has stopped
+	t.Parallel()
 	c := newCellOfProcesses(t)
 	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
 	servers := func(name string, id topology.ServerID) Cell {

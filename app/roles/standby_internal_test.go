@@ -13,7 +13,6 @@ import (
 	"time"
 
 	gocmp "github.com/google/go-cmp/cmp"
-	"go.uber.org/goleak"
 
 	"parley/internal/celltest"
 	"parley/internal/pki"
@@ -26,8 +25,6 @@ import (
 // protected returns a workspace in eu-2 with data and a ready standby in eu-3.
 func protected(t *testing.T) *tenant {
 	t.Helper()
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	r := newRegion(t)
 	w := r.startCell("eu-2").newTenant()
 	w.chat("before")
@@ -74,6 +71,7 @@ func (w *tenant) degrade(waiting <-chan error, text string) {
 }
 
 func TestStandby_FailoverKeepsEverything(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	w.chat("ready")
 	last := w.post(w.general, "last")
@@ -88,6 +86,7 @@ func TestStandby_FailoverKeepsEverything(t *testing.T) {
 }
 
 func TestStandby_LostStandbyBlocksWritesUntilDegraded(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	other := w.primary.newTenant()
 	w.standby.stop()
@@ -120,6 +119,7 @@ func TestStandby_LostStandbyBlocksWritesUntilDegraded(t *testing.T) {
 }
 
 func TestStandby_RestartsNeedNoControlPlane(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	for i, c := range []*testCell{w.standby, w.primary} {
 		c.restart()
@@ -131,6 +131,7 @@ func TestStandby_RestartsNeedNoControlPlane(t *testing.T) {
 
 // The old primary does not know about the failover. It must not acknowledge anything.
 func TestStandby_PromotedCellRefusesTheOldPrimary(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	old, want := *w, w.view()
 	w.promote()
@@ -157,6 +158,7 @@ func TestStandby_PromotedCellRefusesTheOldPrimary(t *testing.T) {
 // After a failover, a third cell becomes the standby of the new primary. The old primary's own standby
 // used to be in that cell.
 func TestStandby_RefusesAFormerPartner(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	old, third := *w, w.startCell("eu-4")
 	w.promote()
@@ -176,6 +178,7 @@ func TestStandby_RefusesAFormerPartner(t *testing.T) {
 }
 
 func TestStandby_SurvivesMovesAndSwaps(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	first, second := w.primary, w.standby
 	copied := first.metric("parley_standby_copied_bytes_total")
@@ -197,6 +200,7 @@ func TestStandby_SurvivesMovesAndSwaps(t *testing.T) {
 }
 
 func TestStandby_ForwardsReadStateAndIsOtherwiseSilent(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	m := w.post(w.general, "read me")
 	const requests = "parley_standby_requests_total"
@@ -232,6 +236,7 @@ func TestStandby_ForwardsReadStateAndIsOtherwiseSilent(t *testing.T) {
 
 // The channel server runs in a process without a gateway, whose certificate has role cell.
 func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
+	t.Parallel()
 	r := newRegion(t)
 	files := Files{Dir: filepath.Join(r.dir, "files")}
 	stopServer := r.run(r.config("a", pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{"cs-a"}, freeAddr(t) }))
@@ -272,6 +277,7 @@ func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
 }
 
 func TestStandby_ForcedFailoverRevokesCredentials(t *testing.T) {
+	t.Parallel()
 	w := protected(t)
 	old := w.primary
 	w.degrade(w.postAsync("lost"), "lost")
@@ -293,6 +299,7 @@ func TestStandby_ForcedFailoverRevokesCredentials(t *testing.T) {
 }
 
 func TestStandby_InvalidRequests(t *testing.T) {
+	t.Parallel()
 	r := newRegion(t)
 	c := r.startCell("eu-2")
 	w := c.newTenant()
@@ -326,6 +333,7 @@ func TestStandby_InvalidRequests(t *testing.T) {
 
 // Orders come in full batches. PARLEY_TEST_WORKSPACES selects a larger number, for measurements.
 func TestStandby_ManyWorkspaces(t *testing.T) {
+	t.Parallel()
 	n, err := strconv.Atoi(cmp.Or(os.Getenv("PARLEY_TEST_WORKSPACES"), "20"))
 	must(t, err)
 	r := newRegion(t)

@@ -121,6 +121,7 @@ func (w wipeable) StoreID(ctx context.Context) (int64, error) {
 // TestCell_EngineWipedWhileRunning checks that a running process stops serving, and serves again
 // without a restart once the data is back.
 func TestCell_EngineWipedWhileRunning(t *testing.T) {
+	t.Parallel()
 	c := newCellOfProcesses(t)
 	var wiped atomic.Bool
 	c.stores.messages = struct {

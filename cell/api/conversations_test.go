@@ -85,6 +85,7 @@ func TestDMs_APostReopens(t *testing.T) {
 
 // On every route, a non-member gets the same response for a conversation as for an unknown channel.
 func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	dm := c.conversation("Uann", "Ubob")
 	m := string(c.post(dm.ID, "secret").MessageID)

@@ -198,6 +198,7 @@ func TestSearch_DoesNotLeak(t *testing.T) {
 }
 
 func TestSearch_DegradedWithoutItsIndex(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	open, own, secret := c.channel("open", false), c.channel("own", true), c.channel("secret", true)
 	for _, ch := range []topology.ChannelID{open.ID, own.ID} {

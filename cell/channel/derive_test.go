@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"parley/cell/channel"
 	"parley/cell/eventlog"
@@ -96,28 +97,30 @@ func TestDerive_RejectsPostsAtTheLagLimit(t *testing.T) {
 }
 
 func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
-	c := newCell(t)
-	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.CacheBytes = 1 << 20 })
-	ref := c.channel(1, "U1")
-	c.history.down.Store(true)
-	post := channel.Post{Channel: ref, Author: "U1", Text: strings.Repeat("x", 40_000)}
-	n := 0
-	var err error
-	for ; err == nil && n < 100; n++ {
-		_, err = c.Servers.Post(c.ctx(), post)
-	}
-	wantKind(t, err, problem.Unavailable)
-	if n < 40 || n > 60 { // twice 40 KB each: text and event
-		t.Errorf("rejected after %d posts", n)
-	}
-	c.history.down.Store(false)
-	c.derived(ref)
-	for range 100 { // the memory budget is released again
-		if _, err := c.Servers.Post(c.ctx(), post); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCell(t)
+		c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.CacheBytes = 1 << 20 })
+		ref := c.channel(1, "U1")
+		c.history.down.Store(true)
+		post := channel.Post{Channel: ref, Author: "U1", Text: strings.Repeat("x", 40_000)}
+		n := 0
+		var err error
+		for ; err == nil && n < 100; n++ {
+			_, err = c.Servers.Post(c.ctx(), post)
 		}
+		wantKind(t, err, problem.Unavailable)
+		if n < 40 || n > 60 { // twice 40 KB each: text and event
+			t.Errorf("rejected after %d posts", n)
+		}
+		c.history.down.Store(false)
 		c.derived(ref)
-	}
+		for range 100 { // the memory budget is released again
+			if _, err := c.Servers.Post(c.ctx(), post); err != nil {
+				t.Fatal(err)
+			}
+			c.derived(ref)
+		}
+	})
 }
 
 // applied waits until history has caught up with the channel's head.
@@ -147,46 +150,49 @@ func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 // blocks posts nor grows memory. Missing events are backfilled from the message log, even after a
 // failover.
 func TestDerive_EventLogOutageDoesNotBlockPosts(t *testing.T) {
-	c := newCell(t)
-	small := func(cfg *channel.Config, _ *channel.Deps) {
-		cfg.LagMax, cfg.CacheBytes, cfg.ChannelsMax = 1024, 1<<20, 64
-	}
-	a := c.start("cs-1", small)
-	ref, im := c.channel(1, "U1"), c.importing(2)
-	c.events.down.Store(true)
-	for from := 0; from < 6000; from += 2000 {
-		if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: im, From: uint64(from), Messages: old(c, from, 2000)}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCell(t)
+		small := func(cfg *channel.Config, _ *channel.Deps) {
+			cfg.LagMax, cfg.CacheBytes, cfg.ChannelsMax = 1024, 1<<20, 64
 		}
-		c.applied(im)
-	}
-	text := strings.Repeat("x", 40_000)
-	for range 120 { // four times the memory limit
-		c.postOnceKeepingUp(ref, text)
-		c.applied(ref)
-	}
-	a.kill()
-	c.start("cs-2", small)
-	for range 30 {
-		c.postOnceKeepingUp(ref, text)
-		c.applied(ref)
-	}
-	if m, err := c.history.Mark(c.ctx(), ref); err != nil || m.Emitted > 1 {
-		t.Errorf("emitted %d, %v: the event log should have been unavailable", m.Emitted, err)
-	}
-	c.events.down.Store(false)
-	c.derived(ref)
-	c.derived(im)
-	if n := c.events.appends.Load(); n > 600 {
-		t.Errorf("a backlog of 6,150 events took %d appends; want them batched", n)
-	}
-	wantRevs(t, c.emitted(ref), 151)
-	wantRevs(t, c.emitted(im), int(c.head(im).Rev))
+		a := c.start("cs-1", small)
+		ref, im := c.channel(1, "U1"), c.importing(2)
+		c.events.down.Store(true)
+		for from := 0; from < 6000; from += 2000 {
+			if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: im, From: uint64(from), Messages: old(c, from, 2000)}); err != nil {
+				t.Fatal(err)
+			}
+			c.applied(im)
+		}
+		text := strings.Repeat("x", 40_000)
+		for range 120 { // four times the memory limit
+			c.postOnceKeepingUp(ref, text)
+			c.applied(ref)
+		}
+		a.kill()
+		c.start("cs-2", small)
+		for range 30 {
+			c.postOnceKeepingUp(ref, text)
+			c.applied(ref)
+		}
+		if m, err := c.history.Mark(c.ctx(), ref); err != nil || m.Emitted > 1 {
+			t.Errorf("emitted %d, %v: the event log should have been unavailable", m.Emitted, err)
+		}
+		c.events.down.Store(false)
+		c.derived(ref)
+		c.derived(im)
+		if n := c.events.appends.Load(); n > 600 {
+			t.Errorf("a backlog of 6,150 events took %d appends; want them batched", n)
+		}
+		wantRevs(t, c.emitted(ref), 151)
+		wantRevs(t, c.emitted(im), int(c.head(im).Rev))
+	})
 }
 
 // TestDerive_ManyChannelsWithoutTheEventLog checks that channels with pending events can be evicted
 // and reopened, and that their events arrive in order.
 func TestDerive_ManyChannelsWithoutTheEventLog(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.ChannelsMax = 64 })
 	c.events.down.Store(true)
@@ -204,6 +210,7 @@ func TestDerive_ManyChannelsWithoutTheEventLog(t *testing.T) {
 }
 
 func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	a := c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.ChannelsMax = 64 })
 	refs := c.channels(200)

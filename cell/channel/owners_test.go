@@ -184,6 +184,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 // Two servers each consider themselves the only live one and repeatedly take over each other's
 // shards on a flaky store. This affects latency but not correctness.
 func TestOwners_Clause5_ConflictingOwnersAreSafe(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	flaky := &flakyLog{Store: c.log}
 	alone := func(id topology.ServerID) *running {
@@ -380,6 +381,7 @@ func TestOwners_Clause6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
 
 // The old owner is not notified and does not write, so reads must trigger its fence check.
 func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	counted := &countedLog{Store: c.log}
 	live := func(id topology.ServerID) func(*channel.Config, *channel.Deps) {
@@ -407,6 +409,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 // A write is applied, but its responses are lost until the commit times out. The server steps down,
 // and the retry finds the post.
 func TestOwners_Clause6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	lossy := &lossyLog{Store: c.log}
 	a := c.start("cs-1", func(cfg *channel.Config, d *channel.Deps) { cfg.CommitMax, d.Log = time.Second, lossy })

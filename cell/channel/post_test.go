@@ -177,6 +177,7 @@ func TestPost_Clause6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
 // A post with a new key needs no store lookup, regardless of the channel's size and previous
 // owners. A duplicate is still detected.
 func TestPost_NewKeyNeedsNoStoreLookup(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	first := c.start("cs-1")
 	ref := c.channel(1, "U1")

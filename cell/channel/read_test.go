@@ -58,6 +58,7 @@ func (m model) page(q history.PageQuery) []history.Message {
 // Reads return every confirmed change as it is in the log, regardless of derivation progress and
 // ownership.
 func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	server := c.start("cs-0")
 	runs := 0
@@ -163,6 +164,7 @@ func TestRead_Clause2_PageDuringDerivationHasNoGapsOrDuplicates(t *testing.T) {
 }
 
 func TestChanges_PageBoundaries(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1")

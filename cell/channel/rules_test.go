@@ -51,6 +51,7 @@ func setArchived(archived bool) directory.ChannelEdit {
 }
 
 func TestRules_ArchivingFollowsLogOrder(t *testing.T) {
+	t.Parallel()
 	c := newRuledCell(t)
 	first := c.serve("cs-1")
 	ref := topology.ChannelRef{Place: c.place, Channel: "C1"}

@@ -210,6 +210,7 @@ func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter 
 }
 
 func TestNet_Clause4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	c.start("a", "cs-a")
 	from := c.start("c")
@@ -260,6 +261,7 @@ func TestNet_Clause5_VersionMismatchIsExplained(t *testing.T) {
 
 // Calls to a peer that accepts connections but never responds fail promptly.
 func TestNet_Clause3_UnresponsivePeerFailsPromptly(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	a := c.start("a", "cs-a")
 	from := c.start("c")

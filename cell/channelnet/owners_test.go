@@ -51,6 +51,7 @@ func (l *load) within(what string, limit time.Duration) {
 }
 
 func TestOwners_HandOverBetweenProcesses(t *testing.T) {
+	t.Parallel()
 	c, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	l.more(200)
@@ -69,6 +70,7 @@ func TestOwners_HandOverBetweenProcesses(t *testing.T) {
 }
 
 func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
+	t.Parallel()
 	c, _, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	for i := range 3 {
@@ -87,6 +89,7 @@ func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 // A process is paused, loses its shards to another and resumes. The store fences it, and callers
 // learn of the takeover from the new owner.
 func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
+	t.Parallel()
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	l.more(200)
@@ -106,6 +109,7 @@ func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 // counts as alive. The test waits for all processes to reconnect after each reset, because a second
 // reset would make that attempt fail.
 func TestOwners_ConnectionResetsCauseNoFailover(t *testing.T) {
+	t.Parallel()
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	x, y := a.owned(refs), b.owned(refs)

@@ -30,8 +30,10 @@ func (c *client) receives(ch topology.ChannelID, from, to topology.Rev) {
 }
 
 func TestConversation_PostsRaceWithCloses(t *testing.T) {
+	t.Parallel()
 	for name, lossy := range map[string]bool{"reliable router": false, "lost notices and events": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			c.people(2)
 			bob := c.edge(c.gateway("g1"), 1).open("U2", nil)

@@ -14,8 +14,10 @@ import (
 // A deleted channel ends at its last rev and every member receives a "lost" event, even if the
 // session resumes from a cursor or the router drops the deletion event.
 func TestGateway_G2_ChannelDeletionReachesAllMembers(t *testing.T) {
+	t.Parallel()
 	for name, lossy := range map[string]bool{"live": false, "repaired": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			us := c.people(3)
 			ref := c.channel("C1", false, us...)
@@ -60,6 +62,7 @@ func TestGateway_ChannelDeletionKeepsSessionsOpen(t *testing.T) {
 
 // The gateway closes the sessions of a deleted workspace even if they are idle.
 func TestGateway_WorkspaceDeletionClosesItsSessions(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	g := c.gateway("gw")

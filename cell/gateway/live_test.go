@@ -91,12 +91,14 @@ func TestGateway_G3_LostEventsAreRepaired(t *testing.T) {
 }
 
 func TestGateway_G3_MissedBeaconAndSilenceAreRepaired(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct{ beacons, tellLost bool }{
 		"a missed beacon":  {beacons: true},
 		"silence":          {},
 		"the router's own": {tellLost: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			us := c.people(2)
 			ref := c.channel("C1", false, us...)
@@ -134,8 +136,10 @@ func TestGateway_G3_MissedBeaconAndSilenceAreRepaired(t *testing.T) {
 }
 
 func TestGateway_G2_LeaveIsFinal(t *testing.T) {
+	t.Parallel()
 	for name, lossy := range map[string]bool{"live": false, "repaired": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			us := c.people(2)
 			ref := c.channel("C1", true, us...)
@@ -219,6 +223,7 @@ func lostC1(ev event) bool {
 // The urev check unsubscribes a user whose membership came from a stale directory response, or
 // whose leave event was processed before the session subscribed.
 func TestGateway_G2_URevCheckUnsubscribesAFormerMember(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", true, us...)
@@ -234,8 +239,10 @@ func TestGateway_G2_URevCheckUnsubscribesAFormerMember(t *testing.T) {
 }
 
 func TestGateway_G3_NewChannelIsDeliveredFromTheJoin(t *testing.T) {
+	t.Parallel()
 	for name, lossy := range map[string]bool{"noticed": false, "notice lost": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			us := c.people(2)
 			old := c.channel("C0", false, us...)

@@ -74,6 +74,7 @@ func (f *frailStore) Present(ctx context.Context, p topology.Place, limit int) (
 // Presence is unknown, not offline, while its store is unavailable. It recovers automatically when
 // the store comes back empty.
 func TestGateway_PresenceIsUnknownDuringAStoreOutage(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	var ahead atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
@@ -114,6 +115,7 @@ func TestGateway_PresenceIsUnknownDuringAStoreOutage(t *testing.T) {
 
 // The gateway rewrites presence after its store is wiped, even without an outage.
 func TestGateway_PresenceIsRewrittenAfterAStoreWipe(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	there := &frailStore{now: time.Now}
 	there.empty()

@@ -238,6 +238,7 @@ func TestGateway_TypingReachesMembersOnly(t *testing.T) {
 func isTyping(ev event) bool { return ev.Type == chat.TypeTyping }
 
 func TestGateway_PresenceReachesUsersWhoShareAChannel(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(3)
 	c.channel("C1", false, us[0], us[1])
@@ -275,6 +276,7 @@ func TestGateway_PresenceReachesUsersWhoShareAChannel(t *testing.T) {
 // Users who connect at the same time receive each other's presence once, when their sessions open.
 // The later broadcast goes only to sessions that were already open.
 func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(4)
 	c.channel("C1", false, us...)
@@ -311,6 +313,7 @@ func statusOf(c *cell, u topology.UserID) presence.Status {
 }
 
 func TestGateway_PresenceEndsWithTheGateway(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(1)
 	c.channel("C1", false, us...)

@@ -19,6 +19,7 @@ import (
 )
 
 func TestGateway_ResumeEndsWithResumed(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -186,6 +187,7 @@ func TestGateway_C8_CursorOfANonMemberIsRejected(t *testing.T) {
 }
 
 func TestGateway_GroupResumeReadsOnce(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -223,6 +225,7 @@ func TestGateway_GroupResumeReadsOnce(t *testing.T) {
 
 // A catch-up larger than the lane buffer is delivered in full, along with live events.
 func TestGateway_G4_LongCatchUpDoesNotOverrunTheLink(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -244,6 +247,7 @@ func TestGateway_G4_LongCatchUpDoesNotOverrunTheLink(t *testing.T) {
 // Clients disconnect and resume while users post. Across all of its sessions, each client receives
 // every rev of its channels exactly once and in order.
 func TestGateway_G1_ResumeIsExactUnderLoad(t *testing.T) {
+	t.Parallel()
 	seed := randomtest.Seed(t)
 	c := newCell(t)
 	us := c.people(6)

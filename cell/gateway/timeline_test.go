@@ -80,6 +80,7 @@ func TestGateway_G5_RevsCarryTheTimeline(t *testing.T) {
 }
 
 func TestGateway_G5_CursorOfAnotherTimelineIsReset(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		cell, cursor topology.Timeline
 		rehomed      bool
@@ -87,6 +88,7 @@ func TestGateway_G5_CursorOfAnotherTimelineIsReset(t *testing.T) {
 		"older cursor": {cell: 2, cursor: 1}, "older session": {cell: 1, rehomed: true}, "newer cursor at an old primary": {cursor: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCell(t)
 			c.assign(tc.cell, cellapi.Standby{})
 			us := c.people(2)
@@ -127,6 +129,7 @@ func TestGateway_G5_CursorOfAnotherTimelineIsReset(t *testing.T) {
 }
 
 func TestGateway_G6_URevWaitsForTheStandby(t *testing.T) {
+	t.Parallel()
 	c := newCell(t)
 	us := c.people(2)
 	other := topology.Place{Workspace: "W2", Generation: 1}

@@ -100,6 +100,7 @@ func (w *world) has(ix search.Index, but ...topology.Rev) {
 // TestSearch_RecoversFromACrashAtEveryCall crashes the indexer at each store call, and checks that a new indexer
 // finishes the work.
 func TestSearch_RecoversFromACrashAtEveryCall(t *testing.T) {
+	t.Parallel()
 	for _, after := range []bool{false, true} {
 		points := 0
 		for blown := true; blown; points++ {
@@ -138,6 +139,7 @@ func (p *poisoned) Changes(ctx context.Context, ch topology.ChannelRef, after to
 }
 
 func TestSearch_SkipsAPoisonDocument(t *testing.T) {
+	t.Parallel()
 	w, ix := newWorld(t, 1, 100), indexed(t)
 	p := &poisoned{from: worker.FromLog(w.db.Log()), revs: []topology.Rev{1, 100}}
 	w.runSearch(&fuse{blown: make(chan struct{})}, p, ix)

@@ -19,6 +19,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestIndex(t *testing.T) {
+	t.Parallel()
 	for name, o := range map[string]opener{
 		"all open":             embedded.Open,
 		"one open at a time":   func(c embedded.Config) (*embedded.DB, error) { c.OpenMax = 1; return embedded.Open(c) },
@@ -26,6 +27,7 @@ func TestIndex(t *testing.T) {
 		"frequent checkpoints": journaled(2 << 10),
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			searchtest.Run(t, harness(o))
 		})
 	}
@@ -128,6 +130,7 @@ func TestOpen_AfterACrash(t *testing.T) {
 
 // Merges neither lose nor resurrect documents during concurrent writes.
 func TestMerge_DuringWrites(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	db := open(t, embedded.Config{Dir: dir})
 	version := topology.Rev(1)

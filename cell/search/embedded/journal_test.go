@@ -93,6 +93,7 @@ func TestJournal_ReplayDoesNotRestoreDeletedDocuments(t *testing.T) {
 }
 
 func TestJournal_IgnoresAnIncompleteWrite(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	db := openPaused(t, dir)
 	putInAll(t, db, 1, "one")
@@ -137,6 +138,7 @@ func TestJournal_ExpungeErasesDeletedText(t *testing.T) {
 
 // Without checkpoints, Put writes segments once the journal is full.
 func TestJournal_IsBounded(t *testing.T) {
+	t.Parallel()
 	const checkpointBytes, rounds = 8 << 10, 12
 	dir := t.TempDir()
 	db := openWith(t, journaled(checkpointBytes), embedded.Config{Dir: dir})
@@ -151,6 +153,7 @@ func TestJournal_IsBounded(t *testing.T) {
 }
 
 func TestJournal_CorruptIndexDoesNotAffectOthers(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	corrupt := filepath.Join(dir, "W0", "1", "2026")
 	if err := errors.Join(os.MkdirAll(corrupt, 0o700), os.WriteFile(filepath.Join(corrupt, "manifest"), []byte("garbage"), 0o600)); err != nil {
@@ -176,6 +179,7 @@ func TestJournal_CorruptIndexDoesNotAffectOthers(t *testing.T) {
 
 // Searches and checkpoints drain the journal while it is written.
 func TestJournal_ConcurrentDrainsLoseNothing(t *testing.T) {
+	t.Parallel()
 	const rounds = 15
 	dir := t.TempDir()
 	db := openWith(t, journaled(8<<10), embedded.Config{Dir: dir})
