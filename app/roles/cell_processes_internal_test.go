@@ -178,7 +178,7 @@ func TestCell_AsProcesses(t *testing.T) {
 	}
 }
 
-func TestCell_WhatRunsInAProcess(t *testing.T) {
+func TestCell_ValidatesTheComponentsOfAProcess(t *testing.T) {
 	shared := func(context.Context, *slog.Logger) (*stores, error) { return &stores{}, nil }
 	base := func(change func(*Cell)) Cell {
 		c := DefaultCell()
@@ -214,7 +214,7 @@ func TestCell_WhatRunsInAProcess(t *testing.T) {
 	}
 }
 
-func TestCell_ACertificateOfAnotherRoleOrCell(t *testing.T) {
+func TestCell_RejectsACertificateOfAnotherRoleOrCell(t *testing.T) {
 	c := Cell{ID: "eu-1", Region: "eu", Gateways: []Gateway{{}}, shared: func(context.Context, *slog.Logger) (*stores, error) { return &stores{}, nil }}
 	for _, id := range []pki.Identity{
 		{Region: "eu", Cell: "eu-1", Role: pki.RoleCell}, {Region: "eu", Cell: "eu-2", Role: pki.RoleGateway}, {Region: "us", Cell: "eu-1", Role: pki.RoleGateway},

@@ -76,7 +76,7 @@ func stores(t *testing.T) agree.Stores {
 	return agree.Stores{Directory: rows, Log: db.Log(), History: db.History(), Events: db.Events(), Marks: db.ReadState(), Index: index}
 }
 
-func TestCompare_AgreesWithWhatAgrees(t *testing.T) {
+func TestCompare_AcceptsConsistentStores(t *testing.T) {
 	r, err := agree.Compare(t.Context(), stores(t), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestCompare_AgreesWithWhatAgrees(t *testing.T) {
 }
 
 // Compare detects a fault injected into one store and attributes it to that store only.
-func TestCompare_FindsWhatIsPlanted(t *testing.T) {
+func TestCompare_DetectsInjectedFaults(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant func(*agree.Stores)
 		in    string
@@ -131,7 +131,7 @@ func TestCompare_FindsWhatIsPlanted(t *testing.T) {
 }
 
 // A checkpoint may be written several seconds after its rows.
-func TestCompare_WaitsForMarks(t *testing.T) {
+func TestCompare_WaitsForCheckpoints(t *testing.T) {
 	for patience, differ := range map[time.Duration]uint64{0: 1, time.Minute: 0} {
 		s := stores(t)
 		s.History, s.Patience = &lateMark{Store: s.History, times: 2}, patience
@@ -209,7 +209,7 @@ func (l agedEvents) End(_ context.Context, p topology.Shard) (eventlog.Position,
 }
 
 // Compare retries an empty read if the event log's end position shows that there are more events.
-func TestCompare_AsksAgainForEvents(t *testing.T) {
+func TestCompare_RetriesEventReads(t *testing.T) {
 	s := stores(t)
 	s.Events, s.Patience = &lateEvents{Log: s.Events, times: 2}, time.Minute
 	if r, err := agree.Compare(t.Context(), s, nil); err != nil || r.Differ != 0 || r.Events != 5 {

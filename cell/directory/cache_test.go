@@ -150,7 +150,7 @@ func TestCache_SeesAnImportFinishedByAnotherProcess(t *testing.T) {
 	}
 }
 
-func TestCache_OwnWritesShowAtOnce(t *testing.T) {
+func TestCache_ReadsItsOwnWrites(t *testing.T) {
 	cache, _, clock := cached(t, directory.CacheConfig{})
 	ctx := t.Context()
 	isMember(t, cache, "U1")
@@ -210,7 +210,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 }
 
 // A read that overlaps a write may return a stale result, which must not be cached.
-func TestCache_ReadRacingAWriteIsNotKept(t *testing.T) {
+func TestCache_ReadRacingAWriteIsNotCached(t *testing.T) {
 	cache, _, clock := cached(t, directory.CacheConfig{})
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
@@ -273,7 +273,7 @@ func TestCache_IsBounded(t *testing.T) {
 }
 
 // Another cell may read a fence and act on it before this cell's write of that fence returns.
-func TestCache_KnowsOwnMoveAsSoonAsOthersSeeIt(t *testing.T) {
+func TestCache_IsNotStaleAfterAMoveStepCommits(t *testing.T) {
 	open, _ := processes(t)
 	d := open()
 	cache := directory.NewCache(d, directory.CacheConfig{})

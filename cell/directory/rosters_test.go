@@ -137,7 +137,7 @@ func inOrder(t *testing.T, log *sharedLog, d *directory.Directory) {
 	}
 }
 
-func TestSQLite_RostersAtOnce(t *testing.T) {
+func TestSQLite_ConcurrentRosters(t *testing.T) {
 	file := migrated.File(t, t.TempDir())
 	var ds []*directory.Directory
 	for range 3 {

@@ -102,7 +102,7 @@ func TestSQLite(t *testing.T) {
 	})
 }
 
-func TestOpen_Refuses(t *testing.T) {
+func TestOpen_RejectsBadFiles(t *testing.T) {
 	if _, err := directory.Open(t.Context(), "", time.Now, nil); !problem.Is(err, problem.Invalid) {
 		t.Errorf("no file: %v", err)
 	}

@@ -40,8 +40,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = time.Minute
-
 type user = topology.UserID
 
 // cell runs the notifications worker on real stores, with a mock push service and mail server.

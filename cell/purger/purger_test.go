@@ -260,7 +260,7 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 // The test crashes the process after each call of a deletion and its purge, losing the response.
 // The next process must finish the purge, and a new channel with the same name must inherit
 // nothing.
-func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
+func TestPurger_RecoversFromACrashAtEveryCall(t *testing.T) {
 	c := newCell(t)
 	ctx := t.Context()
 	for calls := int64(1); ; calls++ {
@@ -298,7 +298,7 @@ func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
 	}
 }
 
-func TestPurger_ForgetsAWorkspace(t *testing.T) {
+func TestPurger_PurgesAWorkspace(t *testing.T) {
 	c := newCell(t)
 	ctx := t.Context()
 	refs := []topology.ChannelRef{c.fill("C1")}
@@ -319,7 +319,7 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 }
 
 // P1: the purger waits until the shard owner has derived all data from the channel's log.
-func TestPurger_P1_WaitsUntilAllIsDerived(t *testing.T) {
+func TestPurger_P1_WaitsForHistory(t *testing.T) {
 	c := newCell(t)
 	ref := c.fill("C1")
 	c.Must(c.process(lives(1<<30)).roster.Delete(t.Context(), ref, 0, "ann"))

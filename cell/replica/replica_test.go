@@ -226,7 +226,7 @@ func testMove(t *testing.T, older bool) {
 // Each request to a distant cell costs a round trip, which users wait for during cutover. Copying
 // must need few requests regardless of the number of changes, even while the source cell is
 // throttled.
-func TestFar(t *testing.T) {
+func TestMove_NeedsFewRoundTrips(t *testing.T) {
 	t.Parallel()
 	from, _, copyTo := pair(t)
 	from.order("lend", 7)
@@ -277,7 +277,7 @@ func TestCompare(t *testing.T) {
 }
 
 // User data that the target cell prefetched before cutover is invalidated when it changes.
-func TestForeseen(t *testing.T) {
+func TestMove_InvalidatesPrefetchedUsers(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
 	_, err := from.Presence.Set(t.Context(), "eu-1-gw", []presence.Change{{Place: here, User: "bob", Status: presence.Online}})
@@ -307,7 +307,7 @@ func TestForeseen(t *testing.T) {
 
 // A repeatedly corrupt response fails the pass with a descriptive error, and the next pass
 // continues the copy.
-func TestDamaged(t *testing.T) {
+func TestMove_RetriesAfterCorruptResponses(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
 	from.order("lend", 7)
@@ -385,7 +385,7 @@ func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 
 // Messages that have expired from the log are copied from history. Other expired changes are not,
 // so a client with an older cursor must reload the channel.
-func TestTrimmed(t *testing.T) {
+func TestMove_CopiesTrimmedMessagesFromHistory(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
 	ch := topology.ChannelRef{Place: here, Channel: from.channel(1)}
@@ -440,7 +440,7 @@ func TestTrimmed(t *testing.T) {
 
 // If data is missing from both the log and history, the copy fails permanently and the move must be
 // aborted.
-func TestLost(t *testing.T) {
+func TestMove_FailsPermanentlyOnMissingData(t *testing.T) {
 	t.Parallel()
 	for why, lose := range map[string]func(from *cell, ref topology.ChannelRef){
 		"is missing rev 1": func(from *cell, ref topology.ChannelRef) {

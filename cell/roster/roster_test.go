@@ -250,7 +250,7 @@ func (w *world) listen(us ...topology.UserID) *notices {
 	return n
 }
 
-func TestRoster_CallsAnswerWhenTheLogHasIt(t *testing.T) {
+func TestRoster_CallsReturnAfterTheLogCommit(t *testing.T) {
 	w := newWorld(t)
 	n := w.listen("U1", "U2")
 	w.create("C1", "U1")
@@ -349,7 +349,7 @@ func TestRoster_CrashBetweenSteps(t *testing.T) {
 
 // R1: concurrent adds and removes of the same users reach the log in the directory's commit order,
 // despite outages.
-func TestRoster_R1_LogHasTheDirectorysOrder(t *testing.T) {
+func TestRoster_R1_LogOrderMatchesTheDirectory(t *testing.T) {
 	synctest.Test(t, logHasTheDirectorysOrder)
 }
 
@@ -434,7 +434,7 @@ func logHasTheDirectorysOrder(t *testing.T) {
 
 // R3: a permanently failing channel, or a workspace that has left the cell, does not block others
 // and is retried with backoff.
-func TestRoster_R3_RefusalsBlockNobody(t *testing.T) {
+func TestRoster_R3_RejectedEntriesDoNotBlockOtherChannels(t *testing.T) {
 	synctest.Test(t, refusalsBlockNobody)
 }
 
@@ -503,7 +503,7 @@ func refusalsBlockNobody(t *testing.T) {
 }
 
 // A call stops waiting for an earlier change to the channel when its context is done.
-func TestRoster_WaitingEnds(t *testing.T) {
+func TestRoster_WaitEndsWithTheContext(t *testing.T) {
 	w := newWorld(t)
 	w.create("C1")
 	inside, release := make(chan struct{}), make(chan struct{})
@@ -534,7 +534,7 @@ func TestRoster_WaitingEnds(t *testing.T) {
 }
 
 // A user who joins while the channel is being deleted must not leave an undeliverable outbox entry.
-func TestRoster_DeletionEndsWhatCameAfterIt(t *testing.T) {
+func TestRoster_DeletionDiscardsLaterEntries(t *testing.T) {
 	w := newWorld(t)
 	w.create("C1", "U1")
 	w.logs.hooks(func(m channel.Member) error {
