@@ -12,17 +12,18 @@ import (
 	"parley/chaos/check"
 	"parley/chaos/history"
 	"parley/chaos/swarm"
+	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/topology"
 )
 
 // Timeout bounds every wait. It is long so that tests pass on a heavily loaded machine.
-const Timeout = 3 * time.Minute
+const Timeout = testcluster.Timeout
 
 const (
 	faultName      = "operation"
 	scriptLines    = 2000
 	postsPerSecond = 20
-	pollInterval   = 50 * time.Millisecond
 	quietPeriod    = 1500 * time.Millisecond // longer than the interval of a shard's beacons
 )
 
@@ -146,13 +147,5 @@ func (u *Users) stop() {
 // Until waits until the condition holds, and fails the test after Timeout.
 func Until(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
-	tick, late := time.NewTicker(pollInterval), time.After(Timeout)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-late:
-			tb.Fatalf("timed out after %s waiting until %s", Timeout, what)
-		}
-	}
+	clustertest.Until(tb, what, holds)
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"parley/internal/process"
-	"parley/internal/rig"
+	"parley/internal/testcluster"
 )
 
 // Mailpit is a running server on loopback ports of its own.
@@ -43,11 +43,13 @@ func InstallMailpit(ctx context.Context, script string) (string, error) {
 
 // StartMailpit starts the program with its database and log in dir. The caller must close it.
 func StartMailpit(ctx context.Context, program, dir string, flags ...string) (*Mailpit, error) {
-	ports := rig.NewPorts(ctx)
-	smtp, api := ports.TCP(), ports.TCP()
-	ports.Release()
-	if ports.Err != nil {
-		return nil, ports.Err
+	smtp, err := testcluster.FreeAddr(ctx)
+	if err != nil {
+		return nil, err
+	}
+	api, err := testcluster.FreeAddr(ctx)
+	if err != nil {
+		return nil, err
 	}
 	m := &Mailpit{SMTP: smtp, api: "http://" + api, web: &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{}}}
 	m.process = process.New(process.Config{
