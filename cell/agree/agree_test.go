@@ -157,7 +157,7 @@ func (l *lateMark) Mark(ctx context.Context, ch topology.ChannelRef) (history.Ch
 }
 
 // Data removed by retention does not count as a difference.
-func TestCompare_OldLogAndEvents(t *testing.T) {
+func TestCompare_IgnoresTrimmedLogAndEvents(t *testing.T) {
 	s := stores(t)
 	s.Log, s.Events = shortLog{s.Log, 3}, agedEvents{s.Events, 8}
 	r, err := agree.Compare(t.Context(), s, nil)

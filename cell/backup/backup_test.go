@@ -95,7 +95,7 @@ func wantNoPlaintext(t *testing.T, c *cell, secrets ...string) {
 }
 
 // A new directory table must be in the backup, or be listed here with the reason. The other stores
-// are checked by TestEveryKindOfDataCanBeForgottenAndMoved and TestBackupReadsEveryPartOfAMove.
+// are checked by TestEveryKindOfDataCanBePurgedAndMoved and TestBackupReadsEveryPartOfAMove.
 func TestEveryTableIsBackedUp(t *testing.T) {
 	t.Parallel()
 	omitted := map[string]string{

@@ -15,7 +15,7 @@ import (
 )
 
 // This test uses the real directory and roster instead of the fake.
-func TestDirectory_RostersAndPostsMeet(t *testing.T) {
+func TestDirectory_MembershipChangesApplyToPosts(t *testing.T) {
 	c := newCell(t)
 	d := migrated.Open(t, c.clock.now)
 	c.start("cs-1", func(_ *channel.Config, deps *channel.Deps) { deps.Directory = directory.ForChannels(d) })

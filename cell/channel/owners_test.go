@@ -183,7 +183,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 
 // Two servers each consider themselves the only live one and repeatedly take over each other's
 // shards on a flaky store. This affects latency but not correctness.
-func TestOwners_Clause5_ConflictingOwnersAreSafe(t *testing.T) {
+func TestOwners_Invariant5_ConflictingOwnersAreSafe(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	flaky := &flakyLog{Store: c.log}
@@ -306,7 +306,7 @@ func TestOwners_RestartLosesNothing(t *testing.T) {
 
 // The old owner hangs in a write while another server takes over its shards. The write counts only
 // if the new owner recovered it, and the old owner publishes nothing.
-func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
+func TestOwners_Invariant5_PausedOwnerIsFenced(t *testing.T) {
 	c := newCell(t)
 	slow := &slowLog{Store: c.log}
 	live := atomic.Pointer[[]topology.ServerID]{}
@@ -355,7 +355,7 @@ func TestOwners_Clause5_PausedOwnerIsFenced(t *testing.T) {
 
 // The old owner's write is applied, but the response is lost. The new owner recovers the post and
 // returns it on retry.
-func TestOwners_Clause6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
+func TestOwners_Invariant6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.channel(1, "U1")
@@ -408,7 +408,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 
 // A write is applied, but its responses are lost until the commit times out. The server steps down,
 // and the retry finds the post.
-func TestOwners_Clause6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
+func TestOwners_Invariant6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	lossy := &lossyLog{Store: c.log}

@@ -100,7 +100,7 @@ func TestPost_RejectsBadInput(t *testing.T) {
 	}
 }
 
-func TestPost_Clause6_RetryIsDeduplicated(t *testing.T) {
+func TestPost_Invariant6_RetryIsDeduplicated(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.ChannelsMax, cfg.CacheBytes = 64, 1<<20 })
 	ref := c.channel(1, "U1", "U2")
@@ -135,7 +135,7 @@ func TestPost_Clause6_RetryIsDeduplicated(t *testing.T) {
 
 // One attempt looks up its key before another attempt commits it, and is sequenced only after that
 // post has been evicted from the cache.
-func TestPost_Clause6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
+func TestPost_Invariant6_DelayedAttemptRepeatsItsKeyLookup(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
 	ref := c.channel(1, "U1")

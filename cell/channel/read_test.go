@@ -57,7 +57,7 @@ func (m model) page(q history.PageQuery) []history.Message {
 
 // Reads return every confirmed change as it is in the log, regardless of derivation progress and
 // ownership.
-func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
+func TestRead_Invariant2_PagesAndThreadsMatchTheLog(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	server := c.start("cs-0")
@@ -129,7 +129,7 @@ func TestRead_Clause2_PagesAndThreadsMatchTheLog(t *testing.T) {
 }
 
 // The history store advances while a page is being read.
-func TestRead_Clause2_PageDuringDerivationHasNoGapsOrDuplicates(t *testing.T) {
+func TestRead_Invariant2_PageDuringDerivationHasNoGapsOrDuplicates(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")
 	ref := c.channel(1, "U1")

@@ -28,7 +28,7 @@ func (c *cell) ctx() context.Context {
 }
 
 // Every remote call returns the same result or error as a local call on the owner.
-func TestNet_Clause1_RemoteResultsMatchLocalOnes(t *testing.T) {
+func TestNet_N1_RemoteResultsMatchLocalOnes(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -98,7 +98,7 @@ func TestNet_Clause1_RemoteResultsMatchLocalOnes(t *testing.T) {
 
 // A post that is in flight when its owner crashes is deduplicated by its key. Without a key, its
 // outcome is unknown. Reads fail over to the next owner.
-func TestNet_Clause1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
+func TestNet_N1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -137,7 +137,7 @@ func TestNet_Clause1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 
 // A caller that times out gets the known outcome: the request was not applied if the owner had not
 // started it. The owner then drops the request.
-func TestNet_Clause1_DeadlinesPropagate(t *testing.T) {
+func TestNet_N1_DeadlinesPropagate(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
 	ref := from.channels(1)[0]
@@ -209,7 +209,7 @@ func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter 
 	return cluster
 }
 
-func TestNet_Clause4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
+func TestNet_N4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	c.start("a", "cs-a")
@@ -227,7 +227,7 @@ func TestNet_Clause4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
 }
 
-func TestNet_Clause4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
+func TestNet_N4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	from := c.start("c")
@@ -247,7 +247,7 @@ func TestNet_Clause4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 	}
 }
 
-func TestNet_Clause5_VersionMismatchIsExplained(t *testing.T) {
+func TestNet_N5_VersionMismatchIsExplained(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
 	var told lockedBuffer
@@ -260,7 +260,7 @@ func TestNet_Clause5_VersionMismatchIsExplained(t *testing.T) {
 }
 
 // Calls to a peer that accepts connections but never responds fail promptly.
-func TestNet_Clause3_UnresponsivePeerFailsPromptly(t *testing.T) {
+func TestNet_N3_UnresponsivePeerFailsPromptly(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	a := c.start("a", "cs-a")

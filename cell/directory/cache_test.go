@@ -89,7 +89,7 @@ func isMember(t *testing.T, c *directory.Cache, u topology.UserID) bool {
 	return ok
 }
 
-func TestCache_IsAtMostTTLOld(t *testing.T) {
+func TestCache_EntriesExpireAfterTheTTL(t *testing.T) {
 	for name, c := range map[string]struct{ ttl, old time.Duration }{
 		"default":  {0, 2 * time.Second},
 		"too long": {time.Hour, 2 * time.Second},

@@ -38,7 +38,6 @@ func queryStrings(t *testing.T, d *Directory, query string, args ...any) []strin
 }
 
 func TestTables_MatchTheSchema(t *testing.T) {
-	t.Parallel()
 	d, parsed := openSQLite(t), latestSchema()
 	if version, err := sqliteVersion(t.Context(), d.write); err != nil || version != SchemaVersion() {
 		t.Errorf("the schema has version %d (%v), want %d: the migrations must be numbered without gaps", version, err, SchemaVersion())

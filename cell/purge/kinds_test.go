@@ -57,7 +57,7 @@ func sources() map[string]source {
 // workspace, delete it in the store's Forget… method and report it in Each…, so that checks find
 // leftovers. Copy it in package replica unless the target cell can derive it from the logs. Then
 // list it here. The directory declares its tables in its own tables.go.
-func TestEveryKindOfDataCanBeForgottenAndMoved(t *testing.T) {
+func TestEveryKindOfDataCanBePurgedAndMoved(t *testing.T) {
 	for store, s := range sources() {
 		files, err := filepath.Glob(filepath.Join("..", s.files))
 		if err != nil || len(files) == 0 {
