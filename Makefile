@@ -70,7 +70,7 @@ test-tools: ## Install the outside programs that tests run against: mailpit, htt
 
 # A package whose tests import a way to start programs is never cached, unless it is listed here
 # because its tests start only their own binary.
-STARTS_ITSELF := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions
+STARTS_ITSELF := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions parley/test/monitoring
 if-starts      = {{if eq . "os/exec" "parley/internal/process" "parley/internal/testcluster"}}{{$$.ImportPath}} {{end}}
 list-packages  = $(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...)))
 uncached       = $(filter-out $(STARTS_ITSELF),$(call list-packages,{{range .TestImports}}$(if-starts){{end}}{{range .XTestImports}}$(if-starts){{end}}))
@@ -107,15 +107,15 @@ sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000),
 
 .PHONY: walk
 walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
-	$(TEST) -tags e2e -timeout 15m ./test/e2e
+	$(TEST) -tags e2e -parallel 4 -timeout 15m ./test/e2e
 
 .PHONY: test-operations
 test-operations: build etcd ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/operations
+	$(TEST) -tags e2e -p 1 -parallel 5 -timeout 30m $(if $(RUN),-run '$(RUN)') ./internal/testcluster ./test/operations
 
 .PHONY: test-adoption
 test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(TEST) -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/adoption
+	$(TEST) -tags e2e -parallel 6 -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/adoption
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
@@ -283,7 +283,7 @@ web: web/node_modules/.stamp ## Rebuild the committed web/dist from web/src and 
 	cd web && npm run --silent build
 
 .PHONY: lint-web
-lint-web: web/node_modules/.stamp ## Check the types and style of web/
+lint-web: web/node_modules/.stamp ## Check the types, style and import cycles of web/
 	cd web && npm run --silent check
 
 .PHONY: check-web
@@ -301,7 +301,7 @@ screenshots: browser ## Capture every screen into bin/screens, in both themes an
 	cd test/web && SHOTS="$(CURDIR)/bin/screens" SCREEN="$(SCREEN)" node_modules/.bin/vitest run screens.test
 
 .PHONY: test-web
-test-web: build browser ## Run the web unit tests, then the browser tests on a local cluster (ONLY=chat)
+test-web: build browser ## Run the web unit tests, then the browser tests on a local cluster (ONLY=chat; SHORT=1 skips the slow files)
 	cd web && npm run --silent test
 	cd test/web && node_modules/.bin/vitest run $(ONLY)
 

@@ -13,6 +13,9 @@ import (
 	"testing"
 )
 
+// testCell assembles a cell for tests, so it is exempt from the rules. Only tests may import it.
+const testCell = "parley/internal/celltest"
+
 // rule forbids packages under "from" to import packages under "not", except those under "but".
 type rule struct {
 	from string
@@ -33,6 +36,7 @@ func rules() []rule {
 		{"regions", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/client"}, nil, "the data plane and the control plane both use the registry, so it must not depend on either"},
 		{"client", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/regions", "parley/placement", "parley/internal/wire/cellapi", "parley/internal/wire/frame"}, nil, "users import the client, so it may depend only on the public wire types and errors"},
 		{"internal/wire", []string{"parley/"}, []string{"parley/internal/topology", "parley/internal/problem", "parley/internal/wire"}, "the two ends of a connection share only the wire types"},
+		{"cell/internal", []string{"parley/cell/api"}, nil, "api registers the feature packages, so they must not depend on it"},
 		{"cell/blob", []string{"parley/cell"}, []string{"parley/cell/blob"}, "a blob store holds opaque bytes and must not depend on its callers"},
 		{"cell/change", []string{"parley/cell"}, []string{"parley/cell/change"}, "change defines the log records; stores import it, not the reverse"},
 		{"cell/msglog", []string{"parley/cell"}, []string{"parley/cell/msglog", "parley/cell/change", "parley/cell/pebbledb"}, "the log protocol depends only on its store"},
@@ -86,7 +90,7 @@ func TestImports(t *testing.T) {
 	for _, r := range rules() {
 		seen := false
 		for _, p := range all {
-			if !under(p.ImportPath, "parley/"+r.from) {
+			if !under(p.ImportPath, "parley/"+r.from) || under(p.ImportPath, testCell) {
 				continue
 			}
 			seen = true
@@ -134,7 +138,7 @@ func TestOnlyDriversImportEngineClients(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
 			for client, driver := range behind {
-				if !under(imp, client) || under(p.ImportPath, "parley/bench/floor") { // the benchmark baseline for drivers
+				if !under(imp, client) || under(p.ImportPath, testCell) || under(p.ImportPath, "parley/bench/floor") { // the benchmark baseline for drivers
 					continue
 				}
 				seen[client] = true
@@ -176,6 +180,15 @@ func TestProductDoesNotImportDrillsOrBenchmarks(t *testing.T) {
 			if under(imp, "parley/chaos") || under(imp, "parley/bench") {
 				t.Errorf("%s imports %s: the product must not depend on drills or benchmarks", p.ImportPath, imp)
 			}
+		}
+	}
+}
+
+// TestOnlyTestsImportTheTestCell checks that the exempt package does not become part of the product.
+func TestOnlyTestsImportTheTestCell(t *testing.T) {
+	for _, p := range packages(t) {
+		if !strings.HasSuffix(p.ImportPath, "test") && !under(p.ImportPath, testCell) && slices.ContainsFunc(p.Imports, func(imp string) bool { return under(imp, testCell) }) {
+			t.Errorf("%s imports %s outside its tests", p.ImportPath, testCell)
 		}
 	}
 }
