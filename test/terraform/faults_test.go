@@ -48,7 +48,7 @@ func TestFaults(t *testing.T) {
 	m.write(t, "teams", teams)
 	m.apply(t)
 
-	t.Run("a region that is not there", func(t *testing.T) {
+	t.Run("an unknown region", func(t *testing.T) {
 		defer m.back(t)
 		m.write(t, "more", `resource "parley_cell" "lost" {`+"\n"+`id = "xx-1"`+"\n"+`region = "xx"`+"\n}")
 		out := m.refused(t, `region "xx" not found`, "apply", "-auto-approve")
@@ -61,13 +61,13 @@ func TestFaults(t *testing.T) {
 		m.write(t, "more", `resource "parley_workspace" "twin" {`+"\n"+`slug = "team-3"`+"\n"+`home_region = "eu"`+"\n}")
 		m.refused(t, "terraform import parley_workspace.NAME W", "apply", "-auto-approve")
 	})
-	t.Run("a capacity below what lives there", func(t *testing.T) {
+	t.Run("a capacity below the workspace count", func(t *testing.T) {
 		defer m.back(t)
 		m.edit(t, "places", "wait_for_report = true", "wait_for_report = true\n  capacity = { workspaces = 5 }")
 		defer m.edit(t, "places", "capacity = { workspaces = 5 }", "")
 		m.refused(t, "cell eu-1 already has 12 workspaces", "apply", "-auto-approve")
 	})
-	t.Run("a destroy without room elsewhere", func(t *testing.T) {
+	t.Run("a destroy without spare capacity", func(t *testing.T) {
 		defer m.back(t)
 		other := c.newModule(t) // its state does not include the workspaces
 		other.examples(t, "provider")
@@ -76,12 +76,12 @@ func TestFaults(t *testing.T) {
 		other.refused(t, "no cell can accept workspace team-", "destroy", "-auto-approve")
 		other.settled(t) // the cell still accepts new workspaces
 	})
-	t.Run("an import of what is not there", func(t *testing.T) {
+	t.Run("an import of a missing object", func(t *testing.T) {
 		defer m.back(t)
 		m.write(t, "more", `resource "parley_cell" "lost" {`+"\n"+`id = "eu-7"`+"\n"+`region = "eu"`+"\n}")
 		m.refused(t, "Cannot import non-existent remote object", "import", "parley_cell.lost", "eu-7")
 	})
-	t.Run("a change by somebody else after the plan", func(t *testing.T) {
+	t.Run("a concurrent change after the plan", func(t *testing.T) {
 		defer m.back(t)
 		m.edit(t, "places", "wait_for_report = true", "wait_for_report = true\n  labels = { by = \"terraform\" }")
 		defer m.edit(t, "places", `labels = { by = "terraform" }`, "")
@@ -98,13 +98,13 @@ func TestFaults(t *testing.T) {
 			t.Errorf("workspace was not recreated:\n%s", out)
 		}
 	})
-	t.Run("a token that is good no more", func(t *testing.T) {
+	t.Run("an invalid token", func(t *testing.T) {
 		defer m.back(t)
 		m.write(t, "more", "provider \"parley\" {\n alias = \"late\"\n token = \"pot_gone\"\n}\n"+
 			"resource \"parley_workspace\" \"late\" {\n provider = parley.late\n slug = \"late\"\n home_region = \"eu\"\n protected = false\n}")
 		m.refused(t, "configure the provider with a valid token and apply again", "apply", "-auto-approve")
 	})
-	t.Run("two applies at once", func(t *testing.T) {
+	t.Run("concurrent applies", func(t *testing.T) {
 		const race = "resource \"parley_workspace\" \"race\" {\n slug = \"race\"\n home_region = \"eu\"\n protected = false\n}"
 		ended := make(chan string, 2)
 		for range 2 {
@@ -121,7 +121,7 @@ func TestFaults(t *testing.T) {
 			t.Errorf("want one apply to create the workspace and the other to report that it exists:\n%s\n%s", first, second)
 		}
 	})
-	t.Run("a cell that is late", func(t *testing.T) { // the cell is created once and never replaced
+	t.Run("a cell that starts late", func(t *testing.T) { // the cell is created once and never replaced
 		m.write(t, "more", "resource \"parley_cell\" \"two\" {\n id = \"eu-2\"\n region = \"eu\"\n wait_for_report = true\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
 		if out, err := m.run(t, "apply", "-auto-approve", "-no-color"); err != nil || !strings.Contains(out, "Cell eu-2 has not reported its load yet") {
 			t.Fatalf("%v\n%s", err, out)
@@ -131,7 +131,7 @@ func TestFaults(t *testing.T) {
 			t.Errorf("cell was replaced:\n%s", out)
 		}
 	})
-	t.Run("a cell that is emptied, and used again", func(t *testing.T) {
+	t.Run("a cell that is drained and reused", func(t *testing.T) {
 		const drained = "desired_state = \"drained\"\n  drain = { at_once = 12 }"
 		m.edit(t, "places", "wait_for_report = true", "wait_for_report = true\n  "+drained)
 		if out := m.apply(t); !strings.Contains(out, " workspaces from cell eu-1") {
@@ -146,7 +146,7 @@ func TestFaults(t *testing.T) {
 		m.edit(t, "places", drained, "")
 		m.apply(t)
 	})
-	t.Run("a workspace whose cell stands still", func(t *testing.T) {
+	t.Run("a workspace whose cell hangs", func(t *testing.T) {
 		m.write(t, "slow", "resource \"parley_workspace\" \"slow\" {\n slug = \"slow\"\n home_region = \"eu\"\n protected = false\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
 		for _, cell := range []string{"eu-1", "eu-2"} {
 			if err := c.Node(cell).Pause(); err != nil {
@@ -166,7 +166,7 @@ func TestFaults(t *testing.T) {
 			t.Errorf("workspace was replaced:\n%s", out)
 		}
 	})
-	t.Run("a control plane that is away in the middle of an apply", func(t *testing.T) {
+	t.Run("a control plane outage during an apply", func(t *testing.T) {
 		m.edit(t, "teams", "count       = 12", "count = 40")
 		done := make(chan string, 1)
 		go func() {
