@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -23,6 +22,7 @@ import (
 	"parley/edge"
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -41,13 +41,6 @@ func (w *world) liveness() link.Liveness {
 		return link.Liveness{PingEvery: 100 * time.Millisecond, DeadAfter: 600 * time.Millisecond}
 	}
 	return link.Liveness{PingEvery: patience, DeadAfter: 10 * patience}
-}
-
-func logger() *slog.Logger {
-	if os.Getenv("PARLEY_TEST_LOG") == "" {
-		return slog.New(slog.DiscardHandler)
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, nil))
 }
 
 // routes is an in-memory registry that needs no etcd.
@@ -84,7 +77,7 @@ func newWorld(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{ca: ca, key: key, table: &routes{Table: regions.NewTable("eu"), connected: true}, log: logger(), told: prometheus.NewRegistry()}
+	w := &world{ca: ca, key: key, table: &routes{Table: regions.NewTable("eu"), connected: true}, log: testutil.Logger(), told: prometheus.NewRegistry()}
 	w.now.Keys = []token.Key{key.WithoutPrivate()}
 	w.now.Edges = []regions.Edge{{ID: "us-edge-1", Region: "us", URL: "https://us.example"}}
 	w.table.Fill(w.now)

@@ -80,7 +80,7 @@ func TestAuthLimit_SparesOtherClients(t *testing.T) {
 	e := w.edge(t, proxyProtocolFrom("127.0.0.1/32"))
 	office, elsewhere := newProxiedClient(t, e, v1IPv4), newProxiedClient(t, e, v2IPv4)
 	office.exhaust()
-	if got := log.take(); !strings.Contains(got, "proxy_protocol_from\" edge=eu-edge-1 client=192.0.2.7") {
+	if got := log.Take(); !strings.Contains(got, "proxy_protocol_from\" edge=eu-edge-1 client=192.0.2.7") {
 		t.Errorf("no warning names the limited address:\n%s", got[max(0, len(got)-500):])
 	}
 	for range 50 { // more than the limit refills meanwhile

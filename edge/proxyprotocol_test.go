@@ -1,7 +1,6 @@
 package edge_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,6 +20,7 @@ import (
 
 	"parley/edge"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -60,30 +60,10 @@ func dialWithHeader(header string) func(ctx context.Context, network, addr strin
 	}
 }
 
-// logBuffer collects an edge's log.
-type logBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (w *world) recordLog() *logBuffer {
-	l := &logBuffer{}
+func (w *world) recordLog() *testutil.Buffer {
+	l := &testutil.Buffer{}
 	w.log = slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	return l
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-// take returns and clears the log.
-func (l *logBuffer) take() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	defer l.text.Reset()
-	return l.text.String()
 }
 
 // rawExchange sends text on a new connection and returns what arrives until the edge closes it.
@@ -128,7 +108,7 @@ func TestProxyProtocol_NamesTheClient(t *testing.T) {
 			r := readReply(t, res)
 			_ = res.Body.Close()
 			transport.CloseIdleConnections()
-			if got := log.take(); r.code != http.StatusUnauthorized || r.proto != 1+len(secure) || !strings.Contains(got, "client="+client+" ") {
+			if got := log.Take(); r.code != http.StatusUnauthorized || r.proto != 1+len(secure) || !strings.Contains(got, "client="+client+" ") {
 				t.Errorf("%q: HTTP/%d %d, want client %s in the log:\n%s", header, r.proto, r.code, client, got)
 			}
 			s, r := dial(t, "ws"+secure+"://"+e.Addr()+"/connect?token="+w.token(t, "U1"), nil, func(d *websocket.Dialer) {
@@ -139,7 +119,7 @@ func TestProxyProtocol_NamesTheClient(t *testing.T) {
 			}
 			s.next(chat.TypeHello, nil)
 			s.quiet()
-			if got := log.take(); !strings.Contains(got, "user=U1 client="+client+"\n") {
+			if got := log.Take(); !strings.Contains(got, "user=U1 client="+client+"\n") {
 				t.Errorf("%q: want a session of client %s in the log:\n%s", header, client, got)
 			}
 		}
@@ -188,7 +168,7 @@ func TestProxyProtocol_RequiresAValidHeader(t *testing.T) {
 	}
 	slow.Wait()
 	stop()
-	if got := log.take(); !strings.Contains(got, "without a valid PROXY protocol header") {
+	if got := log.Take(); !strings.Contains(got, "without a valid PROXY protocol header") {
 		t.Errorf("no warning in the log:\n%s", got)
 	}
 	families, err := w.told.Gather()

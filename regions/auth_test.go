@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -50,7 +51,7 @@ func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 		}
 		bundles[id.Name] = b
 		if id.Role == pki.RoleEtcd {
-			e, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), TLSDir: dir, Log: testLog(t)})
+			e, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)})
 			if err != nil {
 				t.Fatal(err)
 			}

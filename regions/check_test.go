@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -17,8 +18,8 @@ func TestCheck_ClassifiesEndpoints(t *testing.T) {
 	t.Parallel()
 	ca, other := authority(t), authority(t)
 	dir := t.TempDir()
-	must(t, ca.issue(t, pki.RoleEtcd).Write(dir))
-	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), TLSDir: dir, Log: testLog(t)}
+	testutil.Must(t, ca.issue(t, pki.RoleEtcd).Write(dir))
+	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)}
 	etcd, err := regions.StartEtcd(t.Context(), conf)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +60,7 @@ type testAuthority struct{ *pki.Authority }
 func authority(t *testing.T) testAuthority {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())
-	must(t, err)
+	testutil.Must(t, err)
 	return testAuthority{ca}
 }
 
@@ -70,7 +71,7 @@ func (a testAuthority) issue(t *testing.T, role pki.Role) *pki.Bundle {
 		id.Cell = "eu-1"
 	}
 	b, err := a.Issue(id, []string{"127.0.0.1"})
-	must(t, err)
+	testutil.Must(t, err)
 	return b
 }
 
@@ -86,7 +87,7 @@ func mixed(trust, show *tls.Config) *tls.Config {
 func answering(t *testing.T, says string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -105,11 +106,4 @@ func answering(t *testing.T, says string) string {
 	}()
 	t.Cleanup(func() { _ = l.Close(); <-ended })
 	return l.Addr().String()
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/regions"
@@ -20,32 +20,18 @@ import (
 func clusterPublisher(t *testing.T, cluster string, endpoints ...string) *regions.Publisher {
 	t.Helper()
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "eu", Cluster: cluster, Endpoints: endpoints, PageSize: 7, Log: testLog(t)})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
-}
-
-// poll waits for a condition that no channel signals.
-func poll(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	tick, timeout := time.NewTicker(20*time.Millisecond), time.After(patience)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-timeout:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 func awaitGauge(t *testing.T, r running, name string, want float64) {
 	t.Helper()
 	metrics := prometheus.NewRegistry()
 	r.RegisterMetrics(metrics)
-	poll(t, name+" has changed", func() bool {
+	testutil.Eventually(t, name+" has changed", func() bool {
 		families, err := metrics.Gather()
-		must(t, err)
+		testutil.Must(t, err)
 		for _, f := range families {
 			if f.GetName() == name {
 				return f.GetMetric()[0].GetGauge().GetValue() == want
@@ -58,7 +44,7 @@ func awaitGauge(t *testing.T, r running, name string, want float64) {
 func countKeys(t *testing.T, s *server, under string) int64 {
 	t.Helper()
 	resp, err := s.client().Get(t.Context(), "/parley/v1/"+under, clientv3.WithPrefix(), clientv3.WithCountOnly())
-	must(t, err)
+	testutil.Must(t, err)
 	return resp.Count
 }
 
@@ -81,12 +67,12 @@ func TestPublisherRefusesAnotherClustersEtcd(t *testing.T) {
 		}
 	}
 	var read []topology.Route
-	must(t, other.ReadRoutes(t.Context(), func(r topology.Route) { read = append(read, r) }))
+	testutil.Must(t, other.ReadRoutes(t.Context(), func(r topology.Route) { read = append(read, r) }))
 	if !slices.Equal(read, routes(20)) {
 		t.Fatalf("etcd holds %d routes after the refusals, want 20", len(read))
 	}
 
-	must(t, other.Claim(t.Context()))
+	testutil.Must(t, other.Claim(t.Context()))
 	if err := owner.Apply(t.Context(), 12, regions.PutRoute(route(30))); !problem.Is(err, problem.Conflict) {
 		t.Errorf("Apply by the previous owner: got %v, want kind conflict", err)
 	}
@@ -106,7 +92,7 @@ func TestRegistryIgnoresAnotherClusterUntilItIsAccepted(t *testing.T) {
 	await(t, r.Table, "the routes are loaded", func() bool { return holds(r.Table, routes(20)) })
 
 	second := clusterPublisher(t, "second", etcd.endpoints()...)
-	must(t, second.Claim(t.Context()))
+	testutil.Must(t, second.Claim(t.Context()))
 	lowerEpoch := []topology.Route{{Workspace: workspace(4), Cell: "new-1", Epoch: 1}}
 	mustSync(t, second, regions.Snapshot{Index: 5, Routes: slices.Values(lowerEpoch), Keys: []token.Key{key("new")}})
 	for _, when := range []string{"while running", "after a restart"} {
@@ -117,7 +103,7 @@ func TestRegistryIgnoresAnotherClusterUntilItIsAccepted(t *testing.T) {
 		r.stop()
 		r = run(t, cfg)
 		_, err := r.RegisterServer(t.Context(), regions.Server{ID: "cs-1", Cell: "eu-0"})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	awaitGauge(t, r, "parley_registry_cluster_mismatch", 1)
 	if countKeys(t, etcd, "live/") != 0 {
@@ -156,9 +142,9 @@ func TestTwoEtcdClustersAreNeverMixed(t *testing.T) {
 	cfg.Endpoints = both
 	r := run(t, cfg)
 	for i := range 10 {
-		must(t, p.Apply(t.Context(), 12, regions.PutRoute(route(50+i))))
+		testutil.Must(t, p.Apply(t.Context(), 12, regions.PutRoute(route(50+i))))
 		_, err := r.RegisterServer(t.Context(), regions.Server{ID: topology.ServerID(workspace(i)), Cell: "eu-0"})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	await(t, r.Table, "all entries have arrived", func() bool { return holds(r.Table, routes(60)) && len(r.Servers("eu-0")) == 10 })
 	awaitGauge(t, r, "parley_registry_etcd_split", 1)
@@ -168,11 +154,11 @@ func TestTwoEtcdClustersAreNeverMixed(t *testing.T) {
 
 	// Once the first cluster is gone, everything moves to the other one.
 	first.stop()
-	poll(t, "the publisher has switched", func() bool {
+	testutil.Eventually(t, "the publisher has switched", func() bool {
 		_, err := p.Sync(t.Context(), snapshot(13, routes(7)))
 		return err == nil
 	})
-	poll(t, "the registry has switched", func() bool { return holds(r.Table, routes(7)) && countKeys(t, stray, "live/") == 10 })
+	testutil.Eventually(t, "the registry has switched", func() bool { return holds(r.Table, routes(7)) && countKeys(t, stray, "live/") == 10 })
 	awaitGauge(t, r, "parley_registry_etcd_split", 0)
 }
 
@@ -199,10 +185,10 @@ func TestEtcdRestoredFromBackup(t *testing.T) {
 	mustSync(t, p, snapshot(10, routes(5)))
 	etcd.stop()
 	backup := t.TempDir()
-	must(t, os.CopyFS(backup, os.DirFS(etcd.conf.Dir)))
+	testutil.Must(t, os.CopyFS(backup, os.DirFS(etcd.conf.Dir)))
 	etcd.start()
 	r := run(t, etcd.config(""))
-	poll(t, "the publisher has reconnected", func() bool {
+	testutil.Eventually(t, "the publisher has reconnected", func() bool {
 		_, err := p.Sync(t.Context(), snapshot(11, routes(10)))
 		return err == nil
 	})
@@ -215,7 +201,7 @@ func TestEtcdRestoredFromBackup(t *testing.T) {
 	if !holds(r.Table, routes(10)) {
 		t.Errorf("%d routes are left; those that are newer than the backup must be kept", r.Len())
 	}
-	poll(t, "the publisher has reconnected", func() bool {
+	testutil.Eventually(t, "the publisher has reconnected", func() bool {
 		_, _, err := p.Index(t.Context())
 		return err == nil
 	})

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"parley/internal/testutil"
 )
 
 // While its disk is nearly full, an embedded etcd rejects writes and serves reads. It accepts
@@ -22,9 +22,9 @@ func TestEtcd_RecoversFromAFullDisk(t *testing.T) {
 	t.Parallel()
 	var free atomic.Uint64
 	free.Store(minFreeBytes)
-	var said lines
+	var said testutil.Buffer
 	etcd, err := StartEtcd(t.Context(), EtcdConfig{
-		Dir: t.TempDir(), ClientAddr: someAddr(t), PeerAddr: someAddr(t),
+		Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t),
 		Log:  slog.New(slog.NewTextHandler(&said, nil)),
 		free: func(string) (uint64, error) { return free.Load(), nil },
 	})
@@ -70,32 +70,4 @@ func TestEtcd_RecoversFromAFullDisk(t *testing.T) {
 			t.Errorf("%q was logged %d times, want 2", line, n)
 		}
 	}
-}
-
-func someAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }() // only the port number is needed
-	return l.Addr().String()
-}
-
-// lines is a log buffer that is safe for concurrent use.
-type lines struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }

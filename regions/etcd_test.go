@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -31,7 +32,7 @@ func TestEtcdAcceptsOnlyClientsOfItsCA(t *testing.T) {
 	if err := issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}).Write(dir); err != nil {
 		t.Fatal(err)
 	}
-	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), TLSDir: dir, Log: testLog(t)}
+	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)}
 	etcd, err := regions.StartEtcd(t.Context(), conf)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +70,7 @@ func TestEtcdConfigIsChecked(t *testing.T) {
 		t.Errorf("no peer address: got %v, want kind invalid", err)
 	}
 	s := startEtcd(t)
-	taken := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: s.conf.ClientAddr, PeerAddr: freeAddr(t)}
+	taken := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: s.conf.ClientAddr, PeerAddr: testutil.FreeAddr(t)}
 	if _, err := regions.StartEtcd(t.Context(), taken); !problem.Is(err, problem.Unavailable) {
 		t.Errorf("address in use: got %v, want kind unavailable", err)
 	}
@@ -79,7 +80,7 @@ func TestEtcdConfigIsChecked(t *testing.T) {
 // terminate the process. A single-process cluster polls the status continuously.
 func TestEtcdStopsDuringStatusRequests(t *testing.T) {
 	t.Parallel()
-	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), Log: testLog(t)})
+	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), Log: testLog(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,10 +5,8 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -17,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"parley/internal/freeport"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/regions"
@@ -37,15 +35,6 @@ func TestMain(m *testing.M) {
 // patience is the timeout for every wait in these tests.
 const patience = time.Minute
 
-func freeAddr(tb testing.TB) string {
-	tb.Helper()
-	port, err := freeport.Next(tb.Context())
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-}
-
 // server is an etcd that a test can stop and start again.
 type server struct {
 	t    testing.TB
@@ -55,7 +44,7 @@ type server struct {
 
 func startEtcd(tb testing.TB) *server {
 	tb.Helper()
-	s := &server{t: tb, conf: regions.EtcdConfig{Dir: tb.TempDir(), ClientAddr: freeAddr(tb), PeerAddr: freeAddr(tb)}}
+	s := &server{t: tb, conf: regions.EtcdConfig{Dir: tb.TempDir(), ClientAddr: testutil.FreeAddr(tb), PeerAddr: testutil.FreeAddr(tb)}}
 	s.start()
 	tb.Cleanup(s.stop)
 	return s

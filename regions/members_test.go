@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -60,7 +61,7 @@ func startMembers(t *testing.T) []*member {
 	t.Helper()
 	all, peers := make([]*member, 3), make([]string, 3)
 	for i := range all {
-		all[i] = &member{Name: string(rune('a' + i)), Dir: t.TempDir(), Client: freeAddr(t), Peer: freeAddr(t)}
+		all[i] = &member{Name: string(rune('a' + i)), Dir: t.TempDir(), Client: testutil.FreeAddr(t), Peer: testutil.FreeAddr(t)}
 		peers[i] = all[i].Name + "=http://" + all[i].Peer
 	}
 	ready := make(chan error, len(all))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -14,16 +15,16 @@ import (
 func publishAsUS(t *testing.T, etcd *server) {
 	t.Helper()
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "us", Cluster: "c", Endpoints: etcd.endpoints()})
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = p.Close() }()
-	must(t, p.Claim(t.Context()))
+	testutil.Must(t, p.Claim(t.Context()))
 	mustSync(t, p, snapshot(20, routes(9)))
 }
 
 func storedBinding(t *testing.T, dir string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "registry.cluster"))
-	must(t, err)
+	testutil.Must(t, err)
 	return string(text)
 }
 

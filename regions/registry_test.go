@@ -6,6 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/regions"
@@ -186,7 +187,7 @@ func TestCompactionForcesAReload(t *testing.T) {
 	etcd.stop()
 	await(t, r.Table, "the registry is disconnected", func() bool { return !r.Connected() })
 	// Restart etcd on another address, so that the registry misses the deletes and the compaction.
-	etcd.conf.ClientAddr = freeAddr(t)
+	etcd.conf.ClientAddr = testutil.FreeAddr(t)
 	etcd.start()
 	p = etcd.publisher()
 	mustSync(t, p, snapshot(12, routes(10)))

@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -16,13 +17,13 @@ func backUp(t *testing.T, etcd *server) (restore func()) {
 	t.Helper()
 	c := etcd.client()
 	backup, err := c.Get(t.Context(), "/parley/v1/", clientv3.WithPrefix())
-	must(t, err)
+	testutil.Must(t, err)
 	return func() {
 		_, err := c.Delete(t.Context(), "/parley/v1/", clientv3.WithPrefix())
-		must(t, err)
+		testutil.Must(t, err)
 		for _, kv := range backup.Kvs {
 			_, err := c.Put(t.Context(), string(kv.Key), string(kv.Value))
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 }
@@ -42,7 +43,7 @@ func TestRepeatedLoadsOfABackupKeepNewerRoutes(t *testing.T) {
 	p, cfg := clusterPublisher(t, "c", etcd.endpoints()...), etcd.config(t.TempDir())
 	mustSync(t, p, snapshot(10, routes(5)))
 	restore := backUp(t, etcd)
-	must(t, p.Apply(t.Context(), 12, regions.PutRoute(route(5))))
+	testutil.Must(t, p.Apply(t.Context(), 12, regions.PutRoute(route(5))))
 	loadOnce(t, cfg)
 	restore()
 	for i := range 2 {
@@ -70,14 +71,14 @@ func TestLoadDuringTheSyncAfterARestoreKeepsNewerRoutes(t *testing.T) {
 				return nil, nil, err
 			},
 		})
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { _ = p.Close() })
 		return p
 	}
 	first, cfg := publisher(), etcd.config(t.TempDir())
 	mustSync(t, first, snapshot(10, routes(5)))
 	restore := backUp(t, etcd)
-	must(t, first.Apply(t.Context(), 11, regions.PutRoute(route(5))))
+	testutil.Must(t, first.Apply(t.Context(), 11, regions.PutRoute(route(5))))
 	loadOnce(t, cfg)
 
 	interrupt.Store(true)

@@ -17,10 +17,10 @@ import (
 	"parley/cell/directory"
 	"parley/cell/search/embedded"
 	"parley/internal/celltest"
-	"parley/internal/freeport"
 	"parley/internal/link"
 	"parley/internal/network"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -43,15 +43,15 @@ type cellOfProcesses struct {
 
 func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 	t.Helper()
-	c := &cellOfProcesses{Cell: celltest.New(t, celltest.Config{}), t: t, dir: t.TempDir(), ca: celltest.NewCA(t), etcd: freeAddr(t)}
+	c := &cellOfProcesses{Cell: celltest.New(t, celltest.Config{}), t: t, dir: t.TempDir(), ca: celltest.NewCA(t), etcd: testutil.FreeAddr(t)}
 	e, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{
-		Dir: filepath.Join(c.dir, "etcd"), ClientAddr: c.etcd, PeerAddr: freeAddr(t), TLSDir: c.certs(pki.RoleEtcd, "", "etcd"),
+		Dir: filepath.Join(c.dir, "etcd"), ClientAddr: c.etcd, PeerAddr: testutil.FreeAddr(t), TLSDir: c.certs(pki.RoleEtcd, "", "etcd"),
 	})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(e.Close)
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
-	must(t, err)
-	celltest.CloseAtEnd(t, index)
+	testutil.Must(t, err)
+	testutil.CloseAtEnd(t, index)
 	c.stores = &stores{
 		messages: c.DB.Log(), history: c.DB.History(), events: c.DB.Events(), marks: c.DB.ReadState(),
 		bus: c.Bus, presence: c.Presence, directory: c.Rows, index: index, failed: c.DB.Failed, failure: c.DB.Err,
@@ -63,15 +63,8 @@ func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 // client returns an HTTP/3 client with a new certificate.
 func (c *cellOfProcesses) client(role pki.Role, cell topology.CellID, name string) *link.Requests {
 	client := link.NewRequests(c.ca.Issue(role, cell, name).Client(pki.RoleGateway), network.Network{})
-	celltest.CloseAtEnd(c.t, client)
+	testutil.CloseAtEnd(c.t, client)
 	return client
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func (c *cellOfProcesses) certs(role pki.Role, cell topology.CellID, name string) string {
@@ -100,7 +93,7 @@ func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell))
 // run starts a process and returns a function that shuts it down gracefully.
 func (c *cellOfProcesses) run(cfg Cell) (stop func()) {
 	c.t.Helper()
-	return celltest.Run(c.t, func(ctx context.Context, ready func()) error {
+	return testutil.Run(c.t, func(ctx context.Context, ready func()) error {
 		return RunCell(ctx, ready, cfg, c.Log.With("at", cfg.ProcessID))
 	})
 }
@@ -141,25 +134,25 @@ func TestCell_AsProcesses(t *testing.T) {
 	c := newCellOfProcesses(t)
 	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
 	servers := func(name string, id topology.ServerID) Cell {
-		return c.config(name, pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{id}, freeAddr(t) })
+		return c.config(name, pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{id}, testutil.FreeAddr(t) })
 	}
 	a, b := servers("a", "cs-a"), servers("b", "cs-b")
 	stopA := c.run(a)
 	c.run(b)
-	api := freeAddr(t)
+	api := testutil.FreeAddr(t)
 	c.run(c.config("c", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Gateways = []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: api}}
+		cfg.Gateways = []Gateway{{ID: "gw-1", LinkAddr: testutil.FreeAddr(t), APIAddr: api}}
 	}))
 	c.run(c.config("d", pki.RoleCell, func(cfg *Cell) { cfg.Workers = []string{workerMentions} }))
 
 	var ch struct{ ID string }
-	must(t, c.ask(api, http.MethodPost, "/api/v1/channels", map[string]any{"name": "general"}, &ch))
+	testutil.Must(t, c.ask(api, http.MethodPost, "/api/v1/channels", map[string]any{"name": "general"}, &ch))
 	seqs := 0
 	post := func() {
 		t.Helper()
 		for range 20 {
 			var m struct{ Seq int }
-			must(t, c.ask(api, http.MethodPost, "/api/v1/channels/"+ch.ID+"/messages", map[string]any{"text": "hello <@U1>"}, &m))
+			testutil.Must(t, c.ask(api, http.MethodPost, "/api/v1/channels/"+ch.ID+"/messages", map[string]any{"text": "hello <@U1>"}, &m))
 			if seqs++; m.Seq != seqs {
 				t.Fatalf("message %d has seq %d", seqs, m.Seq)
 			}
@@ -168,11 +161,11 @@ func TestCell_AsProcesses(t *testing.T) {
 	post()
 	stopA()
 	post()
-	a.ServerAddr = freeAddr(t) // restart on a different address
+	a.ServerAddr = testutil.FreeAddr(t) // restart on a different address
 	c.run(a)
 	post()
 	var page struct{ Messages []json.RawMessage }
-	must(t, c.ask(api, http.MethodGet, "/api/v1/channels/"+ch.ID+"/messages?limit=100", nil, &page))
+	testutil.Must(t, c.ask(api, http.MethodGet, "/api/v1/channels/"+ch.ID+"/messages?limit=100", nil, &page))
 	if len(page.Messages) != seqs {
 		t.Errorf("a page has %d of %d messages", len(page.Messages), seqs)
 	}
@@ -226,12 +219,4 @@ func TestCell_RejectsACertificateOfAnotherRoleOrCell(t *testing.T) {
 	if err := c.checkIdentity(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleGateway}); err != nil {
 		t.Error(err)
 	}
-}
-
-// freeAddr returns a loopback address that is free for TCP and UDP, and that no parallel test gets.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	port, err := freeport.Next(t.Context())
-	must(t, err)
-	return fmt.Sprintf("127.0.0.1:%d", port)
 }

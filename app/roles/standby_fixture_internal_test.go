@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -58,11 +58,11 @@ func (r *region) startCell(id topology.CellID) *testCell {
 	cfg := DefaultCell()
 	cfg.Process = Process{
 		Dir: filepath.Join(r.dir, string(id)), CertDir: r.certs(pki.RoleGateway, id, string(id)),
-		DrainMax: time.Second, Admin: freeAddr(r.t),
+		DrainMax: time.Second, Admin: testutil.FreeAddr(r.t),
 	}
 	cfg.ID, cfg.Region, cfg.Etcd, cfg.Workers = id, "eu", []string{r.etcd}, []string{workerMentions}
 	cfg.Servers, cfg.Files.ReserveBytes = []topology.ServerID{topology.ServerID(id + "-cs")}, 0
-	cfg.Gateways = []Gateway{{ID: topology.GatewayID(id + "-gw"), LinkAddr: freeAddr(r.t), APIAddr: freeAddr(r.t)}}
+	cfg.Gateways = []Gateway{{ID: topology.GatewayID(id + "-gw"), LinkAddr: testutil.FreeAddr(r.t), APIAddr: testutil.FreeAddr(r.t)}}
 	migrated.File(r.t, cfg.Dir)
 	return r.start(cfg)
 }
@@ -115,13 +115,13 @@ func (c *testCell) send(ctx context.Context, via http.RoundTripper, header map[s
 // command sends an idempotent request as the control plane.
 func (c *testCell) command(method, path string, body, into any) {
 	c.t.Helper()
-	celltest.Retry(c.t, func() error { return c.send(c.t.Context(), c.control, nil, method, path, body, into) })
+	testutil.Retry(c.t, func() error { return c.send(c.t.Context(), c.control, nil, method, path, body, into) })
 }
 
 // deliver repeats orders until the cell has applied all of them and done is true of each state.
 func (c *testCell) deliver(done func(cellapi.AssignmentState) bool, orders ...cellapi.AssignmentOrder) (states []cellapi.AssignmentState) {
 	c.t.Helper()
-	celltest.Retry(c.t, func() error {
+	testutil.Retry(c.t, func() error {
 		states = nil
 		c.command(http.MethodPut, cellapi.PathAssignments, orders, &states)
 		for i, s := range states {
@@ -145,17 +145,17 @@ func (c *testCell) metric(name string) (sum float64) {
 	c.t.Helper()
 	transport := &http.Transport{DisableKeepAlives: true}
 	res, err := (&http.Client{Transport: transport}).Get("http://" + c.cfg.Admin + "/metrics")
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	defer func() { _ = res.Body.Close() }()
 	b, err := io.ReadAll(res.Body)
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	series := regexp.MustCompile(`(?m)^`+name+`(?:\{.*\})? (\S+)$`).FindAllSubmatch(b, -1)
 	if len(series) == 0 {
 		c.t.Fatalf("%s has no metric %s", c.cfg.ID, name)
 	}
 	for _, s := range series {
 		v, err := strconv.ParseFloat(string(s[1]), 64)
-		must(c.t, err)
+		testutil.Must(c.t, err)
 		sum += v
 	}
 	return sum
@@ -197,7 +197,7 @@ func (w *tenant) try(ctx context.Context, user topology.UserID, method, path str
 
 func (w *tenant) do(user topology.UserID, method, path string, body, into any) {
 	w.t.Helper()
-	must(w.t, w.try(w.t.Context(), user, method, path, body, into))
+	testutil.Must(w.t, w.try(w.t.Context(), user, method, path, body, into))
 }
 
 func channelPath(ch topology.ChannelID) string { return "/api/v1/channels/" + string(ch) }
@@ -270,7 +270,7 @@ func (w *tenant) view() map[string]string {
 	get(w.bob, "/api/v1/channels")
 	for _, list := range []string{"/api/v1/channels", "/api/v1/dms"} {
 		var page chat.ChannelPage
-		must(w.t, json.Unmarshal(get(w.ann, list), &page))
+		testutil.Must(w.t, json.Unmarshal(get(w.ann, list), &page))
 		for _, ch := range page.Channels {
 			get(w.ann, channelPath(ch.ID)+"/messages?limit=100")
 			get(w.ann, channelPath(ch.ID)+"/members")
@@ -344,7 +344,7 @@ func (w *tenant) move(to *testCell, during func()) {
 		if name == "open" {
 			o.Assignment = &w.Assignment
 		}
-		celltest.Retry(w.t, func() error {
+		testutil.Retry(w.t, func() error {
 			var s cellapi.MoveState
 			c.command(http.MethodPut, cellapi.PathMove(w.Workspace), o, &s)
 			if s.Pending || await > 0 && (s.Copy == nil || s.Copy.Level < await) {

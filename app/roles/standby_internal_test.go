@@ -14,9 +14,9 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
-	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -48,7 +48,7 @@ func (w *tenant) survivesFailover() {
 func (w *tenant) awaitOverdue() {
 	w.t.Helper()
 	want := cellapi.OverdueStandby{Workspace: w.Workspace, Standby: w.Standby.ID}
-	celltest.Retry(w.t, func() error {
+	testutil.Retry(w.t, func() error {
 		if r := w.primary.report(); !slices.Contains(r.Overdue, want) {
 			return fmt.Errorf("report = %+v, want %+v to be overdue", r, want)
 		}
@@ -104,7 +104,7 @@ func TestStandby_LostStandbyBlocksWritesUntilDegraded(t *testing.T) {
 	if texts := w.texts(w.general); slices.Contains(texts, "unconfirmed") {
 		t.Fatal("an unconfirmed post is visible")
 	}
-	celltest.Retry(t, func() error {
+	testutil.Retry(t, func() error {
 		if r := w.primary.report(); len(r.Partners) != 1 || r.Partners[0].FailingUS == 0 || r.Unwritable != "" {
 			return fmt.Errorf("report = %+v, want failing heartbeats in a writable cell", r)
 		}
@@ -123,7 +123,7 @@ func TestStandby_RestartsNeedNoControlPlane(t *testing.T) {
 	w := protected(t)
 	for i, c := range []*testCell{w.standby, w.primary} {
 		c.restart()
-		celltest.Retry(t, func() error { return <-w.postAsync(fmt.Sprint("after restart ", i)) })
+		testutil.Retry(t, func() error { return <-w.postAsync(fmt.Sprint("after restart ", i)) })
 		w.chat(fmt.Sprint("restart", i))
 	}
 	w.survivesFailover()
@@ -208,9 +208,9 @@ func TestStandby_ForwardsReadStateAndIsOtherwiseSilent(t *testing.T) {
 	sent := w.primary.metric(requests)
 	w.do(w.bob, http.MethodPost, channelPath(w.general)+"/mark_read", chat.MarkReadRequest{LastReadMessageID: m.MessageID}, nil)
 	w.do(w.bob, http.MethodPut, channelPath(w.general)+"/messages/"+string(m.MessageID)+"/save", nil, nil)
-	celltest.Retry(t, func() error {
+	testutil.Retry(t, func() error {
 		before := w.primary.metric(requests)
-		must(t, sleep.For(t.Context(), 3*time.Second))
+		testutil.Must(t, sleep.For(t.Context(), 3*time.Second))
 		if after := w.primary.metric(requests); after != before || after == sent {
 			return fmt.Errorf("requests to the standby went from %v to %v and %v, want some and then none", sent, before, after)
 		}
@@ -239,9 +239,9 @@ func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
 	t.Parallel()
 	r := newRegion(t)
 	files := Files{Dir: filepath.Join(r.dir, "files")}
-	stopServer := r.run(r.config("a", pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{"cs-a"}, freeAddr(t) }))
+	stopServer := r.run(r.config("a", pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{"cs-a"}, testutil.FreeAddr(t) }))
 	w := r.start(r.config("b", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Gateways, cfg.Files = []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: freeAddr(t)}}, files
+		cfg.Gateways, cfg.Files = []Gateway{{ID: "gw-1", LinkAddr: testutil.FreeAddr(t), APIAddr: testutil.FreeAddr(t)}}, files
 	})).newTenant()
 	w.attach(r.startCell("eu-2"))
 	w.join()
@@ -263,7 +263,7 @@ func TestStandby_OfACellWithSeveralProcesses(t *testing.T) {
 
 	want := w.view()
 	stopServer()
-	celltest.Retry(t, func() error {
+	testutil.Retry(t, func() error {
 		own, partner := w.primary.report(), w.standby.report()
 		if !strings.Contains(own.Unwritable, "has no owner") || len(partner.Partners) != 1 || partner.Partners[0].FailingUS == 0 {
 			return fmt.Errorf("without channel servers, the primary reports %+v and the standby %+v", own, partner)
@@ -335,7 +335,7 @@ func TestStandby_InvalidRequests(t *testing.T) {
 func TestStandby_ManyWorkspaces(t *testing.T) {
 	t.Parallel()
 	n, err := strconv.Atoi(cmp.Or(os.Getenv("PARLEY_TEST_WORKSPACES"), "20"))
-	must(t, err)
+	testutil.Must(t, err)
 	r := newRegion(t)
 	primary, standby, all := r.startCell("eu-2"), r.startCell("eu-3"), make([]*tenant, n)
 	for i := range all {

@@ -13,9 +13,9 @@ import (
 	"parley/cell/directory"
 	"parley/cell/msglog"
 	"parley/cell/purge"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -48,11 +48,11 @@ func TestCheckPublished(t *testing.T) {
 func putChannel(t *testing.T, d *directory.Directory) {
 	t.Helper()
 	place := topology.Place{Workspace: "W1", Generation: 1}
-	must(t, d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	testutil.Must(t, d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
 	_, err := d.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ada"}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, _, err = d.CreateChannel(t.Context(), place, directory.Channel{ID: "C1", Name: "general", CreatedBy: "U1"}, []topology.UserID{"U1"})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 // TestIdentifyStore_LostMessageLog checks that a cell notices the loss of its message log without
@@ -66,13 +66,13 @@ func TestIdentifyStore_LostMessageLog(t *testing.T) {
 			w := &cell{Cell: Cell{Process: Process{Dir: dir}}}
 			var err error
 			w.stores, err = w.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), nil)
-			must(t, err)
+			testutil.Must(t, err)
 			do(w)
-			must(t, w.closeAll())
+			testutil.Must(t, w.closeAll())
 		}
 		expect := func(what string, unpaired bool) (id regions.StoreID) {
 			open(func(w *cell) {
-				must(t, w.identifyStore(t.Context()))
+				testutil.Must(t, w.identifyStore(t.Context()))
 				if id = w.storeID; w.unpaired != unpaired {
 					t.Errorf("had an ID: %t; %s: unpaired is %t", hadID, what, w.unpaired)
 				}
@@ -82,18 +82,18 @@ func TestIdentifyStore_LostMessageLog(t *testing.T) {
 		open(func(w *cell) {
 			putChannel(t, w.directory)
 			_, err := w.messages.Raise(t.Context(), "cs-1", []msglog.Claim{{Shard: 1}})
-			must(t, err)
+			testutil.Must(t, err)
 		})
 		var first regions.StoreID
 		if hadID {
 			first = expect("existing data", false)
 		}
 		log, aside := filepath.Join(dir, "store"), filepath.Join(dir, "aside")
-		must(t, os.Rename(log, aside))
+		testutil.Must(t, os.Rename(log, aside))
 		expect("log lost", true)
 		expect("log lost, second start", true)
-		must(t, os.RemoveAll(log))
-		must(t, os.Rename(aside, log))
+		testutil.Must(t, os.RemoveAll(log))
+		testutil.Must(t, os.Rename(aside, log))
 		if again := expect("log put back", false); hadID && again != first {
 			t.Errorf("the ID changed from %s to %s", first, again)
 		}
@@ -129,13 +129,13 @@ func TestCell_EngineWipedWhileRunning(t *testing.T) {
 		purge.Channels
 	}{wipeable{c.stores.messages, c.stores.messages.(identified), &wiped}, c.stores.messages.(purge.Channels)}
 	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
-	api := freeAddr(t)
+	api := testutil.FreeAddr(t)
 	c.run(c.config("a", pki.RoleGateway, func(cfg *Cell) {
-		cfg.Servers, cfg.Gateways = []topology.ServerID{"cs-1"}, []Gateway{{ID: "gw-1", LinkAddr: freeAddr(t), APIAddr: api}}
+		cfg.Servers, cfg.Gateways = []topology.ServerID{"cs-1"}, []Gateway{{ID: "gw-1", LinkAddr: testutil.FreeAddr(t), APIAddr: api}}
 	}))
 	await := func(what string, holds func(error) bool) {
 		t.Helper()
-		celltest.Eventually(t, what, func() bool { return holds(c.ask(api, http.MethodGet, "/api/v1/users/me", nil, &struct{}{})) })
+		testutil.Eventually(t, what, func() bool { return holds(c.ask(api, http.MethodGet, "/api/v1/users/me", nil, &struct{}{})) })
 	}
 	serves := func(err error) bool { return err == nil }
 	await("the cell serves", serves)

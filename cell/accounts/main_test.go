@@ -20,6 +20,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -67,7 +68,7 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) newService(mailer accounts.Mailer) *accounts.Service {
 	s := accounts.New(accounts.Config{PublicURL: "https://chat.example.com/", HashCost: accounts.HashCost{MemoryKiB: 8, Passes: 1}},
 		accounts.Deps{Directory: f.dir, Mail: mailer, Now: f.now})
-	celltest.Run(f.t, s.Run)
+	testutil.Run(f.t, s.Run)
 	return s
 }
 
@@ -104,9 +105,7 @@ func (f *fixture) mailedURL(to string) string {
 
 func (f *fixture) check(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 }
 
 // fails checks the kind of an error, and that its message contains text.

@@ -17,6 +17,7 @@ import (
 	"parley/cell/search/embedded"
 	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -67,7 +68,7 @@ func stores(t *testing.T) agree.Stores {
 	}))
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	must(err)
-	celltest.CloseAtEnd(t, index)
+	testutil.CloseAtEnd(t, index)
 	for _, c := range changes()[1:] {
 		must(index.Put(ctx, []search.Doc{search.DocOf(ref, &c, false)}))
 	}

@@ -29,6 +29,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -103,7 +104,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	db, cached, servers, bus, log := base.DB, base.Cache, base.Servers, base.Bus, base.Log
 	found, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	c.check(err)
-	celltest.CloseAtEnd(t, found)
+	testutil.CloseAtEnd(t, found)
 	c.index = &index{DB: found, t: t}
 	indexer, err := worker.NewSearchIndexer(worker.SearchDeps{
 		Events: db.Events(), Changes: worker.FromLog(db.Log()), History: db.History(), Directory: cached, Index: c.index, Log: log,
@@ -145,9 +146,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 
 func (c *cell) check(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testutil.Must(c.t, err)
 }
 
 func (c *cell) put(w directory.Workspace) {
@@ -156,7 +155,7 @@ func (c *cell) put(w directory.Workspace) {
 }
 
 // run starts a component and stops it when the test ends.
-func (c *cell) run(part func(context.Context, func()) error) { celltest.Run(c.t, part) }
+func (c *cell) run(part func(context.Context, func()) error) { testutil.Run(c.t, part) }
 
 // serve serves h over mutual TLS with a test CA.
 func (c *cell) serve(h http.Handler) {

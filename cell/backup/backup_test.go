@@ -20,8 +20,8 @@ import (
 	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/cell/replica"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -46,7 +46,7 @@ func TestIncrementsHoldOnlyWhatChanged(t *testing.T) {
 	c.upload("first file")
 	c.markRead(1)
 	record := readstate.Record{User: readstate.User{Place: c.place, ID: "U2"}, Channel: "C1", Kind: readstate.KindFollow, Item: "M1", Version: 1, Value: "followed"}
-	celltest.Must(t, c.marks.PutRecords(t.Context(), []readstate.Record{record}))
+	testutil.Must(t, c.marks.PutRecords(t.Context(), []readstate.Record{record}))
 	base := c.backup()
 	want(t, "totals of an increment without changes", c.backup().Totals, backup.Totals{})
 
@@ -66,7 +66,7 @@ func TestIncrementsHoldOnlyWhatChanged(t *testing.T) {
 	want(t, "has the new channel", strings.Contains(got.rows, "workshop"), true)
 
 	then, err := c.read(base.Point.Time)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	want(t, "messages at the base", then.texts, []string{"first words"})
 	_, err = c.read(base.Point.Time.Add(-time.Second))
 	wantError(t, err, "no restore point at or before")
@@ -76,15 +76,15 @@ func TestIncrementsHoldOnlyWhatChanged(t *testing.T) {
 func wantNoPlaintext(t *testing.T, c *cell, secrets ...string) {
 	t.Helper()
 	decoder, err := zstd.NewReader(nil)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	defer decoder.Close()
 	for _, path := range slices.Concat(c.objects("state"), c.objects("*/*")) {
 		b, err := os.ReadFile(path)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		if filepath.Base(path) == "state" {
 			_, body, _ := bytes.Cut(b, []byte("\n"))
 			b, err = decoder.DecodeAll(body, nil)
-			celltest.Must(t, err)
+			testutil.Must(t, err)
 		}
 		for _, secret := range secrets {
 			if bytes.Contains(b, []byte(secret)) || strings.Contains(strings.TrimPrefix(path, c.dir), secret) {
@@ -106,11 +106,11 @@ func TestEveryTableIsBackedUp(t *testing.T) {
 	c.backup()
 	got := c.latest().tables
 	migrations, err := filepath.Glob("../directory/migrations/*.sql")
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	found := 0
 	for _, file := range migrations {
 		text, err := os.ReadFile(file)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		for _, m := range regexp.MustCompile(`CREATE TABLE (\w+)`).FindAllStringSubmatch(string(text), -1) {
 			if found++; !got[m[1]] && omitted[m[1]] == "" {
 				t.Errorf("table %s is not in the backup", m[1])
@@ -162,7 +162,7 @@ func TestRestorePointsHaveAllAcknowledgedChanges(t *testing.T) {
 	}
 	for _, p := range points {
 		got, err := c.read(p.Time)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		before, _ := slices.BinarySearchFunc(acknowledged, p.Time, time.Time.Compare)
 		if len(got.texts) < before || got.readSeq > topology.Seq(len(got.texts)) {
 			t.Errorf("point %s has %d messages and read position %d; %d were acknowledged before it", p.ID, len(got.texts), got.readSeq, before)
@@ -190,7 +190,7 @@ func TestDeletedAndLostFilesDoNotBreakABackup(t *testing.T) {
 	})
 	want(t, "lost chunks", c.backup().Totals.LostChunks, 1)
 	stored := map[string]bool{} // by file: whether the directory has its chunk
-	celltest.Must(t, c.latest().Read(t.Context(), func(r backup.Record) error {
+	testutil.Must(t, c.latest().Read(t.Context(), func(r backup.Record) error {
 		for i := 0; r.Journal != nil && i < len(r.Journal.Pages); i++ {
 			if page := r.Journal.Pages[i]; page.Table == "file_chunks" {
 				for _, key := range page.Keys {
@@ -215,33 +215,33 @@ func TestCorruptionIsRejectedWithItsCause(t *testing.T) {
 	objects := c.objects("*/*")
 	for i, path := range objects {
 		original, err := os.ReadFile(path)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		other, err := os.ReadFile(objects[i+1-2*((i+1)/len(objects))])
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		altered := bytes.Clone(original)
 		altered[len(altered)/2] ^= 1
 		for name, content := range map[string][]byte{"truncated": original[:len(original)-1], "empty": {}, "altered": altered, "swapped": other, "extended": append(bytes.Clone(original), 0), "missing": nil} {
-			celltest.Must(t, os.WriteFile(path, content, 0o600))
+			testutil.Must(t, os.WriteFile(path, content, 0o600))
 			if content == nil {
-				celltest.Must(t, os.Remove(path))
+				testutil.Must(t, os.Remove(path))
 			}
 			if _, err := c.read(time.Time{}); !backup.IsDamaged(err) || !strings.Contains(problem.Show(err), filepath.Base(path)) {
 				t.Errorf("%s %s: got %v, want damage that names the object", name, path, err)
 			}
 		}
-		celltest.Must(t, os.WriteFile(path, original, 0o600))
+		testutil.Must(t, os.WriteFile(path, original, 0o600))
 	}
 	want(t, "messages after the repair", len(c.latest().texts), 3)
 
 	manifest := c.objects("points/*")[2]
 	original, err := os.ReadFile(manifest)
-	celltest.Must(t, err)
-	celltest.Must(t, os.WriteFile(manifest, bytes.Replace(original, []byte("parley-backup 1"), []byte("parley-backup 2"), 1), 0o600))
+	testutil.Must(t, err)
+	testutil.Must(t, os.WriteFile(manifest, bytes.Replace(original, []byte("parley-backup 1"), []byte("parley-backup 2"), 1), 0o600))
 	_, err = c.read(time.Time{})
 	wantError(t, err, "newer release")
-	celltest.Must(t, os.WriteFile(manifest, original, 0o600))
+	testutil.Must(t, os.WriteFile(manifest, original, 0o600))
 
-	celltest.Must(t, os.Remove(c.objects("data/*")[0]))
+	testutil.Must(t, os.Remove(c.objects("data/*")[0]))
 	want(t, "position in its chain of a backup after damage", c.backup().Point.Seq, 0)
 	want(t, "messages in the new chain", len(c.latest().texts), 3)
 
@@ -296,10 +296,10 @@ func TestDeposedPrimaryIsNeverChosen(t *testing.T) {
 	want(t, "the deposed primary continues its own chain", old.backup().Point.Chain, last.Point.Chain)
 	for at, point := range map[time.Time]backup.Point{{}: first.Point, time.Now().Add(2 * time.Hour): first.Point, last.Point.Time: last.Point} {
 		got, err := old.read(at)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		want(t, "point", got.Point, point)
 		want(t, "highest epoch", got.HighestEpoch, 2)
 	}
-	celltest.Must(t, os.RemoveAll(filepath.Join(old.dir, string(old.place.Workspace), first.Point.Chain)))
+	testutil.Must(t, os.RemoveAll(filepath.Join(old.dir, string(old.place.Workspace), first.Point.Chain)))
 	want(t, "point while the new primary's base is unfinished", old.latest().Point, last.Point)
 }

@@ -13,15 +13,15 @@ import (
 
 	"parley/cell/blob"
 	"parley/cell/files"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 )
 
 // replaceBlob overwrites the stored content of a file that has one chunk.
 func (c *cell) replaceBlob(r files.Ref, content string) {
 	c.t.Helper()
 	for b, err := range c.blobs.List(c.t.Context(), string(c.place.Workspace)+"/1/"+string(r.ID)+"/") {
-		celltest.Must(c.t, err)
-		celltest.Must(c.t, c.blobs.Put(c.t.Context(), b.Key, strings.NewReader(content), int64(len(content))))
+		testutil.Must(c.t, err)
+		testutil.Must(c.t, c.blobs.Put(c.t.Context(), b.Key, strings.NewReader(content), int64(len(content))))
 	}
 }
 
@@ -65,7 +65,7 @@ func TestNextBaseReadsLostChunksAgain(t *testing.T) {
 	s, _ := c.startService("", c.activity)
 	c.awaitQuiet(s)
 	c.skew.Store(int64(8 * day))
-	celltest.Eventually(t, "a second base has begun", func() bool { return len(c.chains()) > 1 })
+	testutil.Eventually(t, "a second base has begun", func() bool { return len(c.chains()) > 1 })
 	c.awaitQuiet(s)
 	want(t, "chains while the chunk stays lost", len(c.chains()), 2)
 	want(t, "lost chunks", s.Report().Workspaces[0].LostChunks, 1)
@@ -88,12 +88,12 @@ func TestCompleteChainOutlivesIncompleteBasesForTheRetention(t *testing.T) {
 	c.replaceBlob(file, "corrupt")
 	c.skew.Store(int64(8 * day))
 	s, _ := c.startService("", c.activity)
-	celltest.Eventually(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
+	testutil.Eventually(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
 	c.skew.Store(int64(37 * day))
-	celltest.Eventually(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
+	testutil.Eventually(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
 	c.awaitQuiet(s)
 	got, err := c.read(complete.Time)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	want(t, "files of the complete chain", got.blobs, []string{"content"})
 }
 

@@ -24,6 +24,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/celltest"
 	"parley/internal/ids"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -68,7 +69,7 @@ func (s *faultyStore) List(ctx context.Context, prefix string) iter.Seq2[blob.In
 func newStore(t *testing.T, dir string) *faultyStore {
 	t.Helper()
 	store, err := blob.OpenDir(dir, 0)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	return &faultyStore{Store: store}
 }
 
@@ -93,13 +94,13 @@ type cell struct {
 func newKey(t *testing.T) (backup.Keys, backup.Recipients) {
 	t.Helper()
 	content, public, err := backup.GenerateKey()
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	file := filepath.Join(t.TempDir(), "key")
-	celltest.Must(t, os.WriteFile(file, content, 0o600))
+	testutil.Must(t, os.WriteFile(file, content, 0o600))
 	keys, err := backup.LoadKeys(file)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	recipients, err := backup.ParseRecipients(public)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	return keys, recipients
 }
 
@@ -120,7 +121,7 @@ func newCell(t *testing.T) *cell {
 	c.place = topology.Place{Workspace: topology.WorkspaceID(ids.New(ids.Workspace)), Generation: 1}
 	c.setRow(1, directory.StateOpen)
 	_, err := c.Cache.PutUsers(t.Context(), c.place, []directory.User{{ID: "U1", Name: "annabelle"}, {ID: "U2", Name: "bartholomew"}})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	c.createChannel("C1", "lobby")
 	return c
 }
@@ -129,34 +130,34 @@ func (c *cell) now() time.Time { return time.Now().Add(time.Duration(c.skew.Load
 
 func (c *cell) setRow(epoch topology.Epoch, state directory.State) {
 	c.t.Helper()
-	celltest.Must(c.t, c.Cache.PutWorkspace(c.t.Context(), directory.Workspace{ID: c.place.Workspace, Epoch: epoch, Generation: 1, State: state, Slug: "acme", Name: "Acme Rockets"}))
+	testutil.Must(c.t, c.Cache.PutWorkspace(c.t.Context(), directory.Workspace{ID: c.place.Workspace, Epoch: epoch, Generation: 1, State: state, Slug: "acme", Name: "Acme Rockets"}))
 }
 
 func (c *cell) createChannel(id topology.ChannelID, name string) {
 	c.t.Helper()
 	_, err := c.Roster.Create(c.t.Context(), c.place, directory.Channel{ID: id, Name: name, CreatedBy: "U1"}, []topology.UserID{"U1", "U2"})
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 }
 
 func (c *cell) post(text string) {
 	c.t.Helper()
 	_, err := c.Servers.Post(c.t.Context(), channel.Post{Channel: topology.ChannelRef{Place: c.place, Channel: "C1"}, Author: "U1", Text: text, Key: text})
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 }
 
 func (c *cell) markRead(seq topology.Seq) {
 	c.t.Helper()
 	_, err := c.marks.Put(c.t.Context(), readstate.User{Place: c.place, ID: "U2"}, "C1", readstate.Position{Seq: seq})
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 }
 
 func (c *cell) upload(content string) files.Ref {
 	c.t.Helper()
 	r := files.Ref{Place: c.place, User: "U1", ID: topology.FileID(ids.New(ids.File))}
 	_, err := c.source.Files.Create(c.t.Context(), r, "name", int64(len(content)))
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	_, err = c.source.Files.Append(c.t.Context(), r, files.Part{Size: int64(len(content)), Body: strings.NewReader(content)})
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	return r
 }
 
@@ -177,14 +178,14 @@ func (c *cell) tryBackup() (backup.Result, error) {
 func (c *cell) backup() backup.Result {
 	c.t.Helper()
 	r, err := c.tryBackup()
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	return r
 }
 
 func (c *cell) chains() []backup.Chain {
 	c.t.Helper()
 	chains, err := c.location.Chains(c.t.Context(), c.place.Workspace)
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	return chains
 }
 
@@ -237,7 +238,7 @@ func (out *contents) add(r backup.Record) {
 func (c *cell) latest() contents {
 	c.t.Helper()
 	out, err := c.read(time.Time{})
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	return out
 }
 
@@ -245,6 +246,6 @@ func (c *cell) latest() contents {
 func (c *cell) objects(pattern string) []string {
 	c.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(c.dir, string(c.place.Workspace), "*", pattern))
-	celltest.Must(c.t, err)
+	testutil.Must(c.t, err)
 	return paths
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"parley/cell/backup"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 )
 
 func TestS3BackupRoundTrip(t *testing.T) {
@@ -25,12 +25,12 @@ func TestS3BackupRoundTrip(t *testing.T) {
 	open := func(url string) {
 		var err error
 		c.location, err = backup.OpenLocation(url, true)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(c.location.Close)
 	}
 	url := "s3://" + os.Getenv("PARLEY_TEST_S3_BUCKET") + "/test/" + rand.Text()
 	open(url)
-	celltest.Must(t, c.location.Check(t.Context()))
+	testutil.Must(t, c.location.Check(t.Context()))
 	c.post("first")
 	c.backup()
 	c.post("second")

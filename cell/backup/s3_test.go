@@ -10,7 +10,7 @@ import (
 
 	"parley/cell/backup"
 	"parley/cell/blob/s3"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 )
 
 func TestBucketErrorsNameTheCause(t *testing.T) {
@@ -33,7 +33,7 @@ func TestBucketErrorsNameTheCause(t *testing.T) {
 		}
 		var err error
 		c.location, err = backup.OpenS3("s3://bucket/prefix", cfg)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		_, err = c.tryBackup()
 		wantError(t, err, "s3://bucket/prefix")
 		wantError(t, err, cause)

@@ -9,9 +9,9 @@ import (
 
 	"parley/cell/backup"
 	"parley/cell/directory"
-	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 const (
@@ -24,21 +24,21 @@ func (c *cell) startService(process string, activity *backup.Activity) (s *backu
 		Process: process, Region: "eu", Location: c.location, Recipients: c.recipients, Directory: c.Cache, Client: c.source.BackupClient,
 		Bus: c.Bus, Activity: activity, Now: c.now, Log: slog.New(slog.DiscardHandler),
 	})
-	return s, celltest.Run(c.t, s.Run)
+	return s, testutil.Run(c.t, s.Run)
 }
 
 func (c *cell) await(what string, holds func(contents) bool) {
 	c.t.Helper()
-	celltest.Eventually(c.t, "the backup has "+what, func() bool { got, err := c.read(time.Time{}); return err == nil && holds(got) })
+	testutil.Eventually(c.t, "the backup has "+what, func() bool { got, err := c.read(time.Time{}); return err == nil && holds(got) })
 }
 
 // awaitQuiet waits until the service is up to date and has sent no request for longer than a beacon's
 // interval. It never returns if an idle workspace causes requests.
 func (c *cell) awaitQuiet(s *backup.Service) {
 	c.t.Helper()
-	celltest.Eventually(c.t, "the service is idle", func() bool {
+	testutil.Eventually(c.t, "the service is idle", func() bool {
 		before := c.store.requests.Load()
-		celltest.Must(c.t, sleep.For(c.t.Context(), 15*testInterval))
+		testutil.Must(c.t, sleep.For(c.t.Context(), 15*testInterval))
 		r := s.Report()
 		return c.store.requests.Load() == before && len(r.Workspaces) == 1 && r.Workspaces[0].LagUS == 0 && r.Workspaces[0].NewestUS > 0
 	})
@@ -66,7 +66,7 @@ func TestServiceBacksUpEachKindOfChangeAndNothingElse(t *testing.T) {
 
 	c.store.intercept(func(string, string) error { return problem.New(problem.Full, "file storage is full") })
 	c.post("during the outage")
-	celltest.Eventually(t, "the failure is reported", func() bool { w := s.Report().Workspaces[0]; return w.Error != "" && w.LagUS > 0 })
+	testutil.Eventually(t, "the failure is reported", func() bool { w := s.Report().Workspaces[0]; return w.Error != "" && w.LagUS > 0 })
 	c.store.intercept(nil)
 	c.await("the later message", func(got contents) bool { return len(got.texts) == 2 })
 	want(t, "chains", len(c.chains()), 1)
@@ -78,8 +78,8 @@ func TestAnotherProcessContinuesTheChain(t *testing.T) {
 	first, stop := c.startService("first", c.activity)
 	c.awaitQuiet(first)
 	second, _ := c.startService("second", backup.NewActivity(c.now))
-	celltest.Must(t, sleep.For(t.Context(), 3*testInterval))
-	celltest.Eventually(t, "only one process is active", func() bool { return first.Report().Active != second.Report().Active })
+	testutil.Must(t, sleep.For(t.Context(), 3*testInterval))
+	testutil.Eventually(t, "only one process is active", func() bool { return first.Report().Active != second.Report().Active })
 	stop()
 	c.post("after the stop")
 	c.skew.Store(int64(time.Minute)) // ends the lease
@@ -110,16 +110,16 @@ func TestChainsAreReplacedAndExpire(t *testing.T) {
 	}
 	want(t, "chains after 37 days", after(37*day), both)
 	c.skew.Store(int64(39 * day))
-	celltest.Eventually(t, "the first chain has expired", func() bool { return len(c.chains()) == 1 })
+	testutil.Eventually(t, "the first chain has expired", func() bool { return len(c.chains()) == 1 })
 	want(t, "chains after 400 idle days", after(400*day), both[1:])
 	want(t, "messages", c.latest().texts, []string{"hello"})
 
 	c.setRow(2, directory.StateDeleted)
-	celltest.Eventually(t, "the deletion is recorded", func() bool {
+	testutil.Eventually(t, "the deletion is recorded", func() bool {
 		marks, err := filepath.Glob(filepath.Join(c.dir, "index", "*", "deleted-*"))
 		return err == nil && len(marks) == 1
 	})
 	want(t, "messages of the deleted workspace", c.latest().texts, []string{"hello"})
 	c.skew.Store(int64(431 * day))
-	celltest.Eventually(t, "the deleted workspace's backups are gone", func() bool { return len(c.chains())+len(c.objects("*/*")) == 0 })
+	testutil.Eventually(t, "the deleted workspace's backups are gone", func() bool { return len(c.chains())+len(c.objects("*/*")) == 0 })
 }

@@ -19,6 +19,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -99,9 +100,7 @@ func newErasureFixture(t *testing.T) *erasureFixture {
 
 func (f *erasureFixture) must(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 }
 
 // write commits and applies changes in the same order as a channel server.

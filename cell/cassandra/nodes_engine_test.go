@@ -19,6 +19,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/msglog/msglogtest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -185,7 +186,7 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 	}
 	back := time.Now()
 	next := write(ref, tok, 2, posts(4, 1, now, "next"))
-	await(t, func() bool { return db.Log().Append(t.Context(), ref.Shard(), tok, next) == nil }, "the quorum to be restored")
+	testutil.Eventually(t, "the quorum to be restored", func() bool { return db.Log().Append(t.Context(), ref.Shard(), tok, next) == nil })
 	t.Logf("the client recovered %v after the nodes", time.Since(back).Round(time.Millisecond))
 	rows, err := db.Log().Tail(t.Context(), ref, 1, 10)
 	if err != nil || len(rows) != 4 {

@@ -3,7 +3,6 @@
 package cassandra_test
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"parley/cell/msglog"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -125,10 +125,10 @@ func TestCassandra_Trim(t *testing.T) {
 	cs = append(cs, post(11, 4, now.Add(-29*24*time.Hour))...) // buckets 2 and 3
 	derive(cs, 5)                                              // bucket 0 can be dropped; bucket 1 is not emitted yet
 	post(15, 1, now)                                           // filling bucket 3 triggers a trim
-	await(t, func() bool { return len(left()) == 12 }, "bucket 0 to be dropped")
+	testutil.Eventually(t, "bucket 0 to be dropped", func() bool { return len(left()) == 12 })
 	derive(posts(15, 1, now, "text"), 15)
 	post(16, 4, now) // bucket 1 can be dropped; bucket 2 has recent changes
-	await(t, func() bool { return len(left()) == 12 }, "bucket 1 to be dropped")
+	testutil.Eventually(t, "bucket 1 to be dropped", func() bool { return len(left()) == 12 })
 	if err := db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, posts(1, 3, old, "late"))); err != nil {
 		t.Fatal(err)
 	}
@@ -180,28 +180,12 @@ func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	await(t, func() bool {
+	testutil.Eventually(t, "an old channel's first bucket to be dropped", func() bool {
 		got, err := db.Log().Tail(t.Context(), other, 1, 1)
 		return err == nil && len(got) == 0
-	}, "an old channel's first bucket to be dropped")
+	})
 	if got, err := db.Log().Tail(t.Context(), imported, 1, 100); err != nil || len(got) != 14 {
 		t.Errorf("%d of 14 imported changes remain, %v", len(got), err)
-	}
-}
-
-// await polls ok until it returns true, and fails the test on timeout.
-func await(t *testing.T, ok func() bool, what string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"parley/cell/router"
 	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -158,7 +159,7 @@ func (c *cell) follow(chs ...topology.ChannelRef) *listener {
 func (c *cell) derived(ref topology.ChannelRef) {
 	c.t.Helper()
 	head := c.head(ref)
-	celltest.Eventually(c.t, "everything is derived", func() bool {
+	testutil.Eventually(c.t, "everything is derived", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == head.Rev && m.Emitted == head.Rev
 	})

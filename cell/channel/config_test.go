@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/channel"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -72,7 +72,7 @@ func TestOwners_StuckOwnerLosesShardsAfterTheGracePeriod(t *testing.T) {
 	refs := c.channels(24)
 	began := time.Now()
 	b := c.start("cs-2", seeing("cs-1", "cs-2"))
-	celltest.Eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
+	testutil.Eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
 	if took := time.Since(began); took < grace {
 		t.Errorf("shards were taken over after only %v", took)
 	}

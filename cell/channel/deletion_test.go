@@ -5,8 +5,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -55,5 +55,5 @@ func TestServer_ADeletedChannelIsClosedByTheNextOwner(t *testing.T) {
 	next := c.start("cs-2")
 	c.history.down.Store(false)
 	c.derived(ref)
-	celltest.Eventually(t, "the channel is scheduled to be closed", func() bool { return next.Ended() == 1 })
+	testutil.Eventually(t, "the channel is scheduled to be closed", func() bool { return next.Ended() == 1 })
 }

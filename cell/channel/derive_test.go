@@ -10,8 +10,8 @@ import (
 	"parley/cell/channel"
 	"parley/cell/eventlog"
 	"parley/cell/router"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -56,7 +56,7 @@ func TestDerive_CatchesUpAfterAnOutage(t *testing.T) {
 	for i := range 10 {
 		c.post(ref, "U1", fmt.Sprintf("message %d", i), "")
 	}
-	celltest.Eventually(t, "history advances", func() bool {
+	testutil.Eventually(t, "history advances", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == 11 && m.Emitted == 1
 	})
@@ -127,7 +127,7 @@ func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 func (c *cell) applied(ref topology.ChannelRef) {
 	c.t.Helper()
 	head := c.head(ref)
-	celltest.Eventually(c.t, "history has caught up", func() bool {
+	testutil.Eventually(c.t, "history has caught up", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == head.Rev
 	})
@@ -137,7 +137,7 @@ func (c *cell) applied(ref topology.ChannelRef) {
 // the changes appear in history.
 func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 	c.t.Helper()
-	celltest.Eventually(c.t, "the post is accepted", func() bool {
+	testutil.Eventually(c.t, "the post is accepted", func() bool {
 		_, err := c.Servers.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
 		if err != nil && !problem.Is(err, problem.Unavailable) {
 			c.t.Fatal(err)
@@ -217,7 +217,7 @@ func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
 	for _, ref := range refs {
 		c.derived(ref)
 	}
-	celltest.Eventually(t, "nothing is dirty", func() bool {
+	testutil.Eventually(t, "nothing is dirty", func() bool {
 		for s := range topology.Shard(topology.Shards) {
 			if chs, err := c.log.Dirty(c.ctx(), s); err != nil || len(chs) > 0 {
 				return false
@@ -257,14 +257,14 @@ func TestBeacons_RevealMissedLiveEvents(t *testing.T) {
 			})
 		}
 	}
-	celltest.Eventually(t, "a beacon announces the post", tells(2, 1))
+	testutil.Eventually(t, "a beacon announces the post", tells(2, 1))
 	c.history.down.Store(true)
 	c.post(ref, "U1", "y", "")
 	a.kill()
 	b := c.start("cs-2")
-	celltest.Eventually(t, "the new owner announces the recovered post", tells(3, 2))
+	testutil.Eventually(t, "the new owner announces the recovered post", tells(3, 2))
 	c.history.down.Store(false)
-	celltest.Eventually(t, "beacons continue while the shard is idle", func() bool { return len(of()) > 20 })
+	testutil.Eventually(t, "beacons continue while the shard is idle", func() bool { return len(of()) > 20 })
 	b.kill()
 	seen := map[topology.Token]uint64{}
 	for _, b := range of() {

@@ -7,10 +7,10 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -32,7 +32,7 @@ func TestDirectory_MembershipChangesApplyToPosts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := roster.New(roster.Config{}, d, c.Servers, c.Bus, c.clock.now, celltest.Logger())
+	r := roster.New(roster.Config{}, d, c.Servers, c.Bus, c.clock.now, testutil.Logger())
 	row, err := r.Create(c.ctx(), p, directory.Channel{ID: topology.ChannelID(ids.New(ids.Channel)), Name: "general", CreatedBy: us[0]}, us[:1])
 	if err != nil {
 		t.Fatal(err)

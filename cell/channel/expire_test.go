@@ -17,8 +17,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -117,7 +117,7 @@ func TestExpire_HidesAtOnceAndErasesAfterTakeover(t *testing.T) {
 	if got := c.expire(ref, young.TS); got != dry || got.More || got.Bound.Seq != ended.Seq {
 		t.Fatalf("got %+v after the dry run %+v", got, dry)
 	}
-	celltest.Eventually(t, "the event is published", func() bool { return len(live.of(ref.Channel)) == 1 })
+	testutil.Eventually(t, "the event is published", func() bool { return len(live.of(ref.Channel)) == 1 })
 	if p := string(live.of(ref.Channel)[0].Payload); !strings.HasPrefix(p, `{"type":"messages_expired"`) {
 		t.Errorf("event: %s", p)
 	}

@@ -9,8 +9,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -146,7 +146,7 @@ func TestMember_IsInOrderWithPosts(t *testing.T) {
 	if err != nil || created.Rev != 1 {
 		t.Errorf("a second creation is %+v, %v", created, err)
 	}
-	celltest.Eventually(t, "four events", func() bool { return len(l.of(ref.Channel)) == 4 })
+	testutil.Eventually(t, "four events", func() bool { return len(l.of(ref.Channel)) == 4 })
 	es := l.of(ref.Channel)
 	if len(es[1].Joined) != 2 || es[1].From != 3 || len(es[3].Left) != 1 || es[3].From != 5 {
 		t.Errorf("events %+v", es)

@@ -15,8 +15,8 @@ import (
 	"parley/cell/channel"
 	"parley/cell/history"
 	"parley/cell/router"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -92,7 +92,7 @@ func TestImport_AppendsOnlyUntilAUserPosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Subscribers get no events for imported messages, but a beacon prompts them to catch up.
-	celltest.Eventually(t, "a beacon announces the import", func() bool {
+	testutil.Eventually(t, "a beacon announces the import", func() bool {
 		return slices.ContainsFunc(l.told(), func(b router.Beacon) bool {
 			return slices.ContainsFunc(b.Changed, func(h router.Head) bool { return h.Channel == ref && h.Rev == 103 })
 		})

@@ -14,8 +14,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/ownership"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -82,7 +82,7 @@ func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) 
 func (l *load) more(n int64) {
 	l.c.t.Helper()
 	from := l.acked.Load()
-	celltest.Eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
+	testutil.Eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
 }
 
 // end stops the writers and checks invariants 1, 2, 3 and 6: the logs contain exactly the acked
@@ -152,7 +152,7 @@ func TestOwners_ShareTheShardsAndKeepTheOrder(t *testing.T) {
 	l := c.load(refs, 16)
 	l.more(50)
 	b := c.start("cs-2")
-	celltest.Eventually(t, "both servers own channels", func() bool {
+	testutil.Eventually(t, "both servers own channels", func() bool {
 		x, y := owned(a, refs), owned(b, refs)
 		return x > 0 && y > 0 && x+y == len(refs)
 	})
@@ -165,7 +165,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 	c.start("cs-1")
 	b := c.start("cs-2")
 	refs := c.channels(24)
-	celltest.Eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
+	testutil.Eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
 	heard := c.follow(refs...)
 	l := c.load(refs, 16)
 	for i := range 3 {
@@ -214,7 +214,7 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	a := c.start("cs-1")
 	refs := c.channels(24)
 	c.start("cs-2")
-	celltest.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	testutil.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	heard := c.follow(refs...)
 	l := c.load(refs, 8)
 	l.more(100)
@@ -247,7 +247,7 @@ func TestOwners_NewOwnerRereadsTheWorkspaceState(t *testing.T) {
 	a := c.start("cs-1", remembers)
 	refs := c.channels(24)
 	b := c.start("cs-2", remembers)
-	celltest.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	testutil.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	mine := refs[slices.IndexFunc(refs, func(ref topology.ChannelRef) bool { // skip channels with a pending handover
 		id, _ := ownership.Owner(ref.Shard(), []topology.ServerID{"cs-1", "cs-2"})
 		return id == "cs-1"
@@ -263,7 +263,7 @@ func TestOwners_NewOwnerRereadsTheWorkspaceState(t *testing.T) {
 	if err := b.Drain(c.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	celltest.Eventually(t, "the first server owns all channels again", func() bool { return owned(a, refs) == len(refs) })
+	testutil.Eventually(t, "the first server owns all channels again", func() bool { return owned(a, refs) == len(refs) })
 	_, err := a.Post(c.ctx(), post)
 	wantKind(t, err, problem.Moved)
 }
@@ -327,7 +327,7 @@ func TestOwners_Invariant5_PausedOwnerIsFenced(t *testing.T) {
 	<-came
 	live.Store(&[]topology.ServerID{"new"})
 	fresh := c.start("new", func(_ *channel.Config, d *channel.Deps) { hint(d) })
-	celltest.Eventually(t, "the new owner has the channel", func() bool { return owned(fresh, []topology.ChannelRef{ref}) == 1 })
+	testutil.Eventually(t, "the new owner has the channel", func() bool { return owned(fresh, []topology.ChannelRef{ref}) == 1 })
 	during, err := fresh.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "during", Key: "k1"})
 	if err != nil {
 		t.Fatal(err)
@@ -345,7 +345,7 @@ func TestOwners_Invariant5_PausedOwnerIsFenced(t *testing.T) {
 		t.Errorf("the retry is rev %d", again.Rev)
 	}
 	log := c.logOf(ref)
-	celltest.Eventually(t, "all events are delivered", func() bool { return len(heard.of(ref.Channel)) == 3 })
+	testutil.Eventually(t, "all events are delivered", func() bool { return len(heard.of(ref.Channel)) == 3 })
 	for _, e := range heard.of(ref.Channel) {
 		if string(e.Payload) != string(log[e.From-1].Payload) {
 			t.Errorf("rev %d was published as %s", e.From, e.Payload)
@@ -400,7 +400,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	looks := counted.fences.Load()
 	began := time.Now()
 	c.start("new", live("new"))
-	celltest.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
+	testutil.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
 	if took := time.Since(began); took > 3*time.Second || counted.fences.Load() == looks {
 		t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
 	}
@@ -425,7 +425,7 @@ func TestOwners_Invariant6_RetryFindsAPostWhoseResponseWasLost(t *testing.T) {
 		}
 		done <- m
 	}()
-	celltest.Eventually(t, "the second post is written", func() bool { return len(c.logOf(ref)) == 3 })
+	testutil.Eventually(t, "the second post is written", func() bool { return len(c.logOf(ref)) == 3 })
 	lossy.lossy.Store(false)
 	m := <-done
 	log := c.logOf(ref)

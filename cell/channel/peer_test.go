@@ -7,8 +7,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -116,14 +116,14 @@ func TestCluster_SeparatesLocalAndRemoteServers(t *testing.T) {
 	if c.Servers.Join(&elsewhere{id: "cs-1"}) {
 		t.Error("a remote server joined with a local server's ID")
 	}
-	celltest.Eventually(t, "the server owns all shards", func() bool {
+	testutil.Eventually(t, "the server owns all shards", func() bool {
 		h, _ := c.Servers.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == topology.Shards
 	})
 	_, changed := c.Servers.Holdings()
 	s.kill()
 	<-changed
-	celltest.Eventually(t, "the server owns no shards", func() bool {
+	testutil.Eventually(t, "the server owns no shards", func() bool {
 		h, _ := c.Servers.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == 0
 	})

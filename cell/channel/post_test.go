@@ -14,8 +14,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -34,7 +34,7 @@ func TestPost_IsSequencedPublishedAndDerived(t *testing.T) {
 	if len(log) != 4 {
 		t.Fatalf("the log has %d changes", len(log))
 	}
-	celltest.Eventually(t, "three events", func() bool { return len(l.of(ref.Channel)) == 3 })
+	testutil.Eventually(t, "three events", func() bool { return len(l.of(ref.Channel)) == 3 })
 	for i, e := range l.of(ref.Channel) {
 		if e.From != topology.Rev(i+2) || e.To != e.From || string(e.Payload) != string(log[i+1].Payload) {
 			t.Errorf("event %d is %+v with %s, but the log has %s", i, e, e.Payload, log[i+1].Payload)

@@ -11,9 +11,9 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/roster"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -33,7 +33,7 @@ func newRuledCell(t *testing.T) *ruledCell {
 	c.Must(c.rows.PutWorkspace(c.ctx(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	_, err := c.rows.PutUsers(c.ctx(), c.place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}})
 	c.Must(err)
-	c.roster = roster.New(roster.Config{}, c.rows, c.Servers, c.Bus, time.Now, celltest.Logger())
+	c.roster = roster.New(roster.Config{}, c.rows, c.Servers, c.Bus, time.Now, testutil.Logger())
 	return c
 }
 

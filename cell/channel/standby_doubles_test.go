@@ -9,8 +9,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -97,7 +97,7 @@ func (f *fakeStandby) Confirm(ctx context.Context, ref topology.ChannelRef, cs [
 // awaitBlocked waits until exactly n channels wait for the standby.
 func (f *fakeStandby) awaitBlocked(c *cell, n int) {
 	c.t.Helper()
-	celltest.Eventually(c.t, fmt.Sprint(n, " channels wait for the standby"), func() bool { return f.blocked.Load() == int64(n) })
+	testutil.Eventually(c.t, fmt.Sprint(n, " channels wait for the standby"), func() bool { return f.blocked.Load() == int64(n) })
 }
 
 // staleCopies is a directory whose cache always reports a copy.
@@ -190,7 +190,7 @@ func (c *cell) inShard(p topology.Place, shard topology.Shard, n int) (refs []to
 func (c *cell) wantHidden(l *listener, ref topology.ChannelRef, rev topology.Rev) {
 	c.t.Helper()
 	seen := len(l.told())
-	celltest.Eventually(c.t, "more beacons", func() bool { return len(l.told()) > seen+3*topology.Shards })
+	testutil.Eventually(c.t, "more beacons", func() bool { return len(l.told()) > seen+3*topology.Shards })
 	for _, b := range l.told() {
 		for _, h := range b.Changed {
 			if h.Channel == ref && h.Rev > rev {

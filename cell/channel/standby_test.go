@@ -15,8 +15,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/pace"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -58,8 +58,8 @@ func TestStandby_ChangeIsHiddenUntilConfirmed(t *testing.T) {
 	c.wantRev(next, 3)
 	wantRange(t, "after the confirmation", c.changed(ref, cursor), ref, 1, 3)
 	c.derived(ref)
-	celltest.Eventually(t, "both posts are published", func() bool { es := l.of(ref.Channel); return len(es) > 1 && es[len(es)-1].To == 3 })
-	celltest.Eventually(t, "nothing is parked", func() bool { return gaugeValue(t, reg, "parley_channel_parked_channels") == 0 })
+	testutil.Eventually(t, "both posts are published", func() bool { es := l.of(ref.Channel); return len(es) > 1 && es[len(es)-1].To == 3 })
+	testutil.Eventually(t, "nothing is parked", func() bool { return gaugeValue(t, reg, "parley_channel_parked_channels") == 0 })
 	if f.head(ref) != 3 || tapped.Load() != 3 {
 		t.Errorf("the standby is at rev %d and %d changes were tapped, want 3", f.head(ref), tapped.Load())
 	}
@@ -96,7 +96,7 @@ func TestStandby_StallDoesNotAffectOtherWorkspaces(t *testing.T) {
 		for i := range queueMax - parked + excess {
 			queued = append(queued, c.beginPost(refs[0], prefix+strconv.Itoa(i)))
 		}
-		celltest.Eventually(t, "the excess is rejected", func() bool { return countFinished(queued) == excess })
+		testutil.Eventually(t, "the excess is rejected", func() bool { return countFinished(queued) == excess })
 		return queued
 	}
 	canceled := fill("a")
@@ -109,7 +109,7 @@ func TestStandby_StallDoesNotAffectOtherWorkspaces(t *testing.T) {
 
 	queued := fill("b") // canceled requests take no room
 	f.set(place, degraded)
-	celltest.Eventually(t, "all requests are finished", func() bool { return countFinished(queued) == len(queued) })
+	testutil.Eventually(t, "all requests are finished", func() bool { return countFinished(queued) == len(queued) })
 	if n := len(c.logOf(refs[0])); n != 2+queueMax-parked {
 		t.Errorf("the log has %d changes, want %d", n, 2+queueMax-parked)
 	}
@@ -131,11 +131,11 @@ func TestStandby_ParkedMemoryIsBounded(t *testing.T) {
 	f.set(place, stalled)
 	for i, ref := range refs {
 		p := c.beginPost(ref, "k")
-		celltest.Eventually(t, "the post is parked or rejected", func() bool { return p.finished() || f.blocked.Load() > int64(i) })
+		testutil.Eventually(t, "the post is parked or rejected", func() bool { return p.finished() || f.blocked.Load() > int64(i) })
 		if p.finished() {
 			wantKind(t, p.err, problem.Unavailable)
 			f.set(place, healthy)
-			celltest.Eventually(t, "posts are accepted again", func() bool { return c.beginPost(ref, "k").wait() == nil })
+			testutil.Eventually(t, "posts are accepted again", func() bool { return c.beginPost(ref, "k").wait() == nil })
 			return
 		}
 	}
@@ -230,7 +230,7 @@ func TestStandby_PromotionDiscardsParkedChanges(t *testing.T) {
 	wantKind(t, unkeyed.wait(), problem.Unknown) // the standby may have it
 	wantKind(t, queued.wait(), problem.Moved)
 	c.post(other, "U1", "the shard is still served", "")
-	celltest.Eventually(t, "the channel is evicted", func() bool { return server.Ended() == 0 })
+	testutil.Eventually(t, "the channel is evicted", func() bool { return server.Ended() == 0 })
 	wantKind(t, c.beginPost(ref, "late").wait(), problem.Moved)
 	c.wantHidden(l, ref, 1)
 
@@ -264,7 +264,7 @@ func TestBarrier_JoinUnderLoad(t *testing.T) {
 				}
 			})
 		}
-		celltest.Eventually(t, "posts are acknowledged", func() bool { return acked[round].Load() > 0 })
+		testutil.Eventually(t, "posts are acknowledged", func() bool { return acked[round].Load() > 0 })
 		f.set(place, stalled)
 		c.barrier(otherPlace, place)
 		heads, err := c.Servers.Heads(c.ctx(), refs)
@@ -420,7 +420,7 @@ func TestStandby_HasEveryAcknowledgedPost(t *testing.T) {
 		})
 	}
 	for i := range int64(4) {
-		celltest.Eventually(t, "posts are acknowledged", func() bool { return acked.Load() > 200*(i+1) || t.Failed() })
+		testutil.Eventually(t, "posts are acknowledged", func() bool { return acked.Load() > 200*(i+1) || t.Failed() })
 		next := c.start(topology.ServerID(fmt.Sprint("cs-", i+1)), m.attach)
 		if i%2 == 0 {
 			if err := server.Drain(c.ctx()); err != nil {
@@ -448,7 +448,7 @@ func TestStandby_HasEveryAcknowledgedPost(t *testing.T) {
 // settled waits until the standby has confirmed the channel's recovered changes.
 func (c *cell) settled(ref topology.ChannelRef) {
 	c.t.Helper()
-	celltest.Eventually(c.t, "the channel is readable", func() bool {
+	testutil.Eventually(c.t, "the channel is readable", func() bool {
 		_, err := c.Servers.Heads(c.ctx(), []topology.ChannelRef{ref})
 		return err == nil
 	})

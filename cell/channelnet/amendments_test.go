@@ -9,8 +9,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -20,9 +20,9 @@ func TestAmendments_CrossProcessesIntact(t *testing.T) {
 	owner, gateway := c.start("owner", "cs-1"), c.start("gateway")
 	ref := gateway.channels(1)[0]
 	root, err := gateway.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "root"})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	reply, err := gateway.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "reply", Root: root.ID, Broadcast: true})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	for kind, id := range map[change.Kind]topology.MessageID{change.Edited: root.ID, change.Reacted: root.ID, change.Pinned: root.ID, change.MessageDeleted: reply.ID} {
 		out, err := gateway.cluster.Amend(ctx, channel.Amendment{Channel: ref, Kind: kind, Message: id, User: "U1", Text: "new", Emoji: "tada"})
 		if err != nil || !out.Changed || out.Rev <= reply.Rev {
@@ -34,7 +34,7 @@ func TestAmendments_CrossProcessesIntact(t *testing.T) {
 		pins, err2 := p.cluster.Pins(ctx, ref)
 		seqs, err3 := p.cluster.DeletedSeqs(ctx, ref, 0, 10)
 		heads, err4 := p.cluster.Heads(ctx, []topology.ChannelRef{ref})
-		celltest.Must(t, errors.Join(err1, err2, err3, err4))
+		testutil.Must(t, errors.Join(err1, err2, err3, err4))
 		if len(pins) != 1 || pins[0].Text != "new" || pins[0].DeletedReplies != 1 || !slices.Equal(seqs, []topology.Seq{2}) {
 			t.Errorf("%s: pins %+v, deleted %v", p.name, pins, seqs)
 		}
@@ -53,12 +53,12 @@ func TestAmendments_WaitForTheLastUpgrade(t *testing.T) {
 			c, ctx := newCell(t), t.Context()
 			c.outdated = "old"
 			owner, gateway, old := c.start("owner", "cs-1"), c.start("gateway"), c.start("old", servers...)
-			celltest.Eventually(t, "the old process is detected", func() bool {
+			testutil.Eventually(t, "the old process is detected", func() bool {
 				return owner.cluster.CheckUpgraded() != nil && (servers == nil || gateway.cluster.CheckUpgraded() != nil)
 			})
 			post := channel.Post{Channel: gateway.channels(1)[0], Author: "U1", Text: "text", Key: "k"}
 			m, err := gateway.cluster.Post(ctx, post)
-			celltest.Must(t, err)
+			testutil.Must(t, err)
 			post.Root, post.Broadcast, post.Key = m.ID, true, ""
 			_, err = gateway.cluster.Post(ctx, post)
 			wantKind(t, err, problem.Unavailable)
@@ -66,7 +66,7 @@ func TestAmendments_WaitForTheLastUpgrade(t *testing.T) {
 			_, err = gateway.cluster.Amend(ctx, pin)
 			wantKind(t, err, problem.Unavailable)
 			old.stop()
-			celltest.Eventually(t, "amendments are accepted", func() bool {
+			testutil.Eventually(t, "amendments are accepted", func() bool {
 				_, err := gateway.cluster.Amend(ctx, pin)
 				return err == nil
 			})

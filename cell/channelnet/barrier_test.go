@@ -9,8 +9,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -37,11 +37,11 @@ func TestNet_Barrier(t *testing.T) {
 	a, b := c.start("a", "cs-a"), c.start("b", "cs-b")
 	from := c.start("gateway")
 	refs := from.channels(32)
-	celltest.Eventually(t, "both servers own channels", func() bool { n, m := a.owned(refs), b.owned(refs); return n > 0 && m > 0 && n+m == len(refs) })
+	testutil.Eventually(t, "both servers own channels", func() bool { n, m := a.owned(refs), b.owned(refs); return n > 0 && m > 0 && n+m == len(refs) })
 	postAll := func() {
 		for _, ref := range refs {
 			_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "hello", Key: strconv.FormatBool(standby.joined.Load())})
-			celltest.Must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	postAll()
@@ -50,12 +50,12 @@ func TestNet_Barrier(t *testing.T) {
 		places = append(places, topology.Place{Workspace: topology.WorkspaceID(fmt.Sprint("X", i)), Generation: 1})
 	}
 	old := c.start("old")
-	celltest.Eventually(t, "the old process is detected", func() bool { return a.cluster.CheckLevel(channel.LevelStandby) != nil })
+	testutil.Eventually(t, "the old process is detected", func() bool { return a.cluster.CheckLevel(channel.LevelStandby) != nil })
 	wantKind(t, from.cluster.Barrier(c.ctx(), places), problem.Unavailable)
 	old.stop()
 
 	standby.joined.Store(true)
-	celltest.Eventually(t, "the barrier passes", func() bool { return from.cluster.Barrier(c.ctx(), places) == nil })
+	testutil.Eventually(t, "the barrier passes", func() bool { return from.cluster.Barrier(c.ctx(), places) == nil })
 	postAll()
 	if n := standby.confirmed.Load(); n < int64(len(refs)) {
 		t.Errorf("the standby confirmed %d of %d posts", n, len(refs))
@@ -69,7 +69,7 @@ func TestNet_AdoptErrors(t *testing.T) {
 	from := c.start("gateway")
 	ref := from.channels(1)[0]
 	m, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "hello"})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	m.TS++
 	if _, err := from.cluster.Adopt(c.ctx(), channel.Copied{Channel: ref, Changes: []change.Change{m}}); !channel.IsDiverged(err) {
 		t.Errorf("a different change returned %v", err)

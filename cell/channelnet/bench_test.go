@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/cell/channel"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 )
 
 // BenchmarkPost measures 256 writers on 1,000 channels, as in cell/channel, with local and remote
@@ -52,6 +52,6 @@ func BenchmarkPost(b *testing.B) {
 func cpu(b *testing.B) time.Duration {
 	b.Helper()
 	var r unix.Rusage
-	celltest.Must(b, unix.Getrusage(unix.RUSAGE_SELF, &r))
+	testutil.Must(b, unix.Getrusage(unix.RUSAGE_SELF, &r))
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }

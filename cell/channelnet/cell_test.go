@@ -18,6 +18,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -97,20 +98,20 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 	var parts []part
 	identity := c.ca.Issue(pki.RoleGateway, cellID, name)
 	if len(ids) > 0 {
-		listen := freeAddr(c.tb)
+		listen := testutil.FreeAddr(c.tb)
 		p.relay = newRelay(c.tb, listen)
 		self = p.relay.addr
 		s, err := channelnet.NewServer(channelnet.ServerConfig{
 			Cell: cellID, Process: name, Listen: listen, Identity: identity, Known: c.dir.Known, Log: log,
 		}, p.cluster)
-		celltest.Must(c.tb, err)
+		testutil.Must(c.tb, err)
 		if name == c.outdated {
 			s.SetLevel(uint32(c.outdatedLevel))
 		}
 		parts = append(parts, part{run: s.Run})
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{Cell: cellID, Process: name, Self: self, Identity: identity, Log: log}, p.cluster, c.table)
-	celltest.Must(c.tb, err)
+	testutil.Must(c.tb, err)
 	if name == c.outdated {
 		peers.SetLevel(uint32(c.outdatedLevel))
 	}
@@ -144,7 +145,7 @@ type part struct {
 func (p *process) run(parts []part) {
 	p.c.tb.Helper()
 	for i := range parts {
-		parts[i].end = celltest.Run(p.c.tb, parts[i].run)
+		parts[i].end = testutil.Run(p.c.tb, parts[i].run)
 	}
 	end := sync.OnceFunc(func() {
 		for _, one := range slices.Backward(parts) {
@@ -201,7 +202,7 @@ func (p *process) channels(n int) []topology.ChannelRef {
 		ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 		_, err := p.cluster.Member(ctx, channel.Member{Channel: refs[i], Kind: change.Created, Author: "U1", Subjects: []topology.UserID{"U1"}, Key: "create"})
 		cancel()
-		celltest.Must(p.c.tb, err)
+		testutil.Must(p.c.tb, err)
 	}
 	return refs
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"parley/cell/channel"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -17,12 +17,12 @@ func TestNet_Changed(t *testing.T) {
 	ref := from.channels(1)[0]
 	query := func(cursor channel.Cursor, list ...topology.ChannelID) channel.ShardChanges {
 		out, err := from.cluster.Changed(c.ctx(), channel.ChangedQuery{Place: ref.Place, Shards: []channel.ShardQuery{{Shard: ref.Shard(), Cursor: cursor, List: list}}})
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		return out[0]
 	}
 	first := query(channel.Cursor{})
 	m, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "hello"})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	next := query(first.Cursor)
 	if !first.Reset || next.Reset || !slices.Equal(next.Ranges, []channel.RevRange{{Channel: ref.Channel, After: m.Rev - 1, UpTo: m.Rev}}) {
 		t.Errorf("got %+v, then %+v", first, next)

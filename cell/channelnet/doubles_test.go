@@ -1,21 +1,17 @@
 package channelnet_test
 
 import (
-	"bytes"
 	"context"
-	"log/slog"
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 
 	"parley/cell/channel"
 	"parley/cell/msglog"
-	"parley/internal/celltest"
-	"parley/internal/freeport"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -147,13 +143,6 @@ func (s *stoppable) Repair(ctx context.Context, sh topology.Shard, t topology.To
 	return s.Store.Repair(ctx, sh, t, seals)
 }
 
-func freeAddr(tb testing.TB) string {
-	tb.Helper()
-	port, err := freeport.Next(tb.Context())
-	celltest.Must(tb, err)
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-}
-
 // relay is a TCP proxy in front of a process. It can pause traffic and drop connections.
 type relay struct {
 	addr, to string
@@ -169,7 +158,7 @@ type relay struct {
 func newRelay(tb testing.TB, to string) *relay {
 	tb.Helper()
 	ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	celltest.Must(tb, err)
+	testutil.Must(tb, err)
 	r := &relay{addr: ln.Addr().String(), to: to, ln: ln, conns: map[net.Conn]struct{}{}}
 	r.work.Go(r.accept)
 	return r
@@ -260,23 +249,3 @@ func (r *relay) cut() {
 	r.pause(false)
 	r.work.Wait()
 }
-
-// lockedBuffer is a log that a test reads.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-func (l *lockedBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }

@@ -9,8 +9,8 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -25,7 +25,7 @@ func TestFilesAndExpiry_CrossProcesses(t *testing.T) {
 			p.Root = ms[1].ID
 		}
 		m, err := gateway.cluster.Post(ctx, p)
-		if celltest.Must(t, err); !slices.Equal(m.Files, p.Files) {
+		if testutil.Must(t, err); !slices.Equal(m.Files, p.Files) {
 			t.Fatalf("posted %+v", m)
 		}
 		ms = append(ms, m)
@@ -40,7 +40,7 @@ func TestFilesAndExpiry_CrossProcesses(t *testing.T) {
 		page, err1 := from.cluster.Page(ctx, p.Channel, history.PageQuery{Limit: 10})
 		all, err2 := from.cluster.Page(ctx, p.Channel, history.PageQuery{Limit: 10, WithExpired: true})
 		heads, err3 := from.cluster.Heads(ctx, []topology.ChannelRef{p.Channel})
-		if celltest.Must(t, errors.Join(err1, err2, err3)); len(page) != 1 || page[0].DeletedReplies != 1 || len(all) != 2 {
+		if testutil.Must(t, errors.Join(err1, err2, err3)); len(page) != 1 || page[0].DeletedReplies != 1 || len(all) != 2 {
 			t.Errorf("%s: %+v and %+v", from.name, page, all)
 		}
 		return []any{page[0].ExpiredReplies, heads}
@@ -56,17 +56,17 @@ func TestFiles_WaitForTheLastUpgrade(t *testing.T) {
 	c, ctx := newCell(t), t.Context()
 	c.outdated, c.outdatedLevel = "old", channel.LevelAmendments
 	owner, gateway, old := c.start("owner", "cs-1"), c.start("gateway"), c.start("old")
-	celltest.Eventually(t, "the old process is detected", func() bool { return owner.cluster.CheckLevel(channel.LevelFiles) != nil })
+	testutil.Eventually(t, "the old process is detected", func() bool { return owner.cluster.CheckLevel(channel.LevelFiles) != nil })
 	p := channel.Post{Channel: gateway.channels(1)[0], Author: "U1", Text: "text"}
 	m, err := gateway.cluster.Post(ctx, p)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	_, err = gateway.cluster.Amend(ctx, channel.Amendment{Channel: p.Channel, Kind: change.Pinned, Message: m.ID, User: "U1"})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	p.Files = []change.File{{ID: "F1"}}
 	_, err = gateway.cluster.Post(ctx, p)
 	wantKind(t, err, problem.Unavailable)
 	old.stop()
-	celltest.Eventually(t, "files are accepted", func() bool {
+	testutil.Eventually(t, "files are accepted", func() bool {
 		_, err := gateway.cluster.Post(ctx, p)
 		return err == nil
 	})

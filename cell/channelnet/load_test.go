@@ -11,8 +11,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -83,7 +83,7 @@ func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) 
 func (l *load) more(n int64) {
 	l.p.c.tb.Helper()
 	from := l.acked.Load()
-	celltest.Eventually(l.p.c.tb, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
+	testutil.Eventually(l.p.c.tb, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
 }
 
 // worst returns the maximum post latency since its last call.
@@ -129,7 +129,7 @@ func (p *process) logOf(ref topology.ChannelRef) (all []channel.Event) {
 	var id topology.MessageID
 	for {
 		es, err := p.cluster.Changes(ctx, ref, topology.Rev(len(all)), 500)
-		celltest.Must(p.c.tb, err)
+		testutil.Must(p.c.tb, err)
 		if len(es) == 0 {
 			return all
 		}

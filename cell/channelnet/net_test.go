@@ -15,9 +15,9 @@ import (
 	"parley/cell/channel"
 	"parley/cell/channelnet"
 	"parley/cell/history"
-	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -36,13 +36,13 @@ func TestNet_N1_RemoteResultsMatchLocalOnes(t *testing.T) {
 	var root topology.MessageID
 	for i, text := range []string{"first <@U1>", big, "third"} {
 		m, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text, Key: string(rune('a' + i))})
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		if root == "" {
 			root = m.ID
 		}
 	}
 	_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "reply", Root: root})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	for name, ask := range map[string]func(*channel.Cluster) (any, error){
 		"repeat": func(s *channel.Cluster) (any, error) {
 			return s.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "third", Key: "c"})
@@ -122,7 +122,7 @@ func TestNet_N1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 	}
 	owner.store.stop(false)
 	r := <-keyed
-	celltest.Must(t, r.err)
+	testutil.Must(t, r.err)
 	log := from.logOf(ref)
 	n := 0
 	for _, e := range log {
@@ -154,7 +154,7 @@ func TestNet_N1_DeadlinesPropagate(t *testing.T) {
 	}
 	owner.store.stop(false)
 	_, err = from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 }
 
 // Large page responses do not block posts.
@@ -166,7 +166,7 @@ func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
 	text := "x" + strings.Repeat("\x01", 39_999)
 	for range 60 {
 		_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U1", Text: text})
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 	}
 	stop := make(chan struct{})
 	var readers sync.WaitGroup
@@ -200,7 +200,7 @@ func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter 
 		Cell: cell, Process: "stranger", Identity: c.ca.Issue(role, cell, "stranger"), Log: c.Log,
 		Static: []string{c.table.Servers(cellID)[0].Addr},
 	}, cluster, c.table)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	for _, f := range alter {
 		f(peers)
 	}
@@ -221,7 +221,7 @@ func TestNet_N4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 		_, err := cl.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x", Key: "k"})
 		return err
 	}
-	celltest.Must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
+	testutil.Must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
 	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2")), problem.Unavailable) // cannot connect
 	wantKind(t, post(c.peersOf(t, pki.RoleEdge, cellID)), problem.Unavailable)
 	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
@@ -233,7 +233,7 @@ func TestNet_N4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 	from := c.start("c")
 	ref := from.channels(1)[0]
 	_, err := from.cluster.Heads(c.ctx(), []topology.ChannelRef{ref})
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	older := ref
 	older.Generation = 0
 	for _, ask := range []func() error{
@@ -250,10 +250,10 @@ func TestNet_N4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
 func TestNet_N5_VersionMismatchIsExplained(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
-	var told lockedBuffer
-	c.Log = told.logger()
+	var told testutil.Buffer
+	c.Log = slog.New(slog.NewTextHandler(&told, nil))
 	c.peersOf(t, pki.RoleGateway, cellID, func(p *channelnet.Peers) { p.SetVersion(7) })
-	celltest.Eventually(t, "the log names both versions", func() bool {
+	testutil.Eventually(t, "the log names both versions", func() bool {
 		s := told.String()
 		return strings.Contains(s, "version 7") && strings.Contains(s, "version 1")
 	})
@@ -286,11 +286,11 @@ func TestServer_RejectsClientsWithoutACertificate(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
 	conn, err := net.Dial("tcp", a.relay.addr)
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	_, err = conn.Write([]byte("POST /parley.cell.v1.ChannelService/Serve HTTP/1.1\r\nHost: x\r\n\r\n"))
-	celltest.Must(t, err)
-	celltest.Must(t, conn.SetReadDeadline(time.Now().Add(waitMax)))
+	testutil.Must(t, err)
+	testutil.Must(t, conn.SetReadDeadline(time.Now().Add(waitMax)))
 	var answer bytes.Buffer
 	_, _ = answer.ReadFrom(conn)
 	if strings.Contains(answer.String(), "200") {

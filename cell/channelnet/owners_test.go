@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -23,7 +23,7 @@ func three(t *testing.T) (c *cell, a, b, from *process, refs []topology.ChannelR
 
 func shared(t *testing.T, refs []topology.ChannelRef, a, b *process) {
 	t.Helper()
-	celltest.Eventually(t, "both processes have channels", func() bool {
+	testutil.Eventually(t, "both processes have channels", func() bool {
 		x, y := a.owned(refs), b.owned(refs)
 		return x > 0 && y > 0 && x+y == len(refs)
 	})
@@ -36,7 +36,7 @@ func (p *process) reach(refs []topology.ChannelRef) {
 	defer cancel()
 	for _, ref := range refs {
 		_, err := p.cluster.Changes(ctx, ref, 0, 1)
-		celltest.Must(p.c.tb, err)
+		testutil.Must(p.c.tb, err)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 		l.more(200)
 		l.within("kill -9", 4*time.Second)
 		b = c.start("b"+string(rune('1'+i)), "cs-b")
-		celltest.Eventually(t, "the new process has channels", func() bool { return b.owned(refs) > 0 })
+		testutil.Eventually(t, "the new process has channels", func() bool { return b.owned(refs) > 0 })
 	}
 	l.more(200)
 	l.end()
@@ -95,7 +95,7 @@ func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 	l.more(200)
 	l.worst()
 	a.pause(true)
-	celltest.Eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
+	testutil.Eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
 	l.more(200)
 	l.within("SIGSTOP", 4*time.Second)
 	a.pause(false)

@@ -16,6 +16,7 @@ import (
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -58,10 +59,10 @@ func TestPostgres_ChannelServerSurvivesAnOutage(t *testing.T) {
 		if _, err := cluster.Heads(t.Context(), refs[i:i+1]); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > int64(i) })
+		testutil.Eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > int64(i) })
 	}
 	s.proxy.Stop()
-	eventually(t, "the outage is detected", d.Away)
+	testutil.Eventually(t, "the outage is detected", d.Away)
 	for _, u := range []topology.UserID{"U2", "U1"} {
 		within(t, time.Second, "a post", func() {
 			if err := post(u); err != nil {
@@ -138,7 +139,7 @@ func TestPostgres_LatencyDoesNotDelayPosts(t *testing.T) {
 		}
 	}
 	post()
-	eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > 0 })
+	testutil.Eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > 0 })
 	s.toxic(t, `{"name": "slow", "type": "latency", "stream": "downstream", "attributes": {"latency": 500}}`)
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -6,38 +6,32 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/celltest/migrated"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestJournal_IsBounded(t *testing.T) {
 	ctx, clock := t.Context(), &handClock{at: time.Unix(1e9, 0)}
 	d := migrated.Open(t, clock.now)
-	noError(t, d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: place.Generation, State: directory.StateOpen}))
+	testutil.Must(t, d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: place.Generation, State: directory.StateOpen}))
 	// write adds a user in the first transaction that trims the journal, at least skip writes from now.
 	write := func(u topology.UserID, skip int) (at directory.Position, entries int) {
 		t.Helper()
-		noError(t, d.SkipWrites(ctx, skip))
+		testutil.Must(t, d.SkipWrites(ctx, skip))
 		_, err := d.PutUsers(ctx, place, []directory.User{{ID: u, Name: string(u)}})
-		noError(t, err)
+		testutil.Must(t, err)
 		writes, err := d.Writes(ctx, place.Workspace)
-		noError(t, err)
+		testutil.Must(t, err)
 		entries, err = d.JournalEntries(ctx, "users")
-		noError(t, err)
+		testutil.Must(t, err)
 		return directory.Position{Epoch: 1, Writes: writes}, entries
 	}
 	if _, n := write("U1", 0); n != 0 {
 		t.Errorf("%d entries without a journal", n)
 	}
 	start, err := d.StartJournal(ctx, place, time.Hour)
-	noError(t, err)
+	testutil.Must(t, err)
 	write("U2", 0)
 	recent, _ := write("U3", directory.JournalWrites/2)
 	if _, n := write("U4", directory.JournalWrites/2); n != 2 {
@@ -47,7 +41,7 @@ func TestJournal_IsBounded(t *testing.T) {
 		t.Errorf("reading from below the floor: %v", err)
 	}
 	_, err = d.ReadJournal(ctx, place, recent)
-	noError(t, err)
+	testutil.Must(t, err)
 	clock.add(2 * time.Hour)
 	if _, n := write("U5", 0); n != 0 {
 		t.Errorf("%d entries after the backup stopped renewing the journal", n)
@@ -63,30 +57,30 @@ func TestJournal_InvalidatesTheStandbysCaches(t *testing.T) {
 	ctx, o := t.Context(), newOutage(t)
 	primary := migrated.Open(t, o.clock.now)
 	at, copyAt := topology.Place{Workspace: "W7", Generation: 1}, topology.Place{Workspace: "W7", Generation: 5}
-	noError(t, primary.PutWorkspace(ctx, directory.Workspace{ID: "W7", Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	testutil.Must(t, primary.PutWorkspace(ctx, directory.Workspace{ID: "W7", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	from, err := primary.StartJournal(ctx, at, time.Hour)
-	noError(t, err)
+	testutil.Must(t, err)
 	_, err = o.other.Assign(ctx, "new", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
 		Workspace: "W7", Version: 5, Primary: "old", Epoch: 1, Generation: 1,
 		Standby: cellapi.Standby{ID: 5, Cell: "new", Generation: 5, Status: cellapi.StandbyDegraded},
 	}}})
-	noError(t, err)
+	testutil.Must(t, err)
 	_, err = primary.PutUsers(ctx, at, []directory.User{{ID: "U1", Name: "one"}})
-	noError(t, err)
+	testutil.Must(t, err)
 	_, _, err = primary.CreateChannel(ctx, at, directory.Channel{ID: "C1", Name: "one"}, []topology.UserID{"U1"})
-	noError(t, err)
+	testutil.Must(t, err)
 	claim, err := o.other.BeginSeed(ctx, copyAt)
-	noError(t, err)
+	testutil.Must(t, err)
 	j, err := primary.ReadJournal(ctx, at, from)
-	noError(t, err)
-	noError(t, o.other.FinishSeed(ctx, copyAt, claim, j))
+	testutil.Must(t, err)
+	testutil.Must(t, o.other.FinishSeed(ctx, copyAt, claim, j))
 	read := func() (member, inactive bool) {
 		t.Helper()
 		o.Poll(ctx)
 		_, member, err := o.Member(ctx, copyAt, "C1", "U1")
-		noError(t, err)
+		testutil.Must(t, err)
 		u, err := o.User(ctx, copyAt, "U1")
-		noError(t, err)
+		testutil.Must(t, err)
 		return member, u.Inactive
 	}
 	if member, inactive := read(); !member || inactive {
@@ -96,13 +90,13 @@ func TestJournal_InvalidatesTheStandbysCaches(t *testing.T) {
 		t.Fatalf("Settled at a standby: %+v, %v", row, err)
 	}
 	_, err = primary.RemoveMember(ctx, at, "C1", "U1", "U1", o.clock.now())
-	noError(t, err)
+	testutil.Must(t, err)
 	_, err = primary.PutStanding(ctx, at, "U1", directory.Deactivate, o.clock.now())
-	noError(t, err)
+	testutil.Must(t, err)
 	j, err = primary.ReadJournal(ctx, at, j.To)
-	noError(t, err)
+	testutil.Must(t, err)
 	_, err = o.other.ApplyJournal(ctx, copyAt, j)
-	noError(t, err)
+	testutil.Must(t, err)
 	if member, inactive := read(); member || !inactive {
 		t.Errorf("after the journal: member %t, inactive %t", member, inactive)
 	}

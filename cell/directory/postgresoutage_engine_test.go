@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -39,20 +40,6 @@ func peopled(t *testing.T) (scratch, *directory.Directory) {
 		t.Fatal(err)
 	}
 	return s, d
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	late := time.After(patience)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 func within(t *testing.T, most time.Duration, what string, do func()) {
@@ -94,12 +81,12 @@ func TestPostgres_Outage(t *testing.T) {
 			before := o.askAll()
 			fault.begin(t, s)
 			within(t, 5*time.Second, "the first response in an outage", func() {
-				eventually(t, "a write is rejected", func() bool {
+				testutil.Eventually(t, "a write is rejected", func() bool {
 					_, err := cache.AddMembers(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1", time.Now())
 					return isAway(err)
 				})
 			})
-			eventually(t, "the outage is detected", func() bool { return d.Away() })
+			testutil.Eventually(t, "the outage is detected", func() bool { return d.Away() })
 			within(t, 5*time.Second, "1,000 cached reads", func() {
 				for range 1000 / len(before) {
 					if got := o.askAll(); len(got) != len(before) {
@@ -118,7 +105,7 @@ func TestPostgres_Outage(t *testing.T) {
 				t.Fatal(err)
 			}
 			fault.end(t, s)
-			eventually(t, "the directory recovers", func() bool { return !d.Away() })
+			testutil.Eventually(t, "the directory recovers", func() bool { return !d.Away() })
 			if _, ok, err := cache.Member(t.Context(), place, "C1", "U1"); ok || err != nil {
 				t.Errorf("a user removed during the outage is still a member: %v, %v", ok, err)
 			}
@@ -197,7 +184,7 @@ func followed(t *testing.T, d *directory.Directory, cache *directory.Cache, else
 		if _, err := change(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the cache sees the other process's change", func() bool {
+		testutil.Eventually(t, "the cache sees the other process's change", func() bool {
 			if d.Away() {
 				t.Fatal("the server was marked as unavailable")
 			}
@@ -242,7 +229,7 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 		t.Fatal(failed)
 	}
 	defer func() { _ = db.Close() }()
-	eventually(t, "the server is executing the write", func() bool {
+	testutil.Eventually(t, "the server is executing the write", func() bool {
 		var called bool
 		if err := db.QueryRowContext(t.Context(), `SELECT is_called FROM tries`).Scan(&called); err != nil {
 			t.Fatal(err)
@@ -251,7 +238,7 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 	})
 	s.proxy.Stop()
 	err = <-ended
-	eventually(t, "the transaction has ended", func() bool { // the counter's lock is free
+	testutil.Eventually(t, "the transaction has ended", func() bool { // the counter's lock is free
 		_, err := elsewhere.RemoveMember(t.Context(), place, "C1", "U1", "U1", time.Now())
 		return err == nil
 	})

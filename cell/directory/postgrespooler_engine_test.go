@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -58,7 +59,7 @@ pool_mode = session
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it was killed
 	})
-	eventually(t, "PgBouncer listens", func() bool {
+	testutil.Eventually(t, "PgBouncer listens", func() bool {
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 		if err != nil {
 			return false

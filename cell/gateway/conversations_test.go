@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"parley/cell/gateway"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -118,13 +118,13 @@ func TestConversation_ReadStateOfAClosedOneIsRetried(t *testing.T) {
 	c.Must(c.Roster.CloseConversation(c.ctx(), dm, "U2"))
 	g := c.gateway("g1", func(_ *gateway.Config, d *gateway.Deps) { d.Unread = &timingOutUnread{Unread: d.Unread} })
 	bob := c.edge(g, 1).open("U2", map[topology.ChannelID]topology.Rev{chat.UserCursor: 0})
-	celltest.Eventually(t, "the read state arrives", func() bool { return len(bob.got(chat.TypeReadState)) > 0 })
+	testutil.Eventually(t, "the read state arrives", func() bool { return len(bob.got(chat.TypeReadState)) > 0 })
 }
 
 func TestConversation_OpenOnesAreBounded(t *testing.T) {
 	c := newCell(t)
 	us := c.people(chat.OpenDMsMax + 9)
-	celltest.Run(t, c.Roster.Run)
+	testutil.Run(t, c.Roster.Run)
 	e := c.edge(c.gateway("g1"), 1)
 	online := e.open("U1", nil)
 	online.see("hello", func() bool { return online.opened })
@@ -134,7 +134,7 @@ func TestConversation_OpenOnesAreBounded(t *testing.T) {
 		c.say(dms[len(dms)-1], u, "hello")
 		c.say(dms[0], "U2", "still active")
 	}
-	celltest.Eventually(t, "inactive conversations are closed", func() bool {
+	testutil.Eventually(t, "inactive conversations are closed", func() bool {
 		ms, err := c.Cache.ChannelsOf(c.ctx(), place, "U1") // the gateway's view, which lags behind a commit
 		return err == nil && len(ms) == chat.OpenDMsMax
 	})
@@ -147,7 +147,7 @@ func TestConversation_OpenOnesAreBounded(t *testing.T) {
 		online.receives(dm.Channel, 1, c.head(dm))
 		offline.receives(dm.Channel, 1, c.head(dm))
 	}
-	celltest.Eventually(t, "a resumed session learns of unread messages in a closed conversation", func() bool {
+	testutil.Eventually(t, "a resumed session learns of unread messages in a closed conversation", func() bool {
 		return slices.ContainsFunc(offline.got(chat.TypeReadState), func(ev event) bool { return ev.ChannelID == dms[1].Channel })
 	})
 }

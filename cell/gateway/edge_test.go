@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
-	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -70,7 +70,7 @@ func (c *cell) edge(g *running, run topology.Incarnation) *edge {
 	b := c.ca.Issue(pki.RoleEdge, "", "eu-edge-1")
 	e := &edge{tb: c.tb, sessions: map[topology.SessionID]*client{}, groups: map[frame.GroupID]*group{}}
 	conn, _, err := link.Dial(c.ctx(), link.DialConfig{
-		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: celltest.Logger(), Liveness: patientLink,
+		Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: e, Log: testutil.Logger(), Liveness: patientLink,
 		Hello: frame.Hello{Edge: "eu-edge-1", Region: "eu", Incarnation: run},
 	})
 	c.Must(err)
@@ -306,7 +306,7 @@ func (c *client) close() map[topology.ChannelID]topology.Rev {
 // see waits until ok returns true. It calls ok with e.mu held.
 func (c *client) see(what string, ok func() bool) {
 	c.e.tb.Helper()
-	celltest.Eventually(c.e.tb, what, func() bool {
+	testutil.Eventually(c.e.tb, what, func() bool {
 		c.e.mu.Lock()
 		defer c.e.mu.Unlock()
 		return ok()

@@ -11,7 +11,7 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/inbox"
 	"parley/cell/readstate"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -56,7 +56,7 @@ func TestInbox_EventsReachAllDevices(t *testing.T) {
 	c.say(ref, us[0], "stays")
 	deleted, err := cluster.Amend(c.ctx(), channel.Amendment{Channel: ref, Kind: change.MessageDeleted, User: us[0], Message: c.say(ref, us[0], "goes").ID})
 	c.Must(err)
-	celltest.Eventually(t, "the count is cached, so that the scan's timeout cannot affect the event", func() bool {
+	testutil.Eventually(t, "the count is cached, so that the scan's timeout cannot affect the event", func() bool {
 		st, err := c.unread.State(c.ctx(), place, us[1], "C1")
 		return err == nil && st.UnreadCount == 1
 	})

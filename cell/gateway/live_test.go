@@ -14,10 +14,10 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/readstate"
 	"parley/cell/router"
-	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -318,7 +318,7 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 			c.Must(err)
 			return marks["C1"].Message == m
 		}
-		celltest.Eventually(t, "the read position is stored", stored)
+		testutil.Eventually(t, "the read position is stored", stored)
 	}
 	move := func(m topology.Move, steps ...directory.Step) {
 		for _, step := range steps {
@@ -477,7 +477,7 @@ func TestGateway_RestartedEdgeReplacesItsOldLinks(t *testing.T) {
 	s.live("C1")
 	c.edge(g, 2)
 	s.see("the former link is closed", func() bool { return old.closed })
-	celltest.Eventually(t, "its sessions are gone", func() bool { return g.Connections() == 0 })
+	testutil.Eventually(t, "its sessions are gone", func() bool { return g.Connections() == 0 })
 }
 
 // An edge's identity must match its certificate. Otherwise one edge could close another's links.
@@ -486,7 +486,7 @@ func TestGateway_EdgeIdentityMustMatchItsCertificate(t *testing.T) {
 	g := c.gateway("gw")
 	b := c.ca.Issue(pki.RoleEdge, "", "eu-edge-2")
 	for _, h := range []frame.Hello{{Edge: "eu-edge-1", Region: "eu", Incarnation: 9}, {Edge: "eu-edge-2", Region: "us", Incarnation: 9}} {
-		_, _, err := link.Dial(c.ctx(), link.DialConfig{Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: &edge{tb: t}, Log: celltest.Logger(), Hello: h})
+		_, _, err := link.Dial(c.ctx(), link.DialConfig{Addr: g.LinkAddr(), TLS: b.Client(pki.RoleGateway), Handler: &edge{tb: t}, Log: testutil.Logger(), Hello: h})
 		if err == nil || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("%s of %s got %v", h.Edge, h.Region, err)
 		}

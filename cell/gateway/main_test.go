@@ -20,6 +20,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -140,14 +141,14 @@ func (c *cell) gateway(id topology.GatewayID, alter ...func(*gateway.Config, *ga
 		OfflineGrace: 50 * time.Millisecond, BeaconGrace: 20 * time.Millisecond, DrainAfter: 2 * time.Second, Liveness: patientLink,
 	}
 	deps := gateway.Deps{
-		TLS: b.Server(pki.RoleEdge), Directory: c.Cache, Servers: c.servers, Bus: c.bus, Unread: c.unread, Presence: c.there, Log: celltest.Logger(),
+		TLS: b.Server(pki.RoleEdge), Directory: c.Cache, Servers: c.servers, Bus: c.bus, Unread: c.unread, Presence: c.there, Log: testutil.Logger(),
 	}
 	for _, f := range alter {
 		f(&cfg, &deps)
 	}
 	g, err := gateway.New(cfg, deps)
 	c.Must(err)
-	return &running{Gateway: g, stop: celltest.Run(c.tb, g.Run)}
+	return &running{Gateway: g, stop: testutil.Run(c.tb, g.Run)}
 }
 
 // lossyBus drops the messages that a test selects.

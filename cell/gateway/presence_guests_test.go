@@ -9,8 +9,8 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/gateway"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -44,7 +44,7 @@ func TestGuest_FramesDoNotRevealChannels(t *testing.T) {
 	colleague.live("Cpublic")
 	c.setRole(us[0], chat.RoleGuest) // applies to the open session
 	req := uint64(0)
-	celltest.Eventually(t, "a public channel no longer exists for the guest", func() bool {
+	testutil.Eventually(t, "a public channel no longer exists for the guest", func() bool {
 		req++
 		guest.post(req, "Cpublic", "hi")
 		return guest.answer(req).Kind == problem.NotFound
@@ -65,7 +65,7 @@ func TestGuest_FramesDoNotRevealChannels(t *testing.T) {
 	e.send(frame.LaneOf("Cpublic"), frame.Typing{Session: colleague.id, Channel: "Cpublic"})
 	colleague.reach("Cpublic", c.say(public, us[1], "hidden too").Rev)
 	guest.reach("Cshared", c.say(shared, us[1], "visible").Rev)
-	celltest.Eventually(t, "each cursor is rejected", func() bool { return len(guest.got(chat.TypeError)) == len(others) })
+	testutil.Eventually(t, "each cursor is rejected", func() bool { return len(guest.got(chat.TypeError)) == len(others) })
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, ev := range guest.events {
@@ -95,7 +95,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 	guest.awaitStatus(t, colleague, "online")
 	c.setTitle(stranger, "Top secret")
 	c.setTitle(colleague, "Engineer")
-	celltest.Eventually(t, "the colleague's profile arrives", func() bool { return len(guest.got(chat.TypeUserUpdated)) > 0 })
+	testutil.Eventually(t, "the colleague's profile arrives", func() bool { return len(guest.got(chat.TypeUserUpdated)) > 0 })
 	for _, u := range []topology.UserID{stranger, "Uabsent"} {
 		got := slices.DeleteFunc(guest.presenceEntries(t), func(p chat.UserPresence) bool { return p.UserID != u })
 		if !slices.Equal(got, []chat.UserPresence{{UserID: u, Status: "offline"}}) {
@@ -110,7 +110,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 
 	await := func(status string) {
 		t.Helper()
-		celltest.Eventually(t, "the stranger is "+status, func() bool {
+		testutil.Eventually(t, "the stranger is "+status, func() bool {
 			ahead.Add(int64(time.Second))
 			return guest.displayedStatus(t, stranger) == status
 		})
@@ -121,7 +121,7 @@ func TestGuest_PresenceSubscription(t *testing.T) {
 	await("offline")
 	c.setRole(self, chat.RoleMember)
 	await("online")
-	celltest.Eventually(t, "the session learns its new role", func() bool {
+	testutil.Eventually(t, "the session learns its new role", func() bool {
 		u := latestEvent[chat.UserUpdatedEvent](t, guest, chat.TypeUserUpdated).User
 		return u.ID == self && !u.Guest
 	})

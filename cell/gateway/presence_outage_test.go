@@ -9,8 +9,8 @@ import (
 
 	"parley/cell/gateway"
 	"parley/cell/presence"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -98,19 +98,19 @@ func TestGateway_PresenceIsUnknownDuringAStoreOutage(t *testing.T) {
 		}
 		return last
 	}
-	celltest.Eventually(t, "the online status arrives", func() bool { return seen(a, us[1]) == "online" })
+	testutil.Eventually(t, "the online status arrives", func() bool { return seen(a, us[1]) == "online" })
 	pass := func() { ahead.Add(int64(15 * time.Millisecond)) } // called per poll, so the clock runs about seven times as fast
 
 	there.away.Store(true)
-	celltest.Eventually(t, "the unknown status arrives", func() bool { pass(); return seen(a, us[1]) == "unknown" })
+	testutil.Eventually(t, "the unknown status arrives", func() bool { pass(); return seen(a, us[1]) == "unknown" })
 	late := e.open(us[2], nil)
-	celltest.Eventually(t, "a new session receives the unknown status", func() bool { return seen(late, us[1]) == "unknown" })
+	testutil.Eventually(t, "a new session receives the unknown status", func() bool { return seen(late, us[1]) == "unknown" })
 
 	there.empty()
 	there.away.Store(false)
-	celltest.Eventually(t, "the online status arrives again", func() bool { pass(); return seen(a, us[1]) == "online" })
-	celltest.Eventually(t, "the session opened during the outage receives the online status", func() bool { pass(); return seen(late, us[1]) == "online" })
-	celltest.Eventually(t, "the user who connected during the outage is reported online", func() bool { pass(); return seen(a, us[2]) == "online" })
+	testutil.Eventually(t, "the online status arrives again", func() bool { pass(); return seen(a, us[1]) == "online" })
+	testutil.Eventually(t, "the session opened during the outage receives the online status", func() bool { pass(); return seen(late, us[1]) == "online" })
+	testutil.Eventually(t, "the user who connected during the outage is reported online", func() bool { pass(); return seen(a, us[2]) == "online" })
 }
 
 // The gateway rewrites presence after its store is wiped, even without an outage.
@@ -123,7 +123,7 @@ func TestGateway_PresenceIsRewrittenAfterAStoreWipe(t *testing.T) {
 	us := c.people(1)
 	c.channel("C1", false, us...)
 	c.edge(c.gateway("gw"), 1).open(us[0], nil)
-	celltest.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
+	testutil.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	there.empty()
-	celltest.Eventually(t, "presence is stored again", func() bool { return statusOf(c, us[0]) == presence.Online })
+	testutil.Eventually(t, "presence is stored again", func() bool { return statusOf(c, us[0]) == presence.Online })
 }

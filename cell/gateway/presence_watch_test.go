@@ -10,7 +10,7 @@ import (
 	"parley/cell/dnd"
 	"parley/cell/gateway"
 	"parley/cell/presence"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -44,7 +44,7 @@ func (c *client) displayedStatus(t *testing.T, u topology.UserID) (status string
 
 func (c *client) awaitStatus(t *testing.T, u topology.UserID, want string) {
 	t.Helper()
-	celltest.Eventually(t, fmt.Sprintf("%s sees %s as %s", c.user, u, want), func() bool { return c.displayedStatus(t, u) == want })
+	testutil.Eventually(t, fmt.Sprintf("%s sees %s as %s", c.user, u, want), func() bool { return c.displayedStatus(t, u) == want })
 }
 
 func latestEvent[T any](t *testing.T, c *client, kind string) (last T) {
@@ -120,13 +120,13 @@ func TestPresenceSubscription_SettingsAndExpiry(t *testing.T) {
 		status, text string
 	}{{0, "away", "Dinner"}, {1, "dnd", "Dinner"}, {2, "dnd", ""}, {11, "away", ""}} {
 		hours.Store(step.hours)
-		celltest.Eventually(t, fmt.Sprintf("the events for %+v arrive", step), func() bool {
+		testutil.Eventually(t, fmt.Sprintf("the events for %+v arrive", step), func() bool {
 			own := latestEvent[chat.PresenceSettingsEvent](t, self, chat.TypePresenceSettings)
 			return own.Away && own.DND.Active == (step.status == "dnd") && colleague.displayedStatus(t, us[0]) == step.status &&
 				latestEvent[chat.UserUpdatedEvent](t, colleague, chat.TypeUserUpdated).User.StatusText == step.text
 		})
 	}
-	celltest.Eventually(t, "a client without a subscription sees the away setting", func() bool {
+	testutil.Eventually(t, "a client without a subscription sees the away setting", func() bool {
 		for _, ev := range unsubscribed.got(chat.TypePresence) {
 			var p chat.PresenceEvent
 			if decode(t, ev.raw, &p); p.UserID == us[0] && p.Status == "away" {
@@ -157,7 +157,7 @@ func TestPresenceSubscription_StoreOutage(t *testing.T) {
 	a.subscribePresence(us[0])
 	for _, want := range []string{"online", "unknown", "online"} {
 		store.away.Store(want == "unknown")
-		celltest.Eventually(t, "the status is "+want, func() bool {
+		testutil.Eventually(t, "the status is "+want, func() bool {
 			ahead.Add(int64(50 * time.Millisecond))
 			return a.displayedStatus(t, us[0]) == want
 		})

@@ -14,8 +14,8 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/presence"
 	"parley/cell/unread"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
@@ -257,14 +257,14 @@ func TestGateway_PresenceReachesUsersWhoShareAChannel(t *testing.T) {
 		}
 		return last
 	}
-	celltest.Eventually(t, "the first user's presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
+	testutil.Eventually(t, "the first user's presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	b := other.open(us[1], nil)
-	celltest.Eventually(t, "the online status arrives", func() bool { return status(a, us[1]) == "online" })
-	celltest.Eventually(t, "a new session receives current presence", func() bool { return status(b, us[0]) == "online" })
+	testutil.Eventually(t, "the online status arrives", func() bool { return status(a, us[1]) == "online" })
+	testutil.Eventually(t, "a new session receives current presence", func() bool { return status(b, us[0]) == "online" })
 	other.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	celltest.Eventually(t, "the away status arrives", func() bool { return status(a, us[1]) == "away" })
+	testutil.Eventually(t, "the away status arrives", func() bool { return status(a, us[1]) == "away" })
 	b.close()
-	celltest.Eventually(t, "the offline status arrives", func() bool { return status(a, us[1]) == "offline" })
+	testutil.Eventually(t, "the offline status arrives", func() bool { return status(a, us[1]) == "offline" })
 	if statusOf(c, us[1]) != presence.Offline {
 		t.Fatal("the offline status was not stored")
 	}
@@ -292,10 +292,10 @@ func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
 		}
 		return statuses
 	}
-	celltest.Eventually(t, "both users receive each other's presence", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
+	testutil.Eventually(t, "both users receive each other's presence", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
 	for _, later := range us[2:] { // each is announced in a later broadcast than the previous user
 		e.open(later, nil)
-		celltest.Eventually(t, "the later user's presence arrives", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
+		testutil.Eventually(t, "the later user's presence arrives", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
 	}
 	for _, got := range [][]string{told(a, us[1]), told(b, us[0])} {
 		if !slices.Equal(got, []string{"online"}) {
@@ -303,7 +303,7 @@ func TestGateway_NewSessionsReceivePresenceOnce(t *testing.T) {
 		}
 	}
 	e.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	celltest.Eventually(t, "the status change arrives", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
+	testutil.Eventually(t, "the status change arrives", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
 }
 
 func statusOf(c *cell, u topology.UserID) presence.Status {
@@ -320,7 +320,7 @@ func TestGateway_PresenceEndsWithTheGateway(t *testing.T) {
 	g := c.gateway("gw")
 	s := c.edge(g, 1).open(us[0], nil)
 	s.live("C1")
-	celltest.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
+	testutil.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	begun := time.Now()
 	g.stop()
 	if statusOf(c, us[0]) != presence.Offline || time.Since(begun) > 10*time.Second {

@@ -19,6 +19,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/worker"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -116,21 +117,6 @@ func consume(t *testing.T, l eventlog.Log) *had {
 	return h
 }
 
-// await waits until a condition holds.
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(90 * time.Second)
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 // during lets load run for a while.
 func during(d time.Duration) { <-time.After(d) }
 
@@ -190,7 +176,7 @@ func withoutOne(t *testing.T, away, back func()) {
 		feeders = append(feeders, f)
 		all.Go(func() { f.run(ctx, l) })
 	}
-	await(t, "an event is handled", func() bool { return h.upTo(0) > 0 })
+	testutil.Eventually(t, "an event is handled", func() bool { return h.upTo(0) > 0 })
 	away()
 	during(15 * time.Second)
 	back()
@@ -204,7 +190,7 @@ func withoutOne(t *testing.T, away, back func()) {
 			t.Errorf("an append to partition %d failed: %v", f.p, err)
 		}
 		worst, events = max(worst, f.worst), events+f.acked
-		await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
+		testutil.Eventually(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
 		wantOnce(t, l, f)
 	}
 	t.Logf("%d events; the longest append took %v", events, worst.Round(time.Millisecond))
@@ -243,7 +229,7 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 	for range 10 {
 		feed(true, 10*time.Second)
 	}
-	await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
+	testutil.Eventually(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
 	t.Cleanup(func() { engines(t, "cont", "kafka") })
 	engines(t, "stop", "kafka")
 	for range 3 {
@@ -266,7 +252,7 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 	}
 	engines(t, "cont", "kafka")
 	began := time.Now()
-	await(t, "appends succeed", func() bool {
+	testutil.Eventually(t, "appends succeed", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		return l.Append(ctx, f.p, []eventlog.Event{{Channel: channelOf(f.p), Rev: f.acked + 1, Kind: 1}}) == nil
@@ -276,7 +262,7 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 	for range 10 {
 		feed(true, 10*time.Second)
 	}
-	await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
+	testutil.Eventually(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
 	t.Logf("all events were handled %v after the brokers resumed", time.Since(began).Round(time.Millisecond))
 }
 

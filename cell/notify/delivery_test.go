@@ -14,8 +14,8 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/presence"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -55,7 +55,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%v deliveries with the outcome %s, want 1", n, outcome)
 		}
 	}
-	celltest.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
+	testutil.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
 }
 
 // TestBroadcast sends @channel to several pages of members while the push service hangs for all of
@@ -90,11 +90,11 @@ func TestBroadcast(t *testing.T) {
 	c.startWorker()
 
 	m := c.post(ch, "@channel all hands")
-	celltest.Eventually(c.t, "the backlog", func() bool { return c.metric("backlog", "webpush") >= size-connected })
+	testutil.Eventually(c.t, "the backlog", func() bool { return c.metric("backlog", "webpush") >= size-connected })
 	c.expect("other", m, "sent", "channel_mention")
 	c.expect("oncall", c.post(incident, "@oncall the site is down"), "sent", "mention")
 	unblock()
-	celltest.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
+	testutil.Eventually(c.t, "an empty backlog", func() bool { return c.metric("backlog", "webpush") == 0 })
 	var got []user
 	for _, p := range c.service.Received()[1:] {
 		got = append(got, user(p.Device.Name))
@@ -131,9 +131,9 @@ func TestStalePresence(t *testing.T) {
 	c.deps.Presence = &staleAtFirst{Store: c.Presence, user: "left"}
 	c.startWorker()
 	m := c.post(ch, "@left @stays hello")
-	celltest.Eventually(c.t, "the push", func() bool { return len(c.pushes("left")) == 1 })
-	celltest.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) == 1 })
-	celltest.Eventually(c.t, "the second check", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
+	testutil.Eventually(c.t, "the push", func() bool { return len(c.pushes("left")) == 1 })
+	testutil.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) == 1 })
+	testutil.Eventually(c.t, "the second check", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
 	c.expect("stays", m, "active", "mention")
 	c.wantPushes("stays")
 }
@@ -167,12 +167,12 @@ func TestDigest(t *testing.T) {
 	defer unblock()
 	c.startWorker()
 	c.post(general, "@bob first")
-	celltest.Eventually(c.t, "the first digest", func() bool { return c.mail.attempts.Load() == 1 })
+	testutil.Eventually(c.t, "the first digest", func() bool { return c.mail.attempts.Load() == 1 })
 	read, unread := c.post(general, "@bob seen"), c.post(general, "@bob <script>alert(1)</script>\nsecond line")
 	chatter, other := c.post(random, "chatter"), c.post(random, "@bob & more")
 	_, err = c.inbox.Unread.MarkRead(t.Context(), c.place, "bob", general, read.ID)
 	c.Must(err)
-	celltest.Eventually(c.t, "the second digest", func() bool { return c.metric("backlog", "email") == 4 })
+	testutil.Eventually(c.t, "the second digest", func() bool { return c.metric("backlog", "email") == 4 })
 	unblock()
 
 	c.expect("bob", read, "read", "mention")
@@ -233,9 +233,9 @@ func TestDeliveryLogIsBounded(t *testing.T) {
 		ms = append(ms, c.post(ch, fmt.Sprint("@bob ", i)))
 	}
 	c.startWorker()
-	celltest.Eventually(c.t, "all pushes", func() bool { return c.metric("deliveries_total", "sent", "webpush") == 60 })
+	testutil.Eventually(c.t, "all pushes", func() bool { return c.metric("deliveries_total", "sent", "webpush") == 60 })
 	c.expect("bob", ms[59], "sent", "mention")
-	celltest.Eventually(c.t, "the eviction", func() bool { return c.explain("bob", ms[39]).Reason == "too_old" })
+	testutil.Eventually(c.t, "the eviction", func() bool { return c.explain("bob", ms[39]).Reason == "too_old" })
 
 	c.crashed.Store(true)
 	c.stopWorker()

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"parley/cell/directory"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -24,7 +24,7 @@ func TestGuestNotificationsNameOnlyTheirChannel(t *testing.T) {
 	c.setAddress("gus")
 	c.startWorker()
 	m := c.post(ch, "<@bob> <@gus> ask <@U9> in <#C9>")
-	celltest.Eventually(c.t, "the pushes and the email", func() bool {
+	testutil.Eventually(c.t, "the pushes and the email", func() bool {
 		return len(c.pushes("bob")) > 0 && len(c.pushes("gus")) > 0 && c.mail.count(string(m.ID)) > 0
 	})
 	for u, want := range map[user]string{"bob": "@bob @gus ask @stranger in #roadmap", "gus": "@bob @gus ask @U9 in #private-channel"} {

@@ -8,7 +8,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/cell/recovery"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/wire/cellapi"
 )
 
@@ -42,6 +42,6 @@ func TestLoss(t *testing.T) {
 	}
 	c.Must(c.Cache.Unlock(ctx, c.place))
 	m := c.post(ch, "@bob after the unlock")
-	celltest.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) > 0 })
+	testutil.Eventually(c.t, "the email", func() bool { return c.mail.count(m.Text) > 0 })
 	c.wantPushes("bob") // the loss has signed out his browser
 }

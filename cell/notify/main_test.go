@@ -33,6 +33,7 @@ import (
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -100,7 +101,7 @@ func (c *cell) startWorker() {
 	c.metrics = prometheus.NewRegistry()
 	w, err := notify.New(c.cfg, c.deps).SavingEvery(c.saveEvery).NewWorker(crashingLog{c.DB.Events(), &c.crashed}, c.metrics)
 	c.Must(err)
-	c.stopWorker = celltest.Run(c.t, w.Run)
+	c.stopWorker = testutil.Run(c.t, w.Run)
 }
 
 func (c *cell) pause(d time.Duration) {
@@ -174,7 +175,7 @@ func (c *cell) explain(u user, m change.Change) chat.NotificationExplanation {
 // expect waits until no delivery of a message to a user is pending, and checks the explanation.
 func (c *cell) expect(u user, m change.Change, reason, trigger string) (why chat.NotificationExplanation) {
 	c.t.Helper()
-	celltest.Eventually(c.t, "the result for "+string(u)+" of "+m.Text, func() bool {
+	testutil.Eventually(c.t, "the result for "+string(u)+" of "+m.Text, func() bool {
 		why = c.explain(u, m)
 		return why.Reason != "pending" && !slices.ContainsFunc(why.Deliveries, func(d chat.Delivery) bool { return d.Status == "pending" })
 	})
@@ -334,7 +335,7 @@ func newMove(from *cell) *move {
 		transport := celltest.Transport(t, certs.Client(pki.RoleGateway))
 		target := replica.Target{Directory: c.Cache, Channels: c.Servers, Marks: c.marks, Web: transport, Own: source, Log: c.Log}
 		m.orders[c] = replica.NewOrders(target, c.Bus)
-		celltest.Run(c.t, m.orders[c].Run)
+		testutil.Run(c.t, m.orders[c].Run)
 	}
 	return m
 }
@@ -342,7 +343,7 @@ func newMove(from *cell) *move {
 func (m *move) order(c *cell, o cellapi.MoveOrder) {
 	c.t.Helper()
 	o.Move, o.Slug, o.Name = 7, "acme", "Acme"
-	celltest.Eventually(c.t, "the step "+o.Step, func() bool {
+	testutil.Eventually(c.t, "the step "+o.Step, func() bool {
 		s, err := m.orders[c].Carry(c.t.Context(), "W1", o)
 		c.Must(err)
 		return s.Copy == nil || s.Copy.Level >= o.Await

@@ -13,8 +13,8 @@ import (
 	"parley/cell/notify"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/worker"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -33,10 +33,10 @@ func TestRestart_N1_N3(t *testing.T) {
 	c.cfg.EmailDelay, c.saveEvery = 30*time.Minute, time.Millisecond
 	c.startWorker()
 	pushed := c.post(ch, "@bob pushed")
-	celltest.Eventually(c.t, "the first push", func() bool { return c.explain("bob", pushed).Notified })
+	testutil.Eventually(c.t, "the first push", func() bool { return c.explain("bob", pushed).Notified })
 	c.service.Respond(unavailable)
 	retried := c.post(ch, "@bob retried")
-	celltest.Eventually(c.t, "the failure", func() bool { return c.explain("bob", retried).Deliveries[0].Error != "" })
+	testutil.Eventually(c.t, "the failure", func() bool { return c.explain("bob", retried).Deliveries[0].Error != "" })
 	c.stopWorker()
 
 	unseen := c.post(ch, "@bob unseen")
@@ -50,7 +50,7 @@ func TestRestart_N1_N3(t *testing.T) {
 		}
 	}
 	c.wantPushes("bob", pushed, retried, unseen)
-	celltest.Eventually(c.t, "the worker to commit everything", func() bool {
+	testutil.Eventually(c.t, "the worker to commit everything", func() bool {
 		c.stopWorker()
 		n, err := worker.Waiting(t.Context(), c.DB.Events(), notify.Group)
 		c.Must(err)
@@ -70,7 +70,7 @@ func TestCrash_RepeatHasSameID(t *testing.T) {
 	c.startWorker()
 	c.crashed.Store(true)
 	m := c.post(ch, "@bob hello")
-	celltest.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) == 1 && c.mail.count(m.Text) == 1 })
+	testutil.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) == 1 && c.mail.count(m.Text) == 1 })
 	c.stopWorker()
 	c.startWorker()
 	c.expect("bob", m, "sent", "mention")
@@ -100,7 +100,7 @@ func TestMove_N2(t *testing.T) {
 	for i := range 200 {
 		last = from.post(ch, fmt.Sprint("@ann finished ", i))
 	}
-	celltest.Eventually(from.t, "the cursor", func() bool {
+	testutil.Eventually(from.t, "the cursor", func() bool {
 		cursor, err := from.Cache.Setting(t.Context(), from.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
 		return err == nil && cursor == fmt.Sprint(last.Rev)
 	})
@@ -111,7 +111,7 @@ func TestMove_N2(t *testing.T) {
 	from.service.Respond(unavailable)
 	from.mail.down.Store(true)
 	failing := from.post(ch, "@bob failing")
-	celltest.Eventually(from.t, "the failures", func() bool {
+	testutil.Eventually(from.t, "the failures", func() bool {
 		d := from.explain("bob", failing).Deliveries
 		return d[0].Error != "" && d[1].Error != ""
 	})
@@ -148,7 +148,7 @@ func TestMove_N2(t *testing.T) {
 			t.Errorf("%q was emailed %d times, want %d", text, n, want)
 		}
 	}
-	celltest.Eventually(from.t, "the source to drop its backlog", func() bool { return from.metric("backlog", "webpush")+from.metric("backlog", "email") == 0 })
+	testutil.Eventually(from.t, "the source to drop its backlog", func() bool { return from.metric("backlog", "webpush")+from.metric("backlog", "email") == 0 })
 
 	accepted := to.mail.messages()
 	to.Must(to.Unsubscribe(t.Context(), to.place, parseLink(t, accepted[0].UnsubscribeURL)))

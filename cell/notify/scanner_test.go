@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/wire/cellapi"
 )
 
@@ -29,7 +29,7 @@ func TestScanner_DoesNotWaitForAStalledStandby(t *testing.T) {
 	c.Must(errors.Join(err, done[0].Err))
 	c.saveEvery = time.Millisecond
 	c.startWorker()
-	celltest.Eventually(c.t, "the cursor", func() bool {
+	testutil.Eventually(c.t, "the cursor", func() bool {
 		cursor, err := c.Cache.Setting(ctx, c.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
 		c.Must(err)
 		return cursor != ""

@@ -8,7 +8,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify"
 	"parley/cell/worker"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/wire/cellapi"
 )
 
@@ -32,12 +32,12 @@ func TestStandby_ReleasesOldPosts(t *testing.T) {
 		c.Must(err)
 		return n > 0
 	}
-	celltest.Eventually(c.t, "the events", waiting)
+	testutil.Eventually(c.t, "the events", waiting)
 	c.pause(500 * time.Millisecond)
 	c.becomeStandby()
 	c.saveEvery = time.Millisecond
 	c.startWorker()
-	celltest.Eventually(c.t, "the worker to commit everything", func() bool { return !waiting() })
+	testutil.Eventually(c.t, "the worker to commit everything", func() bool { return !waiting() })
 	c.wantPushes("bob")
 }
 
@@ -61,6 +61,6 @@ func TestStandby_NotifiesRecentPostsAfterPromotion(t *testing.T) {
 	c.Must(errors.Join(err, done[0].Err))
 	_, err = c.Cache.OpenPromoted(ctx, []directory.Workspace{done[0].Row})
 	c.Must(err)
-	celltest.Eventually(c.t, "the push", func() bool { return len(c.pushes("bob")) > 0 })
+	testutil.Eventually(c.t, "the push", func() bool { return len(c.pushes("bob")) > 0 })
 	c.wantPushes("bob", m)
 }

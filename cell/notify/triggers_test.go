@@ -13,8 +13,8 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify/push/pushtest"
 	"parley/cell/presence"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -110,7 +110,7 @@ func TestThreads(t *testing.T) {
 	c.startWorker()
 
 	for _, m := range []change.Change{first, second, shared} {
-		celltest.Eventually(c.t, "the thread's records", func() bool { return c.explain("ann", m).Trigger != "" })
+		testutil.Eventually(c.t, "the thread's records", func() bool { return c.explain("ann", m).Trigger != "" })
 		c.expect("ann", m, "sent", "thread")
 	}
 	c.expect("replier", second, "read", "thread")
@@ -145,7 +145,7 @@ func TestCheckBeforeSending(t *testing.T) {
 	})
 	c.startWorker()
 	m, regretted := c.post(ch, "@channel hello"), c.post(ch, "@control oops")
-	celltest.Eventually(c.t, "the first attempts", func() bool { return len(arrived) > len(members) })
+	testutil.Eventually(c.t, "the first attempts", func() bool { return len(arrived) > len(members) })
 	if why := c.explain("control", m); why.Reason != "pending" || why.Notified {
 		t.Errorf("during the attempt: %+v", why)
 	}
@@ -176,7 +176,7 @@ func TestCheckBeforeSending(t *testing.T) {
 	}
 	c.expect("deactivated", m, "not_member", "channel_mention")
 	c.expect("signedout", m, "no_devices", "channel_mention")
-	celltest.Eventually(c.t, "all suppressions", func() bool { return int(c.metric("deliveries_total", "suppressed", "webpush")) == len(members) })
+	testutil.Eventually(c.t, "all suppressions", func() bool { return int(c.metric("deliveries_total", "suppressed", "webpush")) == len(members) })
 	if n := len(c.service.Received()); n != 1 {
 		t.Errorf("%d pushes were sent, want 1", n)
 	}
@@ -199,7 +199,7 @@ func TestRevokedSessionStopsItsDevice(t *testing.T) {
 	c.startWorker()
 	m := c.post(ch, "@bob secret")
 	c.expect("bob", m, "sent", "mention")
-	celltest.Eventually(c.t, "the suppression", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
+	testutil.Eventually(c.t, "the suppression", func() bool { return c.metric("deliveries_total", "suppressed", "webpush") == 1 })
 	c.wantPushes("kept", m)
 	c.wantPushes("lost")
 	if list, err := c.Devices(t.Context(), c.place, "bob"); err != nil || len(list.Devices) != 1 {
@@ -232,7 +232,7 @@ func TestContent(t *testing.T) {
 		c.Must(c.SetPolicy(t.Context(), c.place, chat.NotificationPolicy{HideText: want.hide}))
 		want.post.Author = "ann"
 		m := c.send(want.channel, want.post)
-		celltest.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) > i && c.mail.count(string(m.ID)) > 0 })
+		testutil.Eventually(c.t, "the push and the email", func() bool { return len(c.pushes("bob")) > i && c.mail.count(string(m.ID)) > 0 })
 		if got := c.pushes("bob")[i]; got.Title != want.title || got.Body != want.body {
 			t.Errorf("push = %+v, want title %q and body %q", got, want.title, want.body)
 		}

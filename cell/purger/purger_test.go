@@ -27,6 +27,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -92,7 +93,7 @@ func newCell(t *testing.T) *cell {
 	var err error
 	c.index, err = embedded.Open(embedded.Config{Dir: t.TempDir()})
 	c.Must(err)
-	celltest.CloseAtEnd(t, c.index)
+	testutil.CloseAtEnd(t, c.index)
 	c.StartServer("cs", func(cfg *channel.Config, d *channel.Deps) {
 		cfg.BeaconEvery, d.Directory, d.Now = 10*time.Millisecond, directory.ForChannels(c.Rows), time.Now
 	})
@@ -106,8 +107,8 @@ func newCell(t *testing.T) *cell {
 	c.Must(err)
 	indexer, err := worker.NewSearch(c.DB.Events(), changes, directory.NewCache(c.Rows, directory.CacheConfig{}), c.index, c.Log)
 	c.Must(err)
-	celltest.Run(t, mentions.Run)
-	celltest.Run(t, indexer.Run)
+	testutil.Run(t, mentions.Run)
+	testutil.Run(t, indexer.Run)
 	return c
 }
 
@@ -183,11 +184,11 @@ func (p *process) run(done func() bool) {
 		Log: p.c.DB.Log(), History: p.c.DB.History(), Reading: forgetting{Reading: reading, life: p.life}, Index: forgetting{Index: p.c.index, life: p.life},
 		Forgetting: []purge.Channels{forgetting{Channels: log, life: p.life}, forgetting{Channels: past, life: p.life}}, Files: p.c.files,
 	}, p.c.clock.now, slog.New(slog.DiscardHandler))
-	defer celltest.Run(p.c.t, g.Run)()
-	defer celltest.Run(p.c.t, p.roster.Run)()
+	defer testutil.Run(p.c.t, g.Run)()
+	defer testutil.Run(p.c.t, p.roster.Run)()
 	tick := time.NewTicker(every) // the clock needs many small steps, so the interval must not grow
 	defer tick.Stop()
-	for late := time.Now().Add(celltest.Timeout); !p.dead() && !done(); p.c.clock.add(10 * time.Second) {
+	for late := time.Now().Add(testutil.Timeout); !p.dead() && !done(); p.c.clock.add(10 * time.Second) {
 		if (<-tick.C).After(late) {
 			p.c.t.Fatal("timed out waiting for the purge")
 		}
@@ -219,7 +220,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	c.Must(err)
 	_, err = c.DB.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
 	c.Must(err)
-	celltest.Eventually(c.t, "the message is indexed", func() bool {
+	testutil.Eventually(c.t, "the message is indexed", func() bool {
 		hits, err := c.index.Find(ctx, search.Query{Place: place, Channels: []topology.ChannelID{ch}, Everything: true, Limit: 5})
 		c.Must(err)
 		return len(hits) == 1
@@ -328,8 +329,8 @@ func TestPurger_P1_WaitsForHistory(t *testing.T) {
 	log, _ := c.DB.Log().(purge.Channels)
 	p := c.process(lives(1 << 30))
 	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{Log: c.DB.Log(), History: late, Forgetting: []purge.Channels{log}}, c.clock.now, slog.New(slog.DiscardHandler))
-	stop := celltest.Run(c.t, g.Run)
-	celltest.Eventually(c.t, "the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
+	stop := testutil.Run(c.t, g.Run)
+	testutil.Eventually(c.t, "the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
 	stop()
 	if len(c.left(ref)) != 5 {
 		t.Errorf("data remains only in %v", c.left(ref))

@@ -30,6 +30,7 @@ import (
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -86,7 +87,7 @@ func newCell(t *testing.T, ca *celltest.CA, id topology.CellID, alter ...celltes
 	}), certs.Server(pki.RoleGateway))
 	transport := celltest.Transport(t, certs.Client(pki.RoleGateway))
 	c.orders = replica.NewOrders(replica.Target{Directory: c.Cache, Channels: c.Servers, Marks: c.marks, Web: transport, Own: source, Log: c.Log}, c.Bus)
-	celltest.Run(c.t, c.orders.Run)
+	testutil.Run(c.t, c.orders.Run)
 	return c
 }
 

@@ -17,9 +17,9 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/retention"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -75,9 +75,7 @@ func newFixture(t *testing.T, channels ...topology.ChannelID) *fixture {
 
 func (f *fixture) check(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 }
 
 func (f *fixture) service(process string) *retention.Service {
@@ -88,7 +86,7 @@ func (f *fixture) service(process string) *retention.Service {
 
 func (f *fixture) run(process string) (s *retention.Service, stop func()) {
 	s = f.service(process)
-	return s, celltest.Run(f.t, s.Run)
+	return s, testutil.Run(f.t, s.Run)
 }
 
 func (f *fixture) set(s *retention.Service, ch topology.ChannelID, days *int) {

@@ -20,9 +20,9 @@ import (
 	"parley/cell/directory"
 	"parley/cell/roster"
 	"parley/cell/router"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -214,7 +214,7 @@ func (w *world) wantLog(ch topology.ChannelID, lines ...string) {
 
 // run starts Run and returns a function that stops it. Call it in a synctest bubble: in real time,
 // the timeout of a sweep step is too short for a slow disk.
-func (w *world) run() (stop func()) { return celltest.Run(w.t, w.Run) }
+func (w *world) run() (stop func()) { return testutil.Run(w.t, w.Run) }
 
 // notices counts the notices that users get.
 type notices struct {
@@ -276,7 +276,7 @@ func TestRoster_CallsReturnAfterTheLogCommit(t *testing.T) {
 	if es := w.pending(); len(es) > 0 {
 		t.Errorf("pending: %v", es)
 	}
-	celltest.Eventually(t, "the users are notified", func() bool { return n.count("U1", "C1") == 1 && n.count("U2", "C1") == 2 })
+	testutil.Eventually(t, "the users are notified", func() bool { return n.count("U1", "C1") == 1 && n.count("U2", "C1") == 2 })
 	_, err := w.Add(t.Context(), place, "C9", []topology.UserID{"U1"}, "U1")
 	if !problem.Is(err, problem.NotFound) {
 		t.Errorf("unknown channel: %v", err)
@@ -320,7 +320,7 @@ func TestRoster_CrashBetweenSteps(t *testing.T) {
 					case "run":
 						w.clock.add(every)
 						stop := w.run()
-						celltest.Eventually(t, "the entry is done", func() bool { return len(w.pending()) == 0 })
+						testutil.Eventually(t, "the entry is done", func() bool { return len(w.pending()) == 0 })
 						stop()
 					case "the same call":
 						if _, err := w.Add(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1"); err != nil {
@@ -340,7 +340,7 @@ func TestRoster_CrashBetweenSteps(t *testing.T) {
 					if want := (directory.Membership{Channel: "C1", JoinedSeq: 7, JoinedRev: 2}); err != nil || !ok || m != want {
 						t.Errorf("the member is %+v, %v, %v", m, ok, err)
 					}
-					celltest.Eventually(t, "U2 is notified", func() bool { return n.count("U2", "C1") > 0 })
+					testutil.Eventually(t, "U2 is notified", func() bool { return n.count("U2", "C1") > 0 })
 				})
 			})
 		}
@@ -393,7 +393,7 @@ func logHasTheDirectorysOrder(t *testing.T) {
 	}
 	wg.Wait()
 	w.clock.add(time.Minute)
-	celltest.Eventually(t, "the outbox is empty", func() bool { w.clock.add(every); return len(w.pending()) == 0 })
+	testutil.Eventually(t, "the outbox is empty", func() bool { w.clock.add(every); return len(w.pending()) == 0 })
 	stop()
 	in := map[topology.UserID]bool{}
 	var got []string
@@ -484,9 +484,9 @@ func refusalsBlockNobody(t *testing.T) {
 	mu.Unlock()
 	w.clock.add(every)
 	stop := w.run()
-	celltest.Eventually(t, "the good channel's entry is committed", func() bool { return len(w.logs.lines("Cgood")) == 1 })
+	testutil.Eventually(t, "the good channel's entry is committed", func() bool { return len(w.logs.lines("Cgood")) == 1 })
 	first := w.dir.sweeps()
-	celltest.Eventually(t, "more sweeps", func() bool { return w.dir.sweeps() > first+30 })
+	testutil.Eventually(t, "more sweeps", func() bool { return w.dir.sweeps() > first+30 })
 	mu.Lock()
 	if asked != 1 { // the clock has not advanced
 		t.Errorf("the bad channel was tried %d times, want 1", asked)
@@ -495,7 +495,7 @@ func refusalsBlockNobody(t *testing.T) {
 	// The retry after the backoff succeeds once the channel is fixed.
 	w.logs.hooks(nil, nil)
 	w.clock.add(time.Hour)
-	celltest.Eventually(t, "the bad channel's entries are committed", func() bool { return len(w.pending()) == 0 })
+	testutil.Eventually(t, "the bad channel's entries are committed", func() bool { return len(w.pending()) == 0 })
 	stop()
 	if n := len(w.logs.lines("Cbad")); n != 250 {
 		t.Errorf("%d changes in the log", n)

@@ -20,6 +20,7 @@ import (
 	"parley/cell/sso/ssotest"
 	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -67,9 +68,7 @@ func (f *fixture) settings() chat.SSOSettingsRequest {
 
 func (f *fixture) check(err error) {
 	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 }
 
 // authorize starts a flow and authenticates at the provider.

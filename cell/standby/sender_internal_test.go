@@ -16,10 +16,10 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/router"
-	"parley/internal/celltest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -38,13 +38,6 @@ type primary struct {
 	store func(ctx context.Context, addr string, it item) error
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newPrimary returns a primary of workspaces W0 and W1, each with the ready standby 5.
 func newPrimary(t *testing.T, store func(ctx context.Context, addr string, it item) error) *primary {
 	t.Helper()
@@ -52,7 +45,7 @@ func newPrimary(t *testing.T, store func(ctx context.Context, addr string, it it
 	p := &primary{t: t, rows: rows, bus: router.NewLocal(router.LocalConfig{}), version: 10, store: store}
 	p.Sender = p.newSender()
 	for _, ws := range []topology.WorkspaceID{"W0", "W1"} {
-		must(t, rows.PutWorkspace(t.Context(), directory.Workspace{ID: ws, Epoch: 1, Generation: 1, State: directory.StateOpen}))
+		testutil.Must(t, rows.PutWorkspace(t.Context(), directory.Workspace{ID: ws, Epoch: 1, Generation: 1, State: directory.StateOpen}))
 		p.assign(ws, func(*cellapi.Assignment) {})
 	}
 	return p
@@ -64,7 +57,7 @@ func (p *primary) newSender() *Sender {
 		Directory: directory.NewCache(p.rows, directory.CacheConfig{}), Web: p, Bus: p.bus, Log: slog.New(slog.DiscardHandler),
 		Gateways: func(topology.CellID) []string { return []string{"gw-1", "gw-2"} },
 	})
-	celltest.Run(p.t, s.Run)
+	testutil.Run(p.t, s.Run)
 	return s
 }
 
@@ -78,8 +71,8 @@ func (p *primary) assign(ws topology.WorkspaceID, alter func(*cellapi.Assignment
 	}
 	alter(&a)
 	results, err := p.rows.Assign(p.t.Context(), "eu-1", []cellapi.AssignmentOrder{{Assignment: a}})
-	must(p.t, err)
-	must(p.t, results[0].Err)
+	testutil.Must(p.t, err)
+	testutil.Must(p.t, results[0].Err)
 }
 
 var errHung = problem.New(problem.Unavailable, "the gateway hangs")
@@ -138,7 +131,7 @@ func (p *primary) confirmAsync(ws topology.WorkspaceID) <-chan confirmation {
 
 func (p *primary) wait(d time.Duration) {
 	p.t.Helper()
-	must(p.t, sleep.For(p.t.Context(), d))
+	testutil.Must(p.t, sleep.For(p.t.Context(), d))
 }
 
 // stall never finishes the items of W0.

@@ -10,7 +10,7 @@ import (
 
 	"parley/cell/eventlog"
 	"parley/cell/worker"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -83,7 +83,7 @@ func TestRun_AlignsOffsetCommits(t *testing.T) {
 		l := newMemory()
 		var r record
 		w := newWorker(t, worker.Config{Group: "g", CommitEvery: time.Second}, worker.Deps{Events: l, Handle: r.handle})
-		defer celltest.Run(t, w.Run)()
+		defer testutil.Run(t, w.Run)()
 		began := time.Now()
 		for p := range topology.Shard(20) {
 			<-time.After(30 * time.Millisecond)

@@ -8,7 +8,7 @@ import (
 
 	"parley/cell/eventlog"
 	"parley/cell/worker"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -38,12 +38,12 @@ func TestGroup_ConsumesAssignedPartitions(t *testing.T) {
 	l := shared{openEvents(t), make(chan eventlog.Member)}
 	var r record
 	w := newWorker(t, worker.Config{Group: "g", CommitEvery: 1 << 40}, worker.Deps{Events: l, Handle: r.handle})
-	stop := celltest.Run(t, w.Run)
+	stop := testutil.Run(t, w.Run)
 	m := <-l.members
 	add(t, l, 3, revs(1, 10))
 	add(t, l, 5, revs(1, 10)) // an unassigned partition
 	m.Gain([]topology.Shard{3, 4})
-	celltest.Eventually(t, "10 are handled", func() bool { return w.Handled() == 10 })
+	testutil.Eventually(t, "10 are handled", func() bool { return w.Handled() == 10 })
 	if lag, err := w.Lag(t.Context()); err != nil || lag != 0 {
 		t.Errorf("lag = %d, %v; want that of its own partitions, 0", lag, err)
 	}
@@ -53,12 +53,12 @@ func TestGroup_ConsumesAssignedPartitions(t *testing.T) {
 
 	add(t, l, 3, revs(11, 20))
 	m.Gain([]topology.Shard{3})
-	celltest.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
+	testutil.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
 	m.Lose([]topology.Shard{3})
 	wantCommitted(t, l, 3, 10)
 	add(t, l, 3, revs(21, 22))
 	m.Gain([]topology.Shard{3})
-	celltest.Eventually(t, "10 redelivered and 2 new events are handled", func() bool { return w.Handled() == 32 })
+	testutil.Eventually(t, "10 redelivered and 2 new events are handled", func() bool { return w.Handled() == 32 })
 	stop()
 	wantCommitted(t, l, 3, 22)
 	want := append(revs(1, 20), revs(11, 22)...)
@@ -73,8 +73,8 @@ func TestGroup_IsNotJoinedWithFixedPartitions(t *testing.T) {
 	var r record
 	add(t, l, 5, revs(1, 3))
 	w := newWorker(t, worker.Config{Group: "g", Partitions: []topology.Shard{5}}, worker.Deps{Events: l, Handle: r.handle})
-	defer celltest.Run(t, w.Run)()
-	celltest.Eventually(t, "3 are handled", func() bool { return w.Handled() == 3 })
+	defer testutil.Run(t, w.Run)()
+	testutil.Eventually(t, "3 are handled", func() bool { return w.Handled() == 3 })
 }
 
 // shut is an event log that rejects the first attempts to join a group.
@@ -99,11 +99,11 @@ func TestGroup_RejoinsAfterRemoval(t *testing.T) {
 	l.refusals <- nil
 	var r record
 	w := newWorker(t, worker.Config{Group: "g"}, worker.Deps{Events: l, Handle: r.handle})
-	defer celltest.Run(t, w.Run)()
+	defer testutil.Run(t, w.Run)()
 	m := <-l.members
 	add(t, l, 3, revs(1, 3))
 	m.Gain([]topology.Shard{3})
-	celltest.Eventually(t, "3 are handled", func() bool { return w.Handled() == 3 })
+	testutil.Eventually(t, "3 are handled", func() bool { return w.Handled() == 3 })
 	if w.Retries() != 2 {
 		t.Errorf("%d retries, want 2", w.Retries())
 	}

@@ -16,8 +16,8 @@ import (
 	"parley/cell/pebbledb"
 	"parley/cell/readstate"
 	"parley/cell/worker"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -248,8 +248,8 @@ func (w *world) run(f *fuse) (blown bool) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	stop := celltest.Run(w.t, mentions.Run)
-	celltest.Eventually(w.t, "everything is handled", func() bool {
+	stop := testutil.Run(w.t, mentions.Run)
+	testutil.Eventually(w.t, "everything is handled", func() bool {
 		select {
 		case <-f.blown:
 			return true
@@ -308,8 +308,8 @@ func TestMentions_SkipsDeletedData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer celltest.Run(t, mentions.Run)()
-	celltest.Eventually(t, "the events are skipped", func() bool {
+	defer testutil.Run(t, mentions.Run)()
+	testutil.Eventually(t, "the events are skipped", func() bool {
 		lag, err := mentions.Lag(t.Context())
 		return err == nil && lag == 0
 	})

@@ -9,7 +9,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/search"
 	"parley/cell/worker"
-	"parley/internal/celltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -50,8 +50,8 @@ func TestSearch_RemovesExpiredMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer celltest.Run(t, indexer.Run)()
-		celltest.Eventually(t, "everything is indexed", func() bool {
+		defer testutil.Run(t, indexer.Run)()
+		testutil.Eventually(t, "everything is indexed", func() bool {
 			lag, err := indexer.Lag(t.Context())
 			return err == nil && lag == 0
 		})

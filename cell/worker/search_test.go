@@ -13,8 +13,8 @@ import (
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/worker"
-	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -57,8 +57,8 @@ func (w *world) runSearch(f *fuse, c worker.Changes, ix search.Index) (blown boo
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	stop := celltest.Run(w.t, indexer.Run)
-	celltest.Eventually(w.t, "everything is indexed", func() bool {
+	stop := testutil.Run(w.t, indexer.Run)
+	testutil.Eventually(w.t, "everything is indexed", func() bool {
 		select {
 		case <-f.blown:
 			return true

@@ -17,6 +17,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -103,10 +104,10 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	add(t, l, 3, revs(4, 12))
 	cfg := worker.Config{Group: "g", Batch: 7, CommitEvery: time.Hour}
 	w := newWorker(t, cfg, worker.Deps{Events: l, Handle: r.handle})
-	stop := celltest.Run(t, w.Run)
-	celltest.Eventually(t, "12 are handled", func() bool { return w.Handled() == 12 })
+	stop := testutil.Run(t, w.Run)
+	testutil.Eventually(t, "12 are handled", func() bool { return w.Handled() == 12 })
 	add(t, l, 3, revs(9, 20))
-	celltest.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
+	testutil.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
 	stop()
 	if d := cmp.Diff(revs(1, 20), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
@@ -120,8 +121,8 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	if lag, err := w.Lag(t.Context()); err != nil || lag != 5 {
 		t.Fatalf("lag before the start = %d, %v; want 5", lag, err)
 	}
-	defer celltest.Run(t, w.Run)()
-	celltest.Eventually(t, "the rest is handled", func() bool { return w.Handled() == 5 })
+	defer testutil.Run(t, w.Run)()
+	testutil.Eventually(t, "the rest is handled", func() bool { return w.Handled() == 5 })
 	if d := cmp.Diff(revs(1, 25), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
@@ -141,10 +142,10 @@ func TestRun_CommitsWhileIdle(t *testing.T) {
 		return r.handle(ctx, es)
 	}
 	w := newWorker(t, worker.Config{Group: "g", Batch: 3, CommitEvery: time.Millisecond}, worker.Deps{Events: l, Handle: handle})
-	defer celltest.Run(t, w.Run)()
+	defer testutil.Run(t, w.Run)()
 	for upTo := topology.Rev(10); upTo <= 50; upTo += 10 {
 		add(t, l, 3, revs(upTo-9, upTo))
-		celltest.Eventually(t, "the position is stored", func() bool {
+		testutil.Eventually(t, "the position is stored", func() bool {
 			at, err := l.Committed(t.Context(), "g", 3)
 			return err == nil && topology.Rev(at) == upTo
 		})
@@ -170,12 +171,12 @@ func TestRun_RetriesAFailedBatch(t *testing.T) {
 		return r.handle(ctx, es)
 	}
 	w := newWorker(t, worker.Config{Group: "g", RetryMax: 50 * time.Millisecond}, worker.Deps{Events: l, Handle: handle})
-	defer celltest.Run(t, w.Run)()
+	defer testutil.Run(t, w.Run)()
 	add(t, l, 3, revs(1, 10))
 	elsewhere := general
 	elsewhere.Channel = "C2"
 	add(t, l, 4, []eventlog.Event{{Channel: elsewhere, Rev: 1, Kind: change.Message}})
-	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 11 })
+	testutil.Eventually(t, "all events are handled", func() bool { return w.Handled() == 11 })
 	if d := cmp.Diff(revs(1, 10), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
@@ -207,12 +208,12 @@ func TestRun_ActiveLimitsConcurrency(t *testing.T) {
 		}
 	}
 	w := newWorker(t, worker.Config{Group: "g", Active: active}, worker.Deps{Events: l, Handle: handle})
-	defer celltest.Run(t, w.Run)()
+	defer testutil.Run(t, w.Run)()
 	for range active {
 		<-begun
 	}
 	close(let)
-	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 40 })
+	testutil.Eventually(t, "all events are handled", func() bool { return w.Handled() == 40 })
 	if most.Load() != active {
 		t.Errorf("%d batches at a time, want %d", most.Load(), active)
 	}
@@ -227,7 +228,7 @@ func TestRun_StopsWithinAHandler(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}})
-	stop := celltest.Run(t, w.Run)
+	stop := testutil.Run(t, w.Run)
 	add(t, l, 9, revs(1, 1))
 	<-begun
 	stop()
@@ -261,10 +262,10 @@ func TestCollect(t *testing.T) {
 	if d := cmp.Diff(want, values()); d != "" {
 		t.Errorf("before (-want +got):\n%s", d)
 	}
-	defer celltest.Run(t, w.Run)()
-	celltest.Eventually(t, "all events are handled", func() bool { return w.Handled() == 9 })
+	defer testutil.Run(t, w.Run)()
+	testutil.Eventually(t, "all events are handled", func() bool { return w.Handled() == 9 })
 	want["parley_worker_handled_total"], want["parley_worker_lag_events"] = 9, 0
-	celltest.Eventually(t, "the lag is zero", func() bool { return cmp.Equal(want, values()) })
+	testutil.Eventually(t, "the lag is zero", func() bool { return cmp.Equal(want, values()) })
 }
 
 // If retention has deleted all events of a partition, the worker commits the end offset and waits
@@ -274,16 +275,16 @@ func TestRun_SkipsTrimmedEvents(t *testing.T) {
 	add(t, l, 3, revs(1, 5))
 	var r record
 	w := newWorker(t, worker.Config{Group: "g", CommitEvery: time.Millisecond}, worker.Deps{Events: l, Handle: r.handle})
-	defer celltest.Run(t, w.Run)()
+	defer testutil.Run(t, w.Run)()
 	committed := func(to eventlog.Position) func() bool {
 		return func() bool {
 			at, err := l.Committed(t.Context(), "g", 3)
 			return err == nil && at == to
 		}
 	}
-	celltest.Eventually(t, "the worker skips the expired events", committed(5))
+	testutil.Eventually(t, "the worker skips the expired events", committed(5))
 	add(t, l, 3, revs(6, 6))
-	celltest.Eventually(t, "the worker commits the new event", committed(6))
+	testutil.Eventually(t, "the worker commits the new event", committed(6))
 	if n := len(r.all()); n != 1 {
 		t.Errorf("%d events were handled, want 1", n)
 	}

@@ -14,6 +14,7 @@ import (
 	"parley/chaos/inject"
 	"parley/chaos/scenario"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // TestMain lets the test binary stand in for an edge. It exits when its standard input closes.
@@ -25,24 +26,17 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // startEdge starts a process that looks like the edge e1, with its config file in dir.
 func startEdge(t *testing.T, dir string) *exec.Cmd {
 	t.Helper()
-	must(t, os.MkdirAll(dir, 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "edge.yaml"), []byte("id: e1\n"), 0o600))
+	testutil.Must(t, os.MkdirAll(dir, 0o700))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "edge.yaml"), []byte("id: e1\n"), 0o600))
 	self, err := os.Executable()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), self, scenario.RoleEdge, "--config=edge.yaml")
 	cmd.Dir = dir
 	_, err = cmd.StdinPipe()
-	must(t, errors.Join(err, cmd.Start()))
+	testutil.Must(t, errors.Join(err, cmd.Start()))
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return cmd
 }
@@ -69,9 +63,9 @@ func TestLocal_SignalsOnlyItsOwnCluster(t *testing.T) {
 	if err := host.Signal(t.Context(), reused, scenario.Kill); !errors.Is(err, os.ErrProcessDone) {
 		t.Errorf("a process with the same PID and another start time was signaled: %v", err)
 	}
-	must(t, host.Signal(t.Context(), found[0], scenario.Pause))
-	must(t, host.Resume(found[0]))
-	must(t, host.Signal(t.Context(), found[0], scenario.Terminate))
+	testutil.Must(t, host.Signal(t.Context(), found[0], scenario.Pause))
+	testutil.Must(t, host.Resume(found[0]))
+	testutil.Must(t, host.Signal(t.Context(), found[0], scenario.Terminate))
 	if _, err := (inject.Local{ConfigDir: filepath.Join(dir, "ab")}).Find(edge); err != nil {
 		t.Errorf("the other cluster's edge: %v", err)
 	}
@@ -84,7 +78,7 @@ func TestLocal_SignalsOnlyItsOwnCluster(t *testing.T) {
 		t.Errorf("restart without its supervisor: %v", err)
 	}
 	startEdge(t, filepath.Join(dir, "a"))
-	must(t, host.Restart(t.Context(), supervised))
+	testutil.Must(t, host.Restart(t.Context(), supervised))
 }
 
 // commandStep creates a file as its fault.
@@ -99,7 +93,7 @@ func newInjector(t *testing.T) *inject.Injector {
 	t.Helper()
 	dir := t.TempDir()
 	journal, err := inject.OpenJournal(dir, &inject.Header{Drill: "d"})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(journal.Close)
 	return &inject.Injector{Reverter: inject.Reverter{Journal: journal}, Dir: dir, Announce: func(string) {}}
 }
@@ -123,7 +117,7 @@ func TestInjector_Commands(t *testing.T) {
 			t.Parallel()
 			in := newInjector(t)
 			if c.before {
-				must(t, os.WriteFile(filepath.Join(in.Dir, "fault"), nil, 0o600))
+				testutil.Must(t, os.WriteFile(filepath.Join(in.Dir, "fault"), nil, 0o600))
 			}
 			f, err := in.Run(t.Context(), commandStep(c.inject, c.revert))
 			_, statErr := os.Stat(filepath.Join(in.Dir, "fault"))
@@ -150,7 +144,7 @@ func TestJournal_OutlivesItsProcess(t *testing.T) {
 		t.Errorf("a new drill in the directory: %v", err)
 	}
 	journal, err := inject.OpenJournal(in.Dir, nil)
-	must(t, errors.Join(err, os.WriteFile(filepath.Join(in.Dir, "allowed"), nil, 0o600)))
+	testutil.Must(t, errors.Join(err, os.WriteFile(filepath.Join(in.Dir, "allowed"), nil, 0o600)))
 	defer journal.Close()
 	inject.Reverter{Journal: journal}.RevertPending(t.Context())
 	if _, err := os.Stat(filepath.Join(in.Dir, "fault")); err == nil || len(journal.Broken()) > 0 {

@@ -3,26 +3,16 @@ package admin_test
 import (
 	"context"
 	"net/http"
-	"strconv"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/internal/admin"
-	"parley/internal/freeport"
+	"parley/internal/testutil"
 )
 
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	port, err := freeport.Next(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return "127.0.0.1:" + strconv.Itoa(port)
-}
-
 func TestMetricsListener_IsReadOnly(t *testing.T) {
-	s := &admin.Server{Addr: freeAddr(t), MetricsAddr: freeAddr(t), Metrics: prometheus.NewRegistry()}
+	s := &admin.Server{Addr: testutil.FreeAddr(t), MetricsAddr: testutil.FreeAddr(t), Metrics: prometheus.NewRegistry()}
 	ctx, stop := context.WithCancel(t.Context())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	go func() { done <- s.Run(ctx, func() { close(ready) }) }()

@@ -61,10 +61,10 @@ func TestBackoff_SleepResetAndCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := backoff.New(4*time.Second, 16*time.Second)
 		for range 2 {
-			for _, want := range [][2]time.Duration{{3, 5}, {6, 10}, {12, 16}, {12, 16}} {
+			for _, want := range [][2]float64{{3, 5}, {6, 10}, {12, 16}, {12, 16}} {
 				began := time.Now()
-				if err := b.Sleep(t.Context()); err != nil || time.Since(began) < want[0]*time.Second || time.Since(began) > want[1]*time.Second {
-					t.Errorf("slept %v, want %d to %d s: %v", time.Since(began), want[0], want[1], err)
+				if err := b.Sleep(t.Context()); err != nil || time.Since(began).Seconds() < want[0] || time.Since(began).Seconds() > want[1] {
+					t.Errorf("slept %v, want %v to %v s: %v", time.Since(began), want[0], want[1], err)
 				}
 			}
 			b.Reset()

@@ -19,6 +19,7 @@ import (
 	"parley/cell/roster"
 	"parley/cell/router"
 	"parley/internal/celltest/migrated"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -26,7 +27,7 @@ import (
 type Config struct {
 	ID    topology.CellID  // defaults to eu-1
 	Now   func() time.Time // clock of the stores, the roster and the channel servers
-	Log   *slog.Logger     // defaults to Logger()
+	Log   *slog.Logger     // defaults to testutil.Logger
 	Cache directory.CacheConfig
 	// Bus is shared by all processes. By default, each has its own local router.
 	Bus router.Bus
@@ -57,11 +58,11 @@ func New(tb testing.TB, cfg Config) *Cell {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, Logger()), DB: OpenStore(tb, cfg.Now)}
+	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, testutil.Logger()), DB: OpenStore(tb, cfg.Now)}
 	if cfg.FakeDirectory == nil {
 		rows, err := directory.Open(tb.Context(), migrated.File(tb, tb.TempDir()), cfg.Now, c.Log)
-		Must(tb, err)
-		CloseAtEnd(tb, rows)
+		testutil.Must(tb, err)
+		testutil.CloseAtEnd(tb, rows)
 		c.Rows = rows
 	}
 	return c.NewProcess()
@@ -76,8 +77,8 @@ func OpenStore(tb testing.TB, now func() time.Time) *pebbledb.DB {
 		cfg.Dir, cfg.FS = tb.TempDir(), nil
 	}
 	db, err := pebbledb.Open(cfg)
-	Must(tb, err)
-	CloseAtEnd(tb, db)
+	testutil.Must(tb, err)
+	testutil.CloseAtEnd(tb, db)
 	return db
 }
 
@@ -101,7 +102,7 @@ func (c *Cell) NewProcess() *Cell {
 // Must fails the test if err is not nil.
 func (c *Cell) Must(err error) {
 	c.tb.Helper()
-	Must(c.tb, err)
+	testutil.Must(c.tb, err)
 }
 
 // AddWorkspace stores an open workspace at epoch 1, with the slug acme and the given users.
@@ -156,5 +157,5 @@ func (c *Cell) StartServer(id topology.ServerID, options ...ServerOption) (s *ch
 	c.tb.Helper()
 	fast := func(cfg *channel.Config, _ *channel.Deps) { cfg.OwnershipEvery = 20 * time.Millisecond }
 	s = c.NewServer(id, append([]ServerOption{fast}, options...)...)
-	return s, Run(c.tb, s.Run)
+	return s, testutil.Run(c.tb, s.Run)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -20,7 +21,7 @@ type CA struct {
 func NewCA(tb testing.TB) *CA {
 	tb.Helper()
 	authority, err := pki.OpenAuthority(tb.TempDir())
-	Must(tb, err)
+	testutil.Must(tb, err)
 	return &CA{tb, authority}
 }
 
@@ -32,7 +33,7 @@ func (ca *CA) Issue(role pki.Role, cell topology.CellID, name string, hosts ...s
 		hosts = []string{"localhost", "127.0.0.1"}
 	}
 	b, err := ca.authority.Issue(pki.Identity{Region: "eu", Cell: cell, Role: role, Name: name}, hosts)
-	Must(ca.tb, err)
+	testutil.Must(ca.tb, err)
 	return b
 }
 

@@ -12,26 +12,20 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // pemFiles returns the CA certificate, certificate and key of a bundle.
 func pemFiles(t *testing.T, b *pki.Bundle) (ca, cert, key string) {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, b.Write(dir))
+	testutil.Must(t, b.Write(dir))
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
-		must(t, err)
+		testutil.Must(t, err)
 		return string(text)
 	}
 	return read("ca.pem"), read("cert.pem"), read("key.pem")
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // mountSecret updates dir as the kubelet updates a Secret volume: each file is a symlink into
@@ -41,17 +35,17 @@ func mountSecret(t *testing.T, dir string, files map[string]string) {
 	data := filepath.Join(dir, "..data")
 	version := t.TempDir()
 	for name, text := range files {
-		must(t, os.WriteFile(filepath.Join(version, name), []byte(text), 0o600))
+		testutil.Must(t, os.WriteFile(filepath.Join(version, name), []byte(text), 0o600))
 	}
 	previous, notMounted := os.Readlink(data)
-	must(t, os.Symlink(version, data+"_tmp"))
-	must(t, os.Rename(data+"_tmp", data))
+	testutil.Must(t, os.Symlink(version, data+"_tmp"))
+	testutil.Must(t, os.Rename(data+"_tmp", data))
 	if notMounted == nil {
-		must(t, os.RemoveAll(previous))
+		testutil.Must(t, os.RemoveAll(previous))
 		return
 	}
 	for name := range files {
-		must(t, os.Symlink(filepath.Join("..data", name), filepath.Join(dir, name)))
+		testutil.Must(t, os.Symlink(filepath.Join("..data", name), filepath.Join(dir, name)))
 	}
 }
 
@@ -65,9 +59,9 @@ func TestSecretVolume_IsLoadedAndReloaded(t *testing.T) {
 	}
 	peer := renew()
 	role, err := pki.LoadBundle(dir)
-	must(t, err)
+	testutil.Must(t, err)
 	public, err := pki.LoadPublicCert(dir)
-	must(t, err)
+	testutil.Must(t, err)
 	mutual, browser := role.Server(pki.RoleEdge), public.Public()
 	for range 2 {
 		if _, s, c := handshake(t, mutual, peer.Client(pki.RoleGateway)); s != nil || c != nil {
@@ -90,9 +84,9 @@ func TestCertbotDirectory_ServesTheFullChain(t *testing.T) {
 	chain, cert, key := pemFiles(t, issue(t, authority(t), pki.RoleEdge))
 	mountSecret(t, dir, map[string]string{"cert.pem": cert, "chain.pem": chain, "fullchain.pem": cert + chain, "privkey.pem": key})
 	public, err := pki.LoadPublicCert(dir)
-	must(t, err)
+	testutil.Must(t, err)
 	served, err := public.Public().GetCertificate(nil)
-	must(t, err)
+	testutil.Must(t, err)
 	if len(served.Certificate) != 2 {
 		t.Errorf("the edge presents %d certificates, want the leaf and its issuer", len(served.Certificate))
 	}
@@ -126,9 +120,9 @@ func TestLoad_NamesTheMissingFile(t *testing.T) {
 // certificate if it names none.
 func TestOpen_NamesItsCurrentCA(t *testing.T) {
 	dir := t.TempDir()
-	must(t, issue(t, authority(t), pki.RoleControl).Write(dir))
+	testutil.Must(t, issue(t, authority(t), pki.RoleControl).Write(dir))
 	b, err := pki.LoadBundle(dir)
-	must(t, err)
+	testutil.Must(t, err)
 	server := b.Open()
 	var named [][]byte
 	for range 2 {
@@ -151,9 +145,9 @@ func TestOpen_NamesItsCurrentCA(t *testing.T) {
 		if want := caSubjects(t, b.CAPEM()); !slices.EqualFunc(named, want, slices.Equal) {
 			t.Fatalf("the server named the CAs %q, want %q", named, want)
 		}
-		must(t, os.WriteFile(filepath.Join(dir, "ca.pem"), append(b.CAPEM(), authorityPEM(t)...), 0o600)) // the first step of a rotation
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, "ca.pem"), append(b.CAPEM(), authorityPEM(t)...), 0o600)) // the first step of a rotation
 		_, err := b.Renew()
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 
@@ -166,7 +160,7 @@ func caSubjects(t *testing.T, text []byte) (out [][]byte) {
 	t.Helper()
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		c, err := x509.ParseCertificate(block.Bytes)
-		must(t, err)
+		testutil.Must(t, err)
 		out = append(out, c.RawSubject)
 	}
 	return out

@@ -3,7 +3,6 @@ package process_test
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"parley/internal/process"
+	"parley/internal/testutil"
 )
 
 // TestMain acts as the child process under test if PROCESS_TEST_ADDR is set.
@@ -35,16 +35,6 @@ func TestMain(m *testing.M) {
 	}
 	go func() { _ = http.ListenAndServe(addr, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) }()
 	<-term
-}
-
-func free(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }
 
 func newProcess(t *testing.T, addr string, env ...string) (*process.Process, string) {
@@ -76,7 +66,7 @@ func answers(addr string) bool {
 }
 
 func TestProcess_RestartsAfterKill(t *testing.T) {
-	addr := free(t)
+	addr := testutil.FreeAddr(t)
 	p, _ := newProcess(t, addr)
 	for range 2 {
 		for range 2 { // Start is idempotent
@@ -117,7 +107,7 @@ func TestProcess_OwnSession(t *testing.T) {
 }
 
 func TestProcess_PauseAndContinue(t *testing.T) {
-	addr := free(t)
+	addr := testutil.FreeAddr(t)
 	p, _ := newProcess(t, addr)
 	if err := errors.Join(p.Start(t.Context()), p.Pause()); err != nil {
 		t.Fatal(err)
@@ -148,7 +138,7 @@ func TestProcess_ReportsExitStatusAndLog(t *testing.T) {
 }
 
 func TestProcess_IsKilledIfItIgnoresSIGTERM(t *testing.T) {
-	addr := free(t)
+	addr := testutil.FreeAddr(t)
 	p, _ := newProcessWith(t, process.Config{Grace: 50 * time.Millisecond}, addr, "PROCESS_TEST_DEAF=1")
 	if err := p.Start(t.Context()); err != nil {
 		t.Fatal(err)

@@ -10,12 +10,13 @@ import (
 
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 )
 
 func TestCluster_AddressesAreDistinct(t *testing.T) {
 	t.Parallel()
 	subnet, err := testcluster.LoopbackSubnet(t.Context())
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	shared := testcluster.LoopbackMachine(subnet + ".1")
 	seen := map[string]bool{}
 	for _, machine := range []func(string) *testcluster.Machine{nil, nil, func(string) *testcluster.Machine { return shared }} {
@@ -29,7 +30,7 @@ func TestCluster_AddressesAreDistinct(t *testing.T) {
 				seen[addr] = true
 			}
 		}
-		clustertest.Must(t, c.Err())
+		testutil.Must(t, c.Err())
 	}
 	if !seen[subnet+".1:9400"] {
 		t.Error("the first node on a machine does not have the manual's admin port")

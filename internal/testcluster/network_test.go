@@ -15,6 +15,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -27,16 +28,16 @@ func newNetwork(t *testing.T) (_ *testcluster.Network, addMachine func(mtu int) 
 	if problem.Is(err, problem.Unsupported) {
 		t.Skip(err)
 	}
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		if after := fmt.Sprint(net.Interfaces()); after != before {
 			t.Errorf("the host's interfaces changed from %s to %s", before, after)
 		}
-		clustertest.Must(t, network.Close())
+		testutil.Must(t, network.Close())
 	})
 	return network, func(mtu int) *testcluster.Machine {
 		m, err := network.AddMachine(t.Context(), mtu)
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		return m
 	}
 }
@@ -64,8 +65,8 @@ func startReceiver(t *testing.T, on *testcluster.Machine) *testcluster.Node {
 	t.Helper()
 	n := clustertest.New(t, testcluster.Config{Binary: os.Args[0], Machine: func(string) *testcluster.Machine { return on }}).AddControl("receiver")
 	n.Command = []string{os.Args[0], "receiver", on.IP + receiverPort}
-	clustertest.Must(t, n.Launch())
-	clustertest.Until(t, "the receiver listens", func() bool { return received(n, "") })
+	testutil.Must(t, n.Launch())
+	testutil.Eventually(t, "the receiver listens", func() bool { return received(n, "") })
 	return n
 }
 
@@ -77,16 +78,16 @@ func received(n *testcluster.Node, text string) bool {
 func send(t *testing.T, from *testcluster.Machine, to *testcluster.Node, text string, size int) {
 	t.Helper()
 	conn, err := from.Dial(t.Context(), "udp", to.Machine.IP+receiverPort)
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	_, err = fmt.Fprintf(conn, "%-*s", size-headerBytes, text)
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 }
 
 // deliver sends text until it arrives.
 func deliver(t *testing.T, from *testcluster.Machine, to *testcluster.Node, text string, size int) {
 	t.Helper()
-	clustertest.Until(t, text+" arrives", func() bool { send(t, from, to, text, size); return received(to, text) })
+	testutil.Eventually(t, text+" arrives", func() bool { send(t, from, to, text, size); return received(to, text) })
 }
 
 func TestNetwork_MTU(t *testing.T) {
@@ -126,7 +127,7 @@ func TestNetwork_PartitionAndHeal(t *testing.T) {
 				deliver(t, nodes[p[0]].Machine, nodes[p[1]], phase+" "+path, 100)
 			}
 		}
-		clustertest.Must(t, network.Heal(t.Context()))
+		testutil.Must(t, network.Heal(t.Context()))
 		for _, p := range paths {
 			path, to := string(p[:]), nodes[p[1]]
 			deliver(t, nodes[p[0]].Machine, to, "healed after "+phase+" "+path, 100)
@@ -136,9 +137,9 @@ func TestNetwork_PartitionAndHeal(t *testing.T) {
 		}
 	}
 	check("connected", "")
-	clustertest.Must(t, network.Partition(t.Context(), a.Machine))
+	testutil.Must(t, network.Partition(t.Context(), a.Machine))
 	check("partition", "ab ac ba ca")
-	clustertest.Must(t, network.Block(t.Context(), []*testcluster.Machine{b.Machine}, []*testcluster.Machine{c.Machine}))
+	testutil.Must(t, network.Block(t.Context(), []*testcluster.Machine{b.Machine}, []*testcluster.Machine{c.Machine}))
 	check("one direction", "bc")
 
 	if err := network.Partition(t.Context(), testcluster.LoopbackMachine("127.0.0.1")); !problem.Is(err, problem.Invalid) {
@@ -156,28 +157,28 @@ func TestNetwork_Cluster(t *testing.T) {
 	c.AddEtcdCluster("eu", 1, nil)
 	c.AddControlPlane(1)
 	cell, edge := c.AddCell("eu", "eu-1"), c.AddEdge("eu", "eu-edge-1", 0)
-	clustertest.Must(t, c.Boot(t.Context()))
+	testutil.Must(t, c.Boot(t.Context()))
 
 	operator := clustertest.NewCommands(t, c.CLI)
 	operator.Eventually("workspace", "create", "--slug", "acme", "--region", "eu")
 	operator.Eventually("user", "create", "ann", "--workspace", "acme")
 	token := strings.TrimSpace(operator.Parley("workspace", "token", "acme", "--user", "ann").Stdout)
 	ann, err := client.New(client.Config{URL: edge.URL(), Token: token, Dial: desktop.Dial})
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	defer ann.Close()
 	channel, err := ann.CreateChannel(t.Context(), chat.CreateChannelRequest{Name: "team"})
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	posts := func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		_, err := ann.Post(ctx, channel.ID, chat.PostRequest{Text: strings.Repeat("several packets ", 500)})
 		return err == nil
 	}
-	clustertest.Until(t, "ann can post", posts)
-	clustertest.Must(t, network.Partition(t.Context(), cell.Machine))
+	testutil.Eventually(t, "ann can post", posts)
+	testutil.Must(t, network.Partition(t.Context(), cell.Machine))
 	if posts() {
 		t.Error("a post succeeded while the cell was cut off")
 	}
-	clustertest.Must(t, network.Heal(t.Context()))
-	clustertest.Until(t, "ann can post again", posts)
+	testutil.Must(t, network.Heal(t.Context()))
+	testutil.Eventually(t, "ann can post again", posts)
 }

@@ -19,6 +19,7 @@ import (
 
 	"parley/client"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -135,7 +136,7 @@ func (b *servedBackup) startStalledRestore(lease string) (*clustertest.Process, 
 	p := startStallingProxy(b.t, strings.TrimPrefix(operator.Control[0], "https://"))
 	restore := b.Background(slices.Concat([]string{"--control", "https://" + p.addr}, b.restore, []string{"--replace", "--abandon-after", lease})...)
 	workload.Until(b.t, "the restore's connection stalls", func() bool {
-		clustertest.Must(b.t, restore.Alive())
+		testutil.Must(b.t, restore.Alive())
 		return p.stalled.Load()
 	})
 	return restore, p

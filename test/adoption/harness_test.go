@@ -14,6 +14,7 @@ import (
 	"parley/internal/freeport"
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -51,7 +52,7 @@ type installation struct {
 // newInstallation returns an installation on a loopback port that has not been started.
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
-	s, binary := &installation{t: t, dir: filepath.Join(t.TempDir(), "data"), url: "http://" + clustertest.FreeAddr(t)}, clustertest.Binary(t, "parley")
+	s, binary := &installation{t: t, dir: filepath.Join(t.TempDir(), "data"), url: "http://" + testutil.FreeAddr(t)}, clustertest.Binary(t, "parley")
 	s.Commands = clustertest.NewCommands(t, func() testcluster.CLI { return testcluster.CLI{Binary: binary, Flags: []string{"--data", s.dir}} })
 	return s
 }

@@ -15,6 +15,7 @@ import (
 	"parley/cell/sso/ssotest"
 	"parley/client"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -64,7 +65,7 @@ func TestREADME(t *testing.T) {
 
 	s.Decode(&f.hook, readmeCommand(t, "webhook create")...)
 	s.Decode(&f.bot, readmeCommand(t, "bot create")...)
-	config, addr := filepath.Join(dir, "alertmanager.yml"), clustertest.FreeAddr(t)
+	config, addr := filepath.Join(dir, "alertmanager.yml"), testutil.FreeAddr(t)
 	orFail(t)(nil, os.WriteFile(config, fmt.Appendf(nil, "route: {receiver: chat, group_by: [alertname], group_wait: 0s}\nreceivers: [{name: chat, slack_configs: [{api_url: %q}]}]", f.hook.URL), 0o600))
 	clustertest.Start(t, exec.Command(alertmanager, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
 	workload.Until(t, "Alertmanager accepts the alert", func() bool {

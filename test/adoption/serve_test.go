@@ -18,6 +18,7 @@ import (
 
 	"parley/client"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -187,7 +188,7 @@ func TestServe_RestoresFromACopy(t *testing.T) {
 		}
 	})
 	restored.launch().Expect(2, "this installation is at "+s.url, "--previous-url "+s.url)
-	metrics := clustertest.FreeAddr(t)
+	metrics := testutil.FreeAddr(t)
 	restored.start("--previous-url", s.url+"/", "--metrics-listen", metrics)
 	page, err := restored.client("acme", "ann").After(t.Context(), general.ID, "0", 10)
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].Text != "before the crash" {
@@ -255,7 +256,7 @@ func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
 
 func TestServe_SendsInvitationsThroughSMTP(t *testing.T) {
 	t.Parallel()
-	smtp, api := clustertest.FreeAddr(t), clustertest.FreeAddr(t)
+	smtp, api := testutil.FreeAddr(t), testutil.FreeAddr(t)
 	clustertest.Start(t, exec.Command(enginePath(t, "mailpit"), "--smtp", smtp, "--listen", api, "--database", filepath.Join(t.TempDir(), "mail.db"),
 		"--disable-version-check", "--smtp-disable-rdns")).AwaitOutput("accessible via")
 	s := startServe(t, "--smtp", smtp, "--smtp-security", "none", "--mail-from", "Chat <chat@example.com>")

@@ -21,6 +21,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -77,7 +78,7 @@ func awaitNextCert(t *testing.T, addr string, c *tls.Config, old *x509.Certifica
 
 func TestServe_CertificateFilesAndRedirect(t *testing.T) {
 	t.Parallel()
-	s, ca, dir, addr, plain := newInstallation(t), newAuthority(t), t.TempDir(), clustertest.FreeAddr(t), clustertest.FreeAddr(t)
+	s, ca, dir, addr, plain := newInstallation(t), newAuthority(t), t.TempDir(), testutil.FreeAddr(t), testutil.FreeAddr(t)
 	s.url = "https://" + addr
 	issueServerCert(t, ca, dir, "other.example.com")
 	s.launch("--public-cert-dir", dir).Expect(2, "does not match url")
@@ -103,7 +104,7 @@ func TestServe_CertificateFilesAndRedirect(t *testing.T) {
 
 func TestServe_BehindAProxy(t *testing.T) {
 	t.Parallel()
-	s, listen := newInstallation(t), clustertest.FreeAddr(t)
+	s, listen := newInstallation(t), testutil.FreeAddr(t)
 	proxy := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: listen}))
 	defer proxy.Close()
 	s.url = proxy.URL
@@ -128,7 +129,7 @@ type pebble struct {
 // startPebble starts an ACME server that validates challenges at the given loopback ports.
 func startPebble(t *testing.T, httpPort, tlsPort int, lifetime time.Duration) *pebble {
 	t.Helper()
-	dir, ca, api, management := t.TempDir(), newAuthority(t), clustertest.FreeAddr(t), clustertest.FreeAddr(t)
+	dir, ca, api, management := t.TempDir(), newAuthority(t), testutil.FreeAddr(t), testutil.FreeAddr(t)
 	issueServerCert(t, ca, dir, "127.0.0.1")
 	config, _ := json.Marshal(map[string]any{"pebble": map[string]any{ // plain values always encode
 		"listenAddress": api, "managementListenAddress": management, "httpPort": httpPort, "tlsPort": tlsPort, "keyAlgorithm": "ecdsa",

@@ -17,6 +17,7 @@ import (
 
 	"parley/client"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
@@ -117,7 +118,7 @@ func TestAlertmanager(t *testing.T) {
 	t.Parallel()
 	program := enginePath(t, "alertmanager")
 	f := newSlackFixture(t)
-	dir, addr := t.TempDir(), clustertest.FreeAddr(t)
+	dir, addr := t.TempDir(), testutil.FreeAddr(t)
 	config := filepath.Join(dir, "alertmanager.yml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, alertmanagerConfig, f.hook.URL, f.bot.APIURL, f.bot.Token), 0o600); err != nil {
 		t.Fatal(err)

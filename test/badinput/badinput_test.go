@@ -3,7 +3,6 @@
 package badinput_test
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"net"
@@ -20,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 )
 
 // fault is one misconfiguration, and what the error must mention in addition to the config section.
@@ -269,10 +269,10 @@ func TestGoodInput(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "cell", "--config", file)
-	var said lines
+	var said testutil.Buffer
 	cmd.Stderr = &said
 	e.must(cmd.Start())
-	said.await(ctx, `"ready"`)
+	testutil.Eventually(t, "the cell to be ready", func() bool { return strings.Contains(said.String(), `"ready"`) || ctx.Err() != nil })
 	_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports any failure
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%v: %s", err, said.String())
@@ -284,35 +284,5 @@ func TestGoodInput(t *testing.T) {
 	}
 	if r := parley(t.Context(), "cell", "--config", file, "--check-config"); r.code != 0 {
 		t.Errorf("config check after the first start: exit %d: %s", r.code, r.errs)
-	}
-}
-
-// lines is an output buffer in which a test can wait for a string.
-type lines struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-func (l *lines) await(ctx context.Context, word string) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !strings.Contains(l.String(), word) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }

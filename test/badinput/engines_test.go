@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -112,9 +113,7 @@ func (e *engines) connect() {
 
 func (e *engines) must(err error) {
 	e.t.Helper()
-	if err != nil {
-		e.t.Fatal(err)
-	}
+	testutil.Must(e.t, err)
 }
 
 // end removes the data that the cell and the test created.
@@ -208,7 +207,7 @@ func startEtcd(t *testing.T) (certs, addr string) {
 	}
 	certs = issue(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleGateway, Name: "eu-1"})
 	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{
-		Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), TLSDir: issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}),
+		Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -216,14 +215,4 @@ func startEtcd(t *testing.T) (certs, addr string) {
 	t.Cleanup(etcd.Close)
 	_, addr, _ = strings.Cut(etcd.Endpoint(), "://")
 	return certs, addr
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"parley/internal/testutil"
 )
 
 // binary is the path of the parley executable.
@@ -72,7 +74,7 @@ func (c cell) with(name, value string) cell {
 func (c cell) write(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	fmt.Fprintf(&b, "id: eu-1\nregion: eu\nservers: [cs-1]\nserver_addr: %s\nworkers: []\ndrain_max: 1s\ndir: %s\n", freeAddr(t), filepath.Join(t.TempDir(), "cell"))
+	fmt.Fprintf(&b, "id: eu-1\nregion: eu\nservers: [cs-1]\nserver_addr: %s\nworkers: []\ndrain_max: 1s\ndir: %s\n", testutil.FreeAddr(t), filepath.Join(t.TempDir(), "cell"))
 	fmt.Fprintf(&b, "cert_dir: %s\netcd: [%q]\nstores:\n", c["cert_dir"], c["etcd"])
 	b.WriteString("  start_timeout: 0s\n") // report the first failure instead of retrying
 	for _, name := range []string{"cassandra", "kafka", "redis", "postgres", "elasticsearch"} {

@@ -12,7 +12,7 @@ import (
 
 	"parley/client"
 	"parley/internal/testcluster"
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -60,7 +60,7 @@ func checkStoredOnEngines(t *testing.T, d *dev, want stored) {
 	// An edit replaces the document that the release indexed, and a post continues the release's log.
 	last := messages[len(messages)-1]
 	_, err := d.user(t, "stored", string(last.Author)).Edit(step(t), boats, last.ID, chat.EditRequest{Text: "new rudder"})
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	posted, err := ida.Post(step(t), boats, chat.PostRequest{Text: "which rudder?"})
 	if err != nil || posted.Seq != last.Seq+1 {
 		t.Errorf("post after seq %d: %+v, %v", last.Seq, posted, err)
@@ -83,13 +83,13 @@ func expectHits(t *testing.T, c *client.Client, query string, n int) {
 func startCellProcess(t *testing.T, d *dev, name string, workers ...string) {
 	t.Helper()
 	postgres, err := url.Parse(engineAddress(t, "POSTGRES"))
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	password, _ := postgres.User.Password()
 	postgres.User = url.User(postgres.User.Username())
 	engine := func(name string) []string { return []string{engineAddress(t, name)} }
 	d.StartNode(t, time.Second, func(c *testcluster.Cluster) *testcluster.Node {
 		passwordFile, err := c.Secret("password", password)
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		n := c.AddCellProcess("eu", engineCell, name, 1)
 		n.Set(testcluster.Settings{"process_id": name, "server_addr": c.FreeAddr(), "workers": workers, "stores": map[string]testcluster.Settings{
 			"cassandra":     {"hosts": engine("CASSANDRA"), "datacenter": "dc1", "replication": 1, "keyspace": namespace},

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/internal/problem"
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -36,13 +36,13 @@ func amendedExport(t *testing.T) string {
 		"D1/2020-09-13.json": `[{"user":"A","ts":"1600000004.0","text":"psst","edited":{"ts":"1600000014.0"},"reactions":[{"name":"eyes","users":["B"]}]}]`,
 	} {
 		w, err := z.Create(name)
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Write([]byte(data))
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 	}
-	clustertest.Must(t, z.Close())
+	testutil.Must(t, z.Close())
 	file := filepath.Join(t.TempDir(), "export.zip")
-	clustertest.Must(t, os.WriteFile(file, b.Bytes(), 0o600))
+	testutil.Must(t, os.WriteFile(file, b.Bytes(), 0o600))
 	return file
 }
 
@@ -65,7 +65,7 @@ func expectImport(t *testing.T, d *dev, file string) []chat.Message {
 	d.must(t, nil, "import", "check", file, "--workspace", "stored")
 	ann, ctx := d.user(t, "stored", "ann"), step(t)
 	users, err := ann.UsersByName(ctx, "ann", "bob")
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	names := map[topology.UserID]string{}
 	for _, u := range users {
 		names[u.ID] = u.Name
@@ -81,7 +81,7 @@ func expectImport(t *testing.T, d *dev, file string) []chat.Message {
 	var all []chat.Message
 	for _, m := range slices.Concat(history(t, ann, team), history(t, ann, dm)) {
 		replies, err := ann.Replies(ctx, m.ChannelID, m.MessageID, "", 10)
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		all = append(append(all, m), replies.Messages...)
 	}
 	got := make([]string, len(all))

@@ -18,6 +18,7 @@ import (
 	"parley/client"
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -70,8 +71,8 @@ func startWith(t *testing.T, cfg testcluster.DevConfig) *dev {
 func readJSON[T any](t *testing.T, file string) (out T) {
 	t.Helper()
 	b, err := os.ReadFile(file)
-	clustertest.Must(t, err)
-	clustertest.Must(t, json.Unmarshal(b, &out))
+	testutil.Must(t, err)
+	testutil.Must(t, json.Unmarshal(b, &out))
 	return out
 }
 

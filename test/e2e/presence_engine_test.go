@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"parley/client"
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -41,17 +41,17 @@ func checkPresenceAcrossProcesses(t *testing.T, d *dev) {
 	expect("offline")
 	socket := watchPresence(t, subject, id, &seen[0])
 	expect("online")
-	clustertest.Must(t, subject.SetAway(step(t), true))
+	testutil.Must(t, subject.SetAway(step(t), true))
 	expect("away")
 	_, err := subject.SetDND(step(t), chat.DNDRequest{SnoozeUntilTS: new(chat.Timestamp(time.Now().Add(time.Hour).UnixMicro()))})
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	expect("dnd")
 	eventually(t, "16 users, dnd true, error <nil>", func() string {
 		page, err := subject.Presence(step(t), "")
 		dnd := slices.ContainsFunc(page.Users, func(u chat.UserPresence) bool { return u.UserID == id && u.Status == "dnd" })
 		return fmt.Sprintf("%d users, dnd %v, error %v", len(page.Users), dnd, err)
 	})
-	clustertest.Must(t, socket.Close())
+	testutil.Must(t, socket.Close())
 	expect("offline")
 }
 
@@ -59,9 +59,9 @@ func checkPresenceAcrossProcesses(t *testing.T, d *dev) {
 func watchPresence(t *testing.T, c *client.Client, user topology.UserID, status *atomic.Value) *client.Socket {
 	t.Helper()
 	socket, err := c.Dial(step(t), false)
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = socket.Close() })
-	clustertest.Must(t, socket.SubscribePresence(user))
+	testutil.Must(t, socket.SubscribePresence(user))
 	go func() {
 		for {
 			var batch chat.PresenceBatchEvent

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 )
 
 // namespace is the schema, keyspace and prefix of the dumped data.
@@ -72,10 +72,10 @@ func restoreEngines(t *testing.T, file string) {
 func (d *engineDump) restorePostgres(ctx context.Context, t *testing.T) {
 	t.Helper()
 	conn, err := pgx.Connect(ctx, engineAddress(t, "POSTGRES"))
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close(ctx) }()
 	_, err = conn.Exec(ctx, "DROP SCHEMA IF EXISTS "+namespace+" CASCADE;\n"+d.Postgres)
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 }
 
 func (d *engineDump) restoreCassandra(ctx context.Context, t *testing.T) {
@@ -83,10 +83,10 @@ func (d *engineDump) restoreCassandra(ctx context.Context, t *testing.T) {
 	cluster := gocql.NewCluster(engineAddress(t, "CASSANDRA"))
 	cluster.Timeout, cluster.ConnectTimeout, cluster.ProtoVersion = stepMax, stepMax, 4
 	session, err := cluster.CreateSession()
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	defer session.Close()
 	for _, statement := range append([]string{"DROP KEYSPACE IF EXISTS " + namespace}, d.Cassandra...) {
-		clustertest.Must(t, session.Query(statement).WithContext(ctx).Exec())
+		testutil.Must(t, session.Query(statement).WithContext(ctx).Exec())
 	}
 }
 
@@ -95,12 +95,12 @@ func (d *engineDump) restoreRedis(ctx context.Context, t *testing.T) {
 	c := redis.NewClient(&redis.Options{Addr: engineAddress(t, "REDIS"), ReadTimeout: stepMax})
 	defer func() { _ = c.Close() }()
 	keys, err := c.Keys(ctx, "*"+namespace+":*").Result()
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	for _, key := range keys {
-		clustertest.Must(t, c.Del(ctx, key).Err())
+		testutil.Must(t, c.Del(ctx, key).Err())
 	}
 	for _, e := range d.Redis {
-		clustertest.Must(t, c.Restore(ctx, string(e.Key), e.TTL, string(e.Value)).Err())
+		testutil.Must(t, c.Restore(ctx, string(e.Key), e.TTL, string(e.Value)).Err())
 	}
 }
 
@@ -108,16 +108,16 @@ func (d *engineDump) restoreKafka(ctx context.Context, t *testing.T) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(engineAddress(t, "KAFKA")), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.UnknownTopicRetries(-1))
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	defer c.Close()
 	admin := kadm.NewClient(c)
 	admin.SetTimeoutMillis(int32(stepMax.Milliseconds()))
 	_, err = admin.DeleteTopics(ctx, slices.Collect(maps.Keys(d.Topics))...) // a missing topic is not an error
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	for name, topic := range d.Topics {
 		_, err := admin.CreateTopic(ctx, topic.Partitions, 1, topic.Configs, name)
-		clustertest.Must(t, err)
-		clustertest.Must(t, c.ProduceSync(ctx, topic.Records...).FirstErr())
+		testutil.Must(t, err)
+		testutil.Must(t, c.ProduceSync(ctx, topic.Records...).FirstErr())
 	}
 	for group, offsets := range d.Groups { // a new broker takes a while to start its group coordinator
 		eventually(t, "<nil>", func() string { return fmt.Sprint(admin.CommitAllOffsets(ctx, group, offsets)) })
@@ -128,12 +128,12 @@ func (d *engineDump) restoreElasticsearch(ctx context.Context, t *testing.T) {
 	t.Helper()
 	send := func(method, path, body string) (reply map[string]any) {
 		req, err := http.NewRequestWithContext(ctx, method, engineAddress(t, "ELASTICSEARCH")+path, strings.NewReader(body))
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		req.Header.Set("Content-Type", "application/json")
 		res, err := new(http.Client).Do(req)
-		clustertest.Must(t, err)
+		testutil.Must(t, err)
 		defer func() { _ = res.Body.Close() }()
-		clustertest.Must(t, json.NewDecoder(res.Body).Decode(&reply))
+		testutil.Must(t, json.NewDecoder(res.Body).Decode(&reply))
 		if res.StatusCode >= http.StatusMultipleChoices {
 			t.Fatalf("%s %s: %s: %v", method, path, res.Status, reply)
 		}

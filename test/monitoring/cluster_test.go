@@ -11,6 +11,7 @@ import (
 	"parley/app/devcluster"
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -39,7 +40,7 @@ func start(t *testing.T) cluster {
 	t.Helper()
 	dev := clustertest.StartDev(t, testcluster.DevConfig{Binary: os.Args[0], Flags: []string{"--admin", "--regions", "eu"}})
 	info, err := devcluster.LoadInfo(dev.InfoFile())
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	return cluster{info, clustertest.NewCommands(t, func() testcluster.CLI { return dev.CLI }), dev.InfoFile()}
 }
 
@@ -49,7 +50,7 @@ func startWithBackups(t *testing.T) string {
 	t.Helper()
 	commands := clustertest.NewCommands(t, func() testcluster.CLI { return testcluster.CLI{Binary: os.Args[0]} })
 	key := regexp.MustCompile(`age1\w{58}`).FindString(commands.Parley("backup", "keygen", filepath.Join(t.TempDir(), "key")).Output())
-	url, metrics := "http://"+clustertest.FreeAddr(t), clustertest.FreeAddr(t)
+	url, metrics := "http://"+testutil.FreeAddr(t), testutil.FreeAddr(t)
 	commands.Background("serve", "--data", t.TempDir(), "--url", url, "--metrics-listen", metrics, "--backup-to", t.TempDir(), "--backup-key", key).AwaitOutput("Parley is up")
 	return "http://" + metrics
 }
@@ -60,7 +61,7 @@ func (c cluster) move(t *testing.T) {
 	t.Helper()
 	ws := c.Workspaces[0]
 	to := map[topology.CellID]string{"eu-1": "eu-2", "eu-2": "eu-1"}[ws.Cell]
-	clustertest.Until(t, "the workspace has moved", func() bool {
+	testutil.Eventually(t, "the workspace has moved", func() bool {
 		r := c.Run("workspace", "move", ws.Slug, "--to", to)
 		if r.Code != cli.ExitOK && r.Code != cli.ExitConflict {
 			t.Fatalf("exit code %d: %s", r.Code, r.Output())
@@ -72,6 +73,6 @@ func (c cluster) move(t *testing.T) {
 func get(t *testing.T, url string) string {
 	t.Helper()
 	b, err := testcluster.Get(t.Context(), testcluster.Timeout, url)
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	return string(b)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"parley/app/devcluster"
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 )
 
 var (
@@ -58,7 +58,7 @@ func TestMetrics_RulesAndDashboardsUseExportedMetrics(t *testing.T) {
 // awaitSample waits until exactly the given number of roles export a sample.
 func (c cluster) awaitSample(t *testing.T, roles int, what string) {
 	t.Helper()
-	clustertest.Until(t, what, func() bool {
+	testutil.Eventually(t, what, func() bool {
 		n := 0
 		for _, r := range c.Admin {
 			if strings.Contains(get(t, r.URL+"/metrics"), "\n"+what) {

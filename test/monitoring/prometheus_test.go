@@ -14,6 +14,7 @@ import (
 
 	"parley/internal/process"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 )
 
 // TestPrometheus_ScrapesACluster runs a real Prometheus with our configuration against a small
@@ -23,8 +24,8 @@ func TestPrometheus_ScrapesACluster(t *testing.T) {
 	c.move(t)
 	p := prometheus(t, c)
 
-	clustertest.Until(t, "all roles are up", func() bool { return len(p.query(t, `up == 1`)) == len(c.Admin) })
-	clustertest.Until(t, "a pause is seen", func() bool { return len(p.query(t, `parley_workspace_pause_seconds{cause="move"} > 0`)) > 0 })
+	testutil.Eventually(t, "all roles are up", func() bool { return len(p.query(t, `up == 1`)) == len(c.Admin) })
+	testutil.Eventually(t, "a pause is seen", func() bool { return len(p.query(t, `parley_workspace_pause_seconds{cause="move"} > 0`)) > 0 })
 	grafana := strings.NewReplacer("$__rate_interval", "1m", "$region", ".*", "$cell", ".*")
 	for _, q := range questions(t) {
 		if !strings.HasPrefix(q.expr, "label_values(") && q.expr != "" { // label_values is specific to Grafana
@@ -68,10 +69,10 @@ func prometheus(t *testing.T, c cluster) server {
 	if err != nil {
 		t.Fatalf("%v: install the Debian package prometheus", err)
 	}
-	addr := clustertest.FreeAddr(t)
+	addr := testutil.FreeAddr(t)
 	p := clustertest.Start(t, exec.Command(program, "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(at, "data"), "--web.listen-address="+addr))
-	clustertest.Until(t, "prometheus is ready", func() bool {
-		clustertest.Must(t, p.Alive())
+	testutil.Eventually(t, "prometheus is ready", func() bool {
+		testutil.Must(t, p.Alive())
 		return process.URL("http://"+addr+"/-/ready")(t.Context()) == nil
 	})
 	return server{"http://" + addr}

@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -44,7 +45,7 @@ func startCluster(t *testing.T, s shape) *cluster {
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	subnet, err := testcluster.LoopbackSubnet(t.Context())
-	clustertest.Must(t, err)
+	testutil.Must(t, err)
 	c, hosts := &cluster{t: t, subnet: subnet}, 0
 	c.Cluster = clustertest.New(t, testcluster.Config{
 		Etcd: []string{clustertest.Binary(t, "etcd")}, Drain: 5 * time.Second, IssueWithCLI: true,
@@ -116,12 +117,12 @@ func (c *cluster) path(elem ...string) string {
 
 func (c *cluster) must(err error) {
 	c.t.Helper()
-	clustertest.Must(c.t, err)
+	testutil.Must(c.t, err)
 }
 
 func (c *cluster) until(what string, holds func() bool) {
 	c.t.Helper()
-	clustertest.Until(c.t, what, holds)
+	testutil.Eventually(c.t, what, holds)
 }
 
 // createWorkspace creates a workspace in the given cell, from where it can be moved.

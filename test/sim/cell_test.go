@@ -25,6 +25,7 @@ import (
 	"parley/internal/h3"
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/regions"
@@ -204,7 +205,7 @@ func (c *cell) startGateway(i int) {
 		TLS: b.Server(pki.RoleEdge), Directory: c.Cache.Fresh(), Servers: c.Servers, Bus: c.Bus, Unread: c.unread, Inbox: c.inbox, Presence: c.Presence,
 		Now: time.Now, Log: c.log,
 	})
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	serve := &h3.Server{
 		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
 		Handler: api.Handler(api.Deps{

@@ -25,6 +25,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 )
 
 const (
@@ -56,14 +57,14 @@ func newCouncil(t *testing.T, seed uint64) *council {
 	c := &council{parts: newParts(t), net: newWires(seed), dir: dir}
 	var err error
 	c.ca, err = pki.OpenAuthority(filepath.Join(dir, "ca"))
-	must(t, err)
+	testutil.Must(t, err)
 	for i := range nodes {
 		c.peers = append(c.peers, controlplane.Peer{
 			ID: nodeID(i), RaftAddr: fmt.Sprintf("%s:%d", nodeHost(i), raftPort), APIURL: fmt.Sprintf("https://%s:%d", nodeHost(i), ctlPort),
 		})
 	}
 	operator, err := c.ca.Issue(pki.Identity{Role: pki.RoleControl, Name: "operator"}, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	tls := operator.Public()
 	tls.Certificates, tls.RootCAs = nil, c.ca.CAPool()
 	c.web = &http.Transport{DialContext: c.net.of("192.0.2.1").DialContext, TLSClientConfig: tls, ForceAttemptHTTP2: true}
@@ -82,12 +83,12 @@ func newCouncil(t *testing.T, seed uint64) *council {
 func (c *council) startNode(i int) {
 	p := c.peers[i]
 	cert, err := c.ca.Issue(pki.Identity{Role: pki.RoleControl, Name: p.ID}, []string{nodeHost(i)})
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	n, err := controlplane.New(controlplane.Config{
 		ID: p.ID, RaftAddr: p.RaftAddr, APIAddr: strings.TrimPrefix(p.APIURL, "https://"), Peers: c.peers, Dir: filepath.Join(c.dir, p.ID),
 		BootstrapToken: controltest.Secret, SnapshotEvery: 128,
 	}, controlplane.Deps{Identity: cert, Now: time.Now, Log: slog.New(slog.DiscardHandler), Net: c.net.of(nodeHost(i))})
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	c.start(p.ID, n.Run)
 }
 
@@ -276,7 +277,7 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 		},
 		func(c *council, r *rand.Rand) { // the disk of a node stalls
 			undo, err := failpoint.Set(failpoint.Order{Name: failpoint.RaftAppend, Of: nodeID(r.IntN(nodes)), Do: "block"})
-			must(c.t, err)
+			testutil.Must(c.t, err)
 			time.Sleep(while(r, time.Second, 20*time.Second))
 			undo()
 		},

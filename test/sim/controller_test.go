@@ -17,6 +17,7 @@ import (
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/migration"
@@ -61,12 +62,12 @@ func newController(w *world, seed uint64) *controller {
 }
 
 // put applies an entry on behalf of an operator.
-func (c *controller) put(t state.Type, body any) { must(c.w.t, c.apply(0, t, body)) }
+func (c *controller) put(t state.Type, body any) { testutil.Must(c.w.t, c.apply(0, t, body)) }
 
 // apply commits an entry unless it comes from a deposed leader.
 func (c *controller) apply(term int, t state.Type, body any) error {
 	e, err := state.NewEntry(t, time.Now(), body)
-	must(c.w.t, err)
+	testutil.Must(c.w.t, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if term != 0 && term != c.term {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/internal/failpoint"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -176,7 +177,7 @@ func (c *cell) anyServer(r *rand.Rand) string { return string(c.serverID(r.IntN(
 // set enables a failpoint while do runs.
 func (c *cell) set(o failpoint.Order, do func()) {
 	undo, err := failpoint.Set(o)
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	defer undo()
 	do()
 }

@@ -10,6 +10,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/client"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -27,10 +28,10 @@ type guest struct {
 func (w *world) invite() (g *guest, leave func()) {
 	g = &guest{user: "Uguest", room: firstRoom.Channel}
 	_, err := w.cells[0].Cache.PutUsers(context.Background(), acme, []directory.User{{ID: g.user, Name: "guest"}})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	for i := range edges {
 		c, err := client.New(client.Config{URL: edgeURL(i), Token: w.tokenOf(g.user), Dial: w.people().DialContext})
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		g.edges = append(g.edges, c)
 	}
 	return g, func() {
@@ -70,11 +71,11 @@ func (g *guest) turn(c *client.Client) (done bool) {
 func (g *guest) check(w *world) error {
 	home, place := w.home()
 	rows, err := home.store.Tail(context.Background(), topology.ChannelRef{Place: place, Channel: g.room}, 1, 1<<30)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	in := false
 	for _, row := range rows {
 		c, err := change.Decode(row.Blob)
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		if len(c.Subjects) != 1 || c.Subjects[0] != g.user {
 			continue
 		}
@@ -84,7 +85,7 @@ func (g *guest) check(w *world) error {
 		in = c.Kind == change.Joined
 	}
 	row, member, err := home.stores.Rows.Member(context.Background(), place, g.room, g.user)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	if member != in || member != g.in || member && row.JoinedRev == 0 {
 		return fmt.Errorf("inconsistent guest membership: log %v, directory %v (since rev %d), last response %v", in, member, row.JoinedRev, g.in)
 	}

@@ -20,6 +20,7 @@ import (
 	"parley/chaos/history"
 	"parley/chaos/swarm"
 	"parley/internal/failpoint"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 )
@@ -68,14 +69,14 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "history.jsonl")
 		rec, err := history.Create(file)
-		must(t, err)
+		testutil.Must(t, err)
 		rules := slices.Clone(sc.always)
 		for _, m := range sc.mutants {
 			rules = append(rules, failpoint.Order{Name: m, Do: "mutate"})
 		}
 		for _, rule := range rules {
 			undo, err := failpoint.Set(rule)
-			must(t, err)
+			testutil.Must(t, err)
 			defer undo()
 		}
 		w := newWorld(t, sc, rec, cells...)
@@ -99,9 +100,9 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 		cancel()
 		<-gone
 		w.stopAll()
-		must(t, errors.Join(err, rec.Close()))
+		testutil.Must(t, errors.Join(err, rec.Close()))
 		h, err := check.Load(file)
-		must(t, err)
+		testutil.Must(t, err)
 		checks := []string{"kept", "order", "stream", "published", "owner", "retry", "readstate", "leak", "live"}
 		checks = slices.DeleteFunc(checks, func(name string) bool { return slices.Contains(sc.skip, name) })
 		report = h.Check(check.Options{Key: history.DefaultKey, Quiet: true, MinPosts: 100, Only: checks})
@@ -114,7 +115,7 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 // last messages.
 func (w *world) lastWords(hush func()) {
 	undo, err := failpoint.Set(failpoint.Order{Name: failpoint.ChannelPublish, Do: "drop"})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	time.Sleep(5 * time.Second)
 	hush()
 	time.Sleep(5 * time.Second)
@@ -127,7 +128,7 @@ func roomID(i int) topology.ChannelID { return topology.ChannelID(fmt.Sprintf("C
 func (w *world) tokenOf(u topology.UserID) string {
 	now := time.Now()
 	signed, err := token.Sign(w.key, token.Claims{User: u, Workspace: acme.Workspace, Role: token.RoleMember, Expires: now.Add(12 * time.Hour)}, now)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return signed
 }
 
@@ -141,12 +142,12 @@ func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 		users = append(users, directory.User{ID: ids[i], Name: fmt.Sprintf("user%d", i+1)})
 	}
 	_, err := home.Cache.PutUsers(ctx, acme, users)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	var channels []topology.ChannelID
 	for i := range sc.rooms {
 		id := roomID(i)
 		_, err := home.Roster.Create(ctx, acme, directory.Channel{ID: id, Name: fmt.Sprintf("room%d", i+1), CreatedBy: ids[0], CreatedTS: 1}, ids)
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		channels = append(channels, id)
 	}
 	cfg := swarm.Config{Speed: sc.speed, Loop: true, History: rec, Seal: history.NewSealer(history.DefaultKey), OpMax: time.Minute, MarkEvery: sc.marks, Dial: w.people().DialContext}
@@ -168,7 +169,7 @@ func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 		cfg.Script = append(cfg.Script, l)
 	}
 	s, err := swarm.New(cfg)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return s
 }
 

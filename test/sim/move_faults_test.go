@@ -9,6 +9,7 @@ import (
 
 	"parley/controlplane/state"
 	"parley/internal/failpoint"
+	"parley/internal/testutil"
 	"parley/migration"
 )
 
@@ -155,7 +156,7 @@ func cuts() []mishap {
 func (c *cell) still(d time.Duration) {
 	for i := range servers {
 		undo, err := failpoint.Set(failpoint.Order{Name: failpoint.Everywhere, Of: string(c.serverID(i)), Do: "block"})
-		must(c.t, err)
+		testutil.Must(c.t, err)
 		defer undo()
 	}
 	time.Sleep(d)

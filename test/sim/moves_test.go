@@ -15,6 +15,7 @@ import (
 	"parley/chaos/check"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/migration"
 )
@@ -135,7 +136,7 @@ func (c *controller) served() error {
 		if problem.Is(err, problem.NotFound) { // no move has reached it yet
 			continue
 		}
-		must(c.w.t, err)
+		testutil.Must(c.w.t, err)
 		if row.Open() != (string(cell.id) == placed.Cell) || row.Open() && row.Epoch != topology.Epoch(placed.Epoch) {
 			return fmt.Errorf("the workspace is in cell %s at epoch %d, and in %s it is %s at epoch %d by move %d",
 				placed.Cell, placed.Epoch, cell.id, row.State, row.Epoch, row.Move)

@@ -15,6 +15,7 @@ import (
 
 	"parley/client"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -48,7 +49,7 @@ type membership struct {
 // newObserver returns an observer that uses one edge until ctx is done.
 func (w *world) newObserver(ctx context.Context, u topology.UserID, edge int) *observer {
 	api, err := client.New(client.Config{URL: edgeURL(edge), Token: w.tokenOf(u), Dial: w.people().DialContext})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	context.AfterFunc(ctx, api.Close)
 	return &observer{
 		user: u, api: api, messages: map[topology.ChannelID][]topology.MessageID{}, joined: map[topology.ChannelID]bool{}, members: map[membership]bool{},

@@ -16,6 +16,7 @@ import (
 	"parley/cell/directory"
 	"parley/chaos/history"
 	"parley/internal/failpoint"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -59,7 +60,7 @@ func detectWith(t *testing.T, mutant string, schedule func(*fixture)) {
 	t.Helper()
 	skipMutantsIfShort(t)
 	undo, err := failpoint.Set(failpoint.Order{Name: mutant, Do: "mutate"})
-	must(t, err)
+	testutil.Must(t, err)
 	defer undo()
 	if err := runSchedule(t, schedule); err != nil {
 		t.Log(err)
@@ -94,14 +95,14 @@ func runSchedule(t *testing.T, schedule func(*fixture)) (violation error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		rec, err := history.Create(filepath.Join(t.TempDir(), "history.jsonl"))
-		must(t, err)
+		testutil.Must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		w := newWorld(t, scenario{}, rec, threeCells()...)
 		defer func() {
 			cancel()
 			w.stopAll()
 			time.Sleep(stateMax) // the requests of crashed processes time out
-			must(t, rec.Close())
+			testutil.Must(t, rec.Close())
 		}()
 		s := &fixture{world: w, ctx: ctx, control: newController(w, 0), a: w.cells[0], b: w.cells[1], c: w.cells[2]}
 		s.populate()
@@ -116,10 +117,10 @@ func runSchedule(t *testing.T, schedule func(*fixture)) (violation error) {
 func (s *fixture) populate() {
 	alice, bob := userID(0), userID(1)
 	_, err := s.a.Cache.PutUsers(s.ctx, acme, []directory.User{{ID: alice, Name: "alice"}, {ID: bob, Name: "bob"}})
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	for i, members := range [][]topology.UserID{{alice, bob}, {bob}, {bob}} {
 		_, err := s.a.Roster.Create(s.ctx, acme, directory.Channel{ID: roomID(i), Name: fmt.Sprintf("room%d", i+1), CreatedBy: bob, CreatedTS: 1}, members)
-		must(s.t, err)
+		testutil.Must(s.t, err)
 	}
 	s.alice, s.bob = s.connect(alice, 0), s.connect(bob, 1)
 	s.require(s.alice.post(general, callMax), "the first post")
@@ -128,7 +129,7 @@ func (s *fixture) populate() {
 // connect opens a session whose observations are verified at the end.
 func (s *fixture) connect(u topology.UserID, edge int) *observer {
 	session := s.newObserver(s.ctx, u, edge)
-	must(s.t, session.listen(s.ctx))
+	testutil.Must(s.t, session.listen(s.ctx))
 	s.observers = append(s.observers, session)
 	time.Sleep(time.Second)
 	return session
@@ -144,13 +145,13 @@ func (s *fixture) require(acked bool, request string) {
 func (s *fixture) await(is func(placement) bool) {
 	s.t.Helper()
 	_, err := s.control.awaitPlacement(settleMax, is)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 }
 
 // protect waits for a ready standby in a cell.
 func (s *fixture) protect(in *cell) {
 	s.t.Helper()
-	must(s.t, s.control.setStandby(in))
+	testutil.Must(s.t, s.control.setStandby(in))
 	s.await(placement.protected)
 }
 
@@ -180,7 +181,7 @@ func (s *fixture) depose() (heal func()) {
 	s.t.Helper()
 	resume := s.leases.withholdRoutes(0)
 	reconnect := s.net.part(s.a.hosts(), []string{controllerHost})
-	must(s.t, s.control.failOver(s.a, s.b))
+	testutil.Must(s.t, s.control.failOver(s.a, s.b))
 	s.awaitPrimary(s.b)
 	return func() {
 		reconnect()
@@ -191,13 +192,13 @@ func (s *fixture) depose() (heal func()) {
 // block holds the owner of the general channel in a cell at a failpoint until release is called.
 func (s *fixture) block(c *cell, name string) (release func()) {
 	undo, err := failpoint.Set(failpoint.Order{Name: name, Of: string(c.store.owner(s.generalIn(c))), Do: "block"})
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	return undo
 }
 
 func (s *fixture) generalIn(c *cell) topology.ChannelRef {
 	row, err := c.stores.Rows.Workspace(s.ctx, acme.Workspace)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	return topology.ChannelRef{Place: row.Place(), Channel: general}
 }
 
@@ -268,7 +269,7 @@ func leaveWhileJournalIsUnreachable(s *fixture) {
 func joinDuringCommit(s *fixture) {
 	release := s.block(s.a, failpoint.ChannelShow)
 	s.startPost()
-	must(s.t, s.control.setStandby(s.b))
+	testutil.Must(s.t, s.control.setStandby(s.b))
 	_, _ = s.control.awaitPlacement(2*requestTimeout, placement.protected) // the barrier makes it time out
 	release()
 	s.await(placement.protected)
@@ -309,7 +310,7 @@ func postToDeposedPrimaryAfterSwap(s *fixture) {
 	s.protect(s.b)
 	defer s.depose()()
 	s.await(placement.protected)
-	must(s.t, s.control.moveTo(s.c))
+	testutil.Must(s.t, s.control.moveTo(s.c))
 	s.awaitPrimary(s.c)
 	s.await(placement.protected)
 	for i := range 20 { // the new primary's directory position passes the old one's
@@ -334,7 +335,7 @@ func promoteDuringAdopt(s *fixture) {
 // failOverAfterSwap loses the new primary before the source of the swap learns that it is the standby.
 func failOverAfterSwap(s *fixture) {
 	s.protect(s.b)
-	must(s.t, s.control.moveTo(s.b))
+	testutil.Must(s.t, s.control.moveTo(s.b))
 	restore := s.control.alterAssignments(func(cell string, deliver func() ([]cellapi.AssignmentState, error)) ([]cellapi.AssignmentState, error) {
 		if cell == string(s.a.id) {
 			return nil, errLost
@@ -343,6 +344,6 @@ func failOverAfterSwap(s *fixture) {
 	})
 	s.awaitPrimary(s.b)
 	s.crash(string(s.b.id))
-	must(s.t, s.control.failOver(s.b, s.a))
+	testutil.Must(s.t, s.control.failOver(s.b, s.a))
 	restore()
 }

@@ -15,6 +15,7 @@ import (
 	"parley/cell/directory"
 	"parley/chaos/check"
 	"parley/internal/failpoint"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -67,13 +68,13 @@ func (sc scenario) runOutages(w *world, r *rand.Rand) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	_, err := w.cells[0].Cache.PutUsers(ctx, acme, []directory.User{{ID: "Uvisitor", Name: "visitor"}})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	visitor, member := w.newObserver(ctx, "Uvisitor", 0), w.newObserver(ctx, userID(0), 1)
 	visitor.ignoresMessages, member.ignoresMessages = true, true
-	must(w.t, errors.Join(visitor.listen(ctx), member.listen(ctx)))
+	testutil.Must(w.t, errors.Join(visitor.listen(ctx), member.listen(ctx)))
 	c := newController(w, sc.seed)
 	c.start()
-	must(w.t, c.setStandby(w.cells[1]))
+	testutil.Must(w.t, c.setStandby(w.cells[1]))
 	if _, err := c.awaitPlacement(settleMax, placement.settled); err != nil {
 		return fmt.Errorf("the first standby is not ready: %w", err)
 	}
@@ -135,7 +136,7 @@ func (c *controller) beginOperation(r *rand.Rand) (name string) {
 	to, when := p.spare, moments()[r.IntN(len(moments()))]
 	switch r.IntN(5) {
 	case 0:
-		must(c.w.t, c.setStandby(to))
+		testutil.Must(c.w.t, c.setStandby(to))
 		time.Sleep(while(r, 0, 3*time.Second))
 		return "a replacement of the standby"
 	case 1:
@@ -146,7 +147,7 @@ func (c *controller) beginOperation(r *rand.Rand) (name string) {
 		time.Sleep(while(r, 0, time.Second))
 		return "normal operation"
 	}
-	must(c.w.t, c.moveTo(to))
+	testutil.Must(c.w.t, c.moveTo(to))
 	m, _ := c.await(settleMax, when.reached)
 	time.Sleep(while(r, when.from, when.to))
 	return fmt.Sprintf("%s (%s)", name, m.Phase)

@@ -21,6 +21,7 @@ import (
 	"parley/internal/celltest"
 	"parley/internal/network"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
 	"parley/regions"
@@ -60,14 +61,14 @@ func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topolog
 	w := &world{ca: celltest.NewCA(t), net: newWires(sc.seed), log: slog.New(slog.DiscardHandler), rec: rec, parts: newParts(t)}
 	if name := os.Getenv("PARLEY_TEST_LOG"); name != "" {
 		f, err := os.Create(name)
-		must(t, err)
-		t.Cleanup(func() { must(t, f.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, f.Close()) })
 		w.log = slog.New(slog.NewTextHandler(f, nil))
 	}
 	var err error
 	now := time.Now()
 	w.key, err = token.NewKey(now.Add(-time.Hour), now.Add(24*time.Hour))
-	must(t, err)
+	testutil.Must(t, err)
 	w.leases = newLeases(w.key.WithoutPrivate())
 	w.start("leases", w.leases.run)
 	for i, id := range cells {
@@ -82,13 +83,6 @@ func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topolog
 		w.startEdge(i)
 	}
 	return w
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func edgeName(i int) string { return fmt.Sprintf("edge-%d", i+1) }
@@ -120,7 +114,7 @@ func (w *world) startEdge(i int) {
 		ID: topology.EdgeID(edgeName(i)), Region: "eu", Incarnation: w.run(), Listen: fmt.Sprintf("%s:%d", at, edgePort),
 		PlainHTTP: true, PublicURL: edgeURL(i), Net: w.net.of(at), DrainSpread: 2 * time.Second,
 	}, edge.Deps{Routes: table{w.leases.tables[i]}, Identity: w.ca.Issue(pki.RoleEdge, "", edgeName(i), at), Log: w.log})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	p := w.start(edgeName(i), e.Run)
 	p.drain = e.Drain
 }

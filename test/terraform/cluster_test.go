@@ -12,6 +12,7 @@ import (
 
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -44,7 +45,7 @@ func build(t *testing.T) *cluster {
 	for _, region := range []string{"eu", "us"} {
 		member := c.AddEtcdCluster(region, 1, testcluster.EmbeddedEtcdSettings())[0]
 		c.etcd[region] = member.Addr(testcluster.EtcdClientPort)
-		clustertest.Must(t, member.Start(t.Context()))
+		testutil.Must(t, member.Start(t.Context()))
 	}
 	c.startControl(t)
 	return c
@@ -54,20 +55,20 @@ func (c *cluster) startControl(t *testing.T) {
 	t.Helper()
 	n := c.AddControl("control-1")
 	c.api = n.Addr(testcluster.APIPort)
-	clustertest.Must(t, n.Start(t.Context()))
+	testutil.Must(t, n.Start(t.Context()))
 }
 
 // startCell starts a cell's process. The cell does not have to exist in the control plane yet.
 func (c *cluster) startCell(t *testing.T, region, id string) {
 	t.Helper()
-	clustertest.Must(t, c.AddCell(region, id).Start(t.Context()))
+	testutil.Must(t, c.AddCell(region, id).Start(t.Context()))
 }
 
 func (c *cluster) startEdge(t *testing.T, region string) {
 	t.Helper()
 	n := c.AddEdge(region, region+"-edge-1", 0)
 	c.edges[region] = n.URL()
-	clustertest.Must(t, n.Start(t.Context()))
+	testutil.Must(t, n.Start(t.Context()))
 }
 
 // cli returns a command line that also knows the processes that the modules have started.
@@ -86,8 +87,8 @@ func (c *cluster) environment() []string {
 func (c *cluster) parley(t *testing.T, out any, args ...string) []byte {
 	t.Helper()
 	b, err := c.cli().Output(t.Context(), append(args, "-o", "json")...)
-	if clustertest.Must(t, err); out != nil {
-		clustertest.Must(t, json.Unmarshal(b, out))
+	if testutil.Must(t, err); out != nil {
+		testutil.Must(t, json.Unmarshal(b, out))
 	}
 	return b
 }

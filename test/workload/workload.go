@@ -13,7 +13,7 @@ import (
 	"parley/chaos/history"
 	"parley/chaos/swarm"
 	"parley/internal/testcluster"
-	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -147,5 +147,5 @@ func (u *Users) stop() {
 // Until waits until the condition holds, and fails the test after Timeout.
 func Until(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
-	clustertest.Until(tb, what, holds)
+	testutil.Eventually(tb, what, holds)
 }

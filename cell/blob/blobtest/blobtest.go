@@ -19,6 +19,7 @@ import (
 
 	"parley/cell/blob"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // Harness connects the suite to a driver.
@@ -70,9 +71,7 @@ func content(seed byte, size int) []byte {
 
 func (s suite) must(err error) {
 	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
+	testutil.Must(s, err)
 }
 
 func (s suite) put(key string, data []byte) {

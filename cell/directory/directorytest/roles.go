@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -18,18 +19,11 @@ func setRole(d *directory.Directory, p topology.Place, u topology.UserID, role c
 	return err
 }
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // namesOf returns a function that joins the names of a query's users.
 func namesOf(t *testing.T) func([]directory.User, error) string {
 	return func(us []directory.User, err error) string {
 		t.Helper()
-		noError(t, err)
+		testutil.Must(t, err)
 		names := make([]string, len(us))
 		for i, u := range us {
 			names[i] = u.Name
@@ -43,7 +37,7 @@ func lastOwnerRemains(t *testing.T, w *fixture) {
 	owners := []topology.UserID{"U1", "U2", "U3", "U4", "U5", "U6"}
 	w.addUsers(t, w.place, owners...)
 	for _, u := range owners {
-		noError(t, setRole(w.Directory(), w.place, u, chat.RoleOwner))
+		testutil.Must(t, setRole(w.Directory(), w.place, u, chat.RoleOwner))
 	}
 	errs := make([]error, len(owners))
 	var all sync.WaitGroup
@@ -75,10 +69,10 @@ func guestVisibility(t *testing.T, w *fixture) {
 	w.channel(t, w.place, "C2", "U5", "U6")
 	w.channel(t, w.place, "C3", "U1", "U3", "U4")
 	d, names := w.Directory(), namesOf(t)
-	noError(t, setRole(d, w.place, "U3", chat.RoleGuest, "C1", "C2"))
+	testutil.Must(t, setRole(d, w.place, "U3", chat.RoleGuest, "C1", "C2"))
 	w.snapshot(t, w.place).consistent(t)
 	visible, err := d.VisibleUsers(bg(), w.place, "U3", []topology.UserID{"U1", "U2", "U3", "U6", "U9", "\x00"})
-	noError(t, err)
+	testutil.Must(t, err)
 	want(t, "visible users", map[topology.UserID]bool{"U2": true, "U3": true, "U6": true}, visible)
 	want(t, "first page", "name-U2 name-U3", names(d.UsersVisibleTo(bg(), w.place, "U3", "", 2)))
 	want(t, "second page", "name-U5 name-U6", names(d.UsersVisibleTo(bg(), w.place, "U3", "U3", 3)))
@@ -102,7 +96,7 @@ func filterUsers(t *testing.T, w *fixture) {
 		{User: directory.User{ID: "U3", Name: "axb", Inactive: true}},
 		{User: directory.User{ID: "U4", Name: "deploy", Bot: true}},
 	}, false)
-	noError(t, err)
+	testutil.Must(t, err)
 	for filter, names := range map[directory.UserFilter]string{
 		{}: "Zoë a_b axb deploy", {Text: "OË"}: "Zoë", {Text: "ås ør"}: "Zoë", {Text: "S@example"}: "Zoë", {Text: "a_b"}: "a_b", {Text: "%"}: "", {Text: "\x00"}: "",
 		{Role: "owner"}: "Zoë", {Role: "admin"}: "", {Role: "member"}: "axb", {Role: "guest"}: "a_b", {Role: "bot"}: "deploy", {Text: "b", Status: chat.UserDeactivated}: "axb",
@@ -115,15 +109,15 @@ func auditLog(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
 	d := w.Directory()
-	noError(t, d.Audit(directory.WithActor(bg(), "U1", "192.0.2.1"), w.place, directory.AuditEntry{Action: "a_b.c", Target: "C1", Detail: "x\x00\xff" + strings.Repeat("é", 600)}))
-	noError(t, d.Audit(bg(), w.place, directory.AuditEntry{Action: "axb.c"}))
+	testutil.Must(t, d.Audit(directory.WithActor(bg(), "U1", "192.0.2.1"), w.place, directory.AuditEntry{Action: "a_b.c", Target: "C1", Detail: "x\x00\xff" + strings.Repeat("é", 600)}))
+	testutil.Must(t, d.Audit(bg(), w.place, directory.AuditEntry{Action: "axb.c"}))
 	entries, err := d.AuditLog(bg(), w.place, directory.AuditFilter{Action: "a_b", Actor: "U1", Since: start, Until: start.Add(1000)}, 3, allRows)
-	noError(t, err)
+	testutil.Must(t, err)
 	want(t, "entries", []directory.AuditEntry{{
 		ID: 2, TS: start.UnixMicro(), Actor: "U1", Action: "a_b.c", Target: "C1", Detail: "x\uFFFD" + strings.Repeat("é", 498) + "…", Address: "192.0.2.1",
 	}}, entries)
 	names, err := d.AuditNames(bg(), w.place, entries)
-	noError(t, err)
+	testutil.Must(t, err)
 	want(t, "names", map[string]string{"U1": "name-U1", "C1": "name-C1"}, names)
 	w.put(t, w.place, 1, directory.StateFenced)
 	wantKind(t, "a fenced workspace", d.Audit(bg(), w.place, directory.AuditEntry{Action: "a.b"}), problem.Moved)
@@ -133,21 +127,21 @@ func auditLog(t *testing.T, w *fixture) {
 // during the copy.
 func rolesMove(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
-	noError(t, setRole(c.d, c.src, "U1", chat.RoleOwner))
+	testutil.Must(t, setRole(c.d, c.src, "U1", chat.RoleOwner))
 	c.move(c.d, order(directory.StepLend, 7))
 	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
-	noError(t, setRole(c.d, c.src, "U2", chat.RoleGuest))
+	testutil.Must(t, setRole(c.d, c.src, "U2", chat.RoleGuest))
 	c.copyChanged(0)
 	c.move(c.other, order(directory.StepOpen, 7))
 	users, err := c.d.Users(bg(), c.src, "", allRows)
-	noError(t, err)
+	testutil.Must(t, err)
 	moved, err := c.other.Users(bg(), c.dst, "", allRows)
-	noError(t, err)
+	testutil.Must(t, err)
 	want(t, "users", users, moved)
 	wantKind(t, "demoting the last owner", setRole(c.other, c.dst, "U1", chat.RoleMember), problem.Conflict)
-	noError(t, setRole(c.other, c.dst, "U3", chat.RoleAdmin))
+	testutil.Must(t, setRole(c.other, c.dst, "U3", chat.RoleAdmin))
 	entries, err := c.other.AuditLog(bg(), c.dst, directory.AuditFilter{Action: "user.set_role"}, 0, allRows)
-	noError(t, err)
+	testutil.Must(t, err)
 	var got []string
 	for _, e := range entries {
 		got = append(got, fmt.Sprint(e.ID, " ", e.Target, " ", e.Detail))

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -14,7 +15,7 @@ import (
 func ssoProvider(t *testing.T, w *fixture) {
 	check := func(what string, expected directory.SSOProvider) {
 		got, found, err := w.Directory().SSOProvider(bg(), w.place)
-		noError(t, err)
+		testutil.Must(t, err)
 		want(t, what, []any{expected, expected.Issuer != ""}, []any{got, found})
 	}
 	check("at first", directory.SSOProvider{})
@@ -22,12 +23,12 @@ func ssoProvider(t *testing.T, w *fixture) {
 		{Issuer: "https://a.test", ClientID: "a", ClientSecret: "secret", Label: "A", JoinDomains: []string{"a.test", "b.test"}},
 		{Issuer: "https://b.test", ClientID: "b"},
 	} {
-		noError(t, w.Directory().PutSSOProvider(bg(), w.place, v, ""))
-		noError(t, w.Crash())
+		testutil.Must(t, w.Directory().PutSSOProvider(bg(), w.place, v, ""))
+		testutil.Must(t, w.Crash())
 		check("after a write", v)
 	}
 	for range 2 {
-		noError(t, w.Directory().DeleteSSOProvider(bg(), w.place))
+		testutil.Must(t, w.Directory().DeleteSSOProvider(bg(), w.place))
 		check("after deletion", directory.SSOProvider{})
 	}
 }
@@ -40,17 +41,17 @@ func ssoIdentities(t *testing.T, w *fixture) {
 	}
 	user := func(issuer, subject string) topology.UserID {
 		u, err := w.Directory().SSOUser(bg(), w.place, directory.SSOIdentity{Issuer: issuer, Subject: subject})
-		noError(t, err)
+		testutil.Must(t, err)
 		return u
 	}
-	noError(t, link("a", "1", "U1"))
-	noError(t, link("a", "1", "U1"))
-	noError(t, link("b", "1", "U2"))
+	testutil.Must(t, link("a", "1", "U1"))
+	testutil.Must(t, link("a", "1", "U1"))
+	testutil.Must(t, link("b", "1", "U2"))
 	wantKind(t, "a second user", link("a", "1", "U2"), problem.Conflict)
 	wantKind(t, "a second subject", link("a", "2", "U1"), problem.Conflict)
 	want(t, "users", []topology.UserID{"U1", "U2", ""}, []topology.UserID{user("a", "1"), user("b", "1"), user("a", "2")})
-	noError(t, w.Directory().UnlinkSSO(bg(), w.place, "U1"))
-	noError(t, link("a", "2", "U1"))
+	testutil.Must(t, w.Directory().UnlinkSSO(bg(), w.place, "U1"))
+	testutil.Must(t, link("a", "2", "U1"))
 	want(t, "users after unlinking", []topology.UserID{"", "U2", "U1"}, []topology.UserID{user("a", "1"), user("b", "1"), user("a", "2")})
 }
 
@@ -62,13 +63,13 @@ func terminalLogins(t *testing.T, w *fixture) {
 	}
 	claim := func(what, code string, at time.Time, expected bool) {
 		got, err := w.Directory().ClaimTerminal(bg(), w.place, code, "secret of "+code, at)
-		noError(t, err)
+		testutil.Must(t, err)
 		want(t, what, expected, got)
 	}
 	claim("before approval", "A", start, false)
-	noError(t, approve("OLD", "U1"))
-	noError(t, approve("A", "U1"))
-	noError(t, approve("A", "U1"))
+	testutil.Must(t, approve("OLD", "U1"))
+	testutil.Must(t, approve("A", "U1"))
+	testutil.Must(t, approve("A", "U1"))
 	wantKind(t, "another user's approval", approve("A", "U2"), problem.Conflict)
 	for _, guess := range []string{"A", "terminal:A"} {
 		_, err := w.Directory().LinkOf(bg(), w.place, guess, start)
@@ -79,7 +80,7 @@ func terminalLogins(t *testing.T, w *fixture) {
 	claim("in time", "A", start, true)
 	claim("a retry", "A", start, true)
 	s, err := w.Directory().BeginSignIn(bg(), w.place, "secret of A", "session secret", directory.SignIn{ID: "S1"}, start)
-	noError(t, err)
+	testutil.Must(t, err)
 	want(t, "user", topology.UserID("U1"), s.Person)
 	claim("after signing in", "A", start, false)
 }

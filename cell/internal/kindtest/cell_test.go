@@ -23,6 +23,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/celltest"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -52,24 +53,24 @@ func newCell(t *testing.T, ca *celltest.CA, id topology.CellID) *cell {
 		return []string{c.partner.Load().addr}
 	}})
 	c.Cache.SetConfirmer(sender.ConfirmDirectory)
-	celltest.Run(t, sender.Run)
+	testutil.Run(t, sender.Run)
 	c.StartServer(topology.ServerID(id+"-cs"), func(cfg *channel.Config, d *channel.Deps) { cfg.AmendsPerS, d.Standby = 0, sender })
 
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	c.Must(err)
-	celltest.CloseAtEnd(t, index)
+	testutil.CloseAtEnd(t, index)
 	changes := worker.FromLog(c.DB.Log())
 	indexer, err := worker.NewSearchIndexer(worker.SearchDeps{Events: c.DB.Events(), Changes: changes, History: c.DB.History(), Directory: c.Cache, Index: index, Log: c.Log})
 	c.Must(err)
-	celltest.Run(t, indexer.Run)
+	testutil.Run(t, indexer.Run)
 	mentions, err := worker.NewNotifyingMentions(c.DB.Events(), changes, marks, c.Bus, c.Log)
 	c.Must(err)
-	celltest.Run(t, mentions.Run)
+	testutil.Run(t, mentions.Run)
 	c.stores = agree.Stores{Directory: c.Rows, Log: c.DB.Log(), History: c.DB.History(), Events: c.DB.Events(), Marks: marks, Index: index}
 
 	c.source = &replica.Source{Directory: c.Cache, Channels: c.Servers, Log: trimmedLog{c.DB.Log(), &c.trimmed}, History: c.DB.History(), Marks: marks, Presence: c.Presence}
 	c.moves = replica.NewOrders(replica.Target{Directory: c.Cache, Channels: c.Servers, Marks: marks, Web: web, Own: c.source, Log: c.Log}, c.Bus)
-	celltest.Run(t, c.moves.Run)
+	testutil.Run(t, c.moves.Run)
 	c.standbys = standby.NewManager(standby.Deps{
 		Cell: id, Target: c.moves.Target(), Sender: sender, Channels: c.Servers, Bus: c.Bus, DrainOutbox: c.Roster.Drain, Log: c.Log,
 		ProbeLog: func(context.Context) error { return nil },
@@ -81,7 +82,7 @@ func newCell(t *testing.T, ca *celltest.CA, id topology.CellID) *cell {
 	c.source.Register(mux)
 	c.standbys.Register(mux)
 	c.addr = celltest.Serve(t, mux, certs.Server(pki.RoleGateway))
-	celltest.Run(t, c.standbys.Run)
+	testutil.Run(t, c.standbys.Run)
 	return c
 }
 
@@ -123,7 +124,7 @@ func (c *cell) successor() *cell {
 // assign repeats an order until the cell has applied it, and has completed its copy pass, if any.
 func (c *cell) assign(o cellapi.AssignmentOrder) {
 	c.t.Helper()
-	celltest.Retry(c.t, func() error {
+	testutil.Retry(c.t, func() error {
 		states, err := c.standbys.Assign(c.t.Context(), []cellapi.AssignmentOrder{o})
 		if err == nil && (states[0].Version < o.Version || states[0].Passed < o.Pass) {
 			return fmt.Errorf("cell %s has state %+v with progress %+v", c.id, states[0], states[0].Copy)
@@ -158,7 +159,7 @@ func (c *cell) move() *cell {
 	carry := func(at *cell, step string, epoch topology.Epoch, owner *cell, await cellapi.CopyLevel) {
 		c.t.Helper()
 		o := cellapi.MoveOrder{Move: topology.Move(to.at.Generation), Step: step, Epoch: epoch, Owner: owner.id, Slug: c.at.Slug, Name: c.at.Name, From: []string{c.addr}, Await: await}
-		celltest.Eventually(c.t, "move step "+step, func() bool {
+		testutil.Eventually(c.t, "move step "+step, func() bool {
 			s, err := at.moves.Carry(c.t.Context(), c.at.Workspace, o)
 			if c.Must(err); s.Copy != nil && s.Copy.Hopeless {
 				c.t.Fatalf("the move failed: %s", s.Copy.Trouble)

@@ -23,6 +23,7 @@ import (
 	"parley/cell/history"
 	"parley/internal/celltest"
 	"parley/internal/ids"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -118,11 +119,11 @@ func errOf[T any](_ T, err error) error { return err }
 func declaredKinds(t *testing.T) map[change.Kind]string {
 	t.Helper()
 	source, err := os.ReadFile("../../change/kinds.go")
-	celltest.Must(t, err)
+	testutil.Must(t, err)
 	names := map[change.Kind]string{}
 	for _, m := range regexp.MustCompile(`(?m)^\t(\w+) +(?:Kind +)?= (\d+)`).FindAllStringSubmatch(string(source), -1) {
 		n, err := strconv.ParseUint(m[2], 10, 8)
-		celltest.Must(t, err)
+		testutil.Must(t, err)
 		if other := names[change.Kind(n)]; other != "" {
 			t.Errorf("%s and %s have the same number", other, m[1])
 		}
@@ -264,7 +265,7 @@ func (c *cell) read(id topology.ChannelID) (out contents) {
 	ctx, ref, store := c.t.Context(), topology.ChannelRef{Place: c.place(), Channel: id}, c.DB.History()
 	rows, err := c.DB.Log().Tail(ctx, ref, 1, 100)
 	c.Must(err)
-	celltest.Eventually(c.t, fmt.Sprint("history has applied the log of ", id), func() bool {
+	testutil.Eventually(c.t, fmt.Sprint("history has applied the log of ", id), func() bool {
 		mark, err := store.Mark(ctx, ref)
 		c.Must(err)
 		out.Bound = mark.Expired
@@ -305,7 +306,7 @@ func (c *cell) verify(when string) workspace {
 		out[ch.ID] = read
 	}
 	var report agree.Report
-	celltest.Retry(c.t, func() error {
+	testutil.Retry(c.t, func() error {
 		report, err = agree.Compare(ctx, c.stores, nil)
 		if c.Must(err); report.Differ == 0 && report.Channels == len(channels) {
 			return nil

@@ -13,6 +13,7 @@ import (
 	"parley/cell/notify/mail/mailtest"
 	"parley/cell/notify/push"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 )
 
 // startMailpit starts a server that requires the given security and a password.
@@ -20,13 +21,13 @@ func startMailpit(t *testing.T, security string) (*mailtest.Mailpit, mail.SMTPCo
 	t.Helper()
 	dir := t.TempDir()
 	program, err := mailtest.InstallMailpit(t.Context(), "../../../tools/engines/engines")
-	must(t, err)
+	testutil.Must(t, err)
 	ca, err := pki.OpenAuthority(filepath.Join(dir, "ca"))
-	must(t, err)
+	testutil.Must(t, err)
 	bundle, err := ca.Issue(pki.Identity{Role: pki.RoleControl, Name: "mailpit"}, []string{"127.0.0.1"})
-	must(t, err)
-	must(t, bundle.Write(dir))
-	must(t, os.WriteFile(filepath.Join(dir, "passwords"), []byte("parley:secret\n"), 0o600))
+	testutil.Must(t, err)
+	testutil.Must(t, bundle.Write(dir))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "passwords"), []byte("parley:secret\n"), 0o600))
 	certs := []string{"--smtp-tls-cert", filepath.Join(dir, "cert.pem"), "--smtp-tls-key", filepath.Join(dir, "key.pem")}
 	flags := map[string][]string{
 		mail.Plain:    {"--smtp-auth-allow-insecure"},
@@ -34,16 +35,9 @@ func startMailpit(t *testing.T, security string) (*mailtest.Mailpit, mail.SMTPCo
 		mail.TLS:      append([]string{"--smtp-require-tls"}, certs...),
 	}[security]
 	server, err := mailtest.StartMailpit(t.Context(), program, dir, append(flags, "--smtp-auth-file", filepath.Join(dir, "passwords"))...)
-	must(t, err)
-	t.Cleanup(func() { must(t, server.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, server.Close()) })
 	return server, mail.SMTPConfig{Address: server.SMTP, Security: security, Username: "parley", Password: "secret", TLS: &tls.Config{RootCAs: ca.CAPool()}}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestMailpit_Security(t *testing.T) {
@@ -52,7 +46,7 @@ func TestMailpit_Security(t *testing.T) {
 			server, cfg := startMailpit(t, security)
 			m := message()
 			m.ToName, m.Subject = `Анна "Босс", 李 <x@example.net>`, `O'Neil mentioned you in #général`
-			must(t, newSMTP(t, cfg).Send(t.Context(), m))
+			testutil.Must(t, newSMTP(t, cfg).Send(t.Context(), m))
 
 			wrong := cfg
 			wrong.Password = "wrong"
@@ -78,15 +72,15 @@ func TestMailpit_Chaos(t *testing.T) {
 	s := newSMTP(t, cfg)
 	for _, stage := range []string{"Authentication", "Sender", "Recipient"} {
 		for code, want := range map[int]push.Class{451: push.Retry, 550: push.Permanent} {
-			must(t, server.Fail(t.Context(), stage, code))
+			testutil.Must(t, server.Fail(t.Context(), stage, code))
 			if e := push.Classify(s.Send(t.Context(), message())); e == nil || e.Class != want {
 				t.Errorf("%d at %s: got %+v", code, stage, e)
 			}
 		}
 	}
-	must(t, server.Fail(t.Context(), "", 0))
-	must(t, s.Send(t.Context(), message()))
-	must(t, s.Send(t.Context(), message()))
+	testutil.Must(t, server.Fail(t.Context(), "", 0))
+	testutil.Must(t, s.Send(t.Context(), message()))
+	testutil.Must(t, s.Send(t.Context(), message()))
 	got, err := server.Received(t.Context())
 	if err != nil || len(got) != 2 || got[0].Header.Get("Message-ID") != got[1].Header.Get("Message-ID") {
 		t.Errorf("want two messages with one Message-ID, got %+v, error %v", got, err)

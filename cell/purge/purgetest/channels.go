@@ -10,6 +10,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/msglog/msglogtest"
 	"parley/cell/purge"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -43,8 +44,8 @@ func Log(t *testing.T, h msglogtest.Harness) {
 	open := func(t *testing.T) msglogtest.Instance {
 		t.Helper()
 		in, err := h()
-		must(t, err)
-		t.Cleanup(func() { must(t, in.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, in.Close()) })
 		return in
 	}
 	t.Run("1 deletion is durable, 2 other logs remain, 3 and are listed", func(t *testing.T) {
@@ -53,7 +54,7 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		token := topology.Token(1)
 		for ; token < 2000; token++ {
 			_, err := in.Store().Raise(callContext(t), "cs", []msglog.Claim{{Shard: shard, From: token - 1}})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		token--
 		refs := neighbours()
@@ -62,9 +63,9 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs)
 		for range 2 {
-			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
+			testutil.Must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
 			wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
-			must(t, in.Crash())
+			testutil.Must(t, in.Crash())
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 		for i, ref := range refs {
@@ -82,18 +83,18 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		in := open(t)
 		s, ref := in.Store(), neighbours()[0]
 		_, err := s.Raise(callContext(t), "old", []msglog.Claim{{Shard: shard, From: 0}})
-		must(t, err)
+		testutil.Must(t, err)
 		appendLog(t, s, 1, ref, 3)
 		_, err = s.Raise(callContext(t), "new", []msglog.Claim{{Shard: shard, From: 1}})
-		must(t, err)
-		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref))
+		testutil.Must(t, err)
+		testutil.Must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref))
 		late := []msglog.Write{{Channel: ref, Rows: []msglog.Row{{Rev: 4, Time: msglog.Time(1, 9), Blob: []byte("late")}}}}
 		_ = s.Append(callContext(t), shard, 1, late) // the write may be rejected, or accepted but never visible
-		must(t, s.Redact(callContext(t), ref, 2, []byte("late")))
+		testutil.Must(t, s.Redact(callContext(t), ref, 2, []byte("late")))
 		if rows, err := s.Tail(callContext(t), ref, 1, 10); err != nil || len(rows) > 0 {
 			t.Errorf("the deleted log has %d rows, want 0; err = %v", len(rows), err)
 		}
-		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref)) // EachChannel may list the channel until this second purge
+		testutil.Must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref)) // EachChannel may list the channel until this second purge
 		wantFound(t, as[purge.Channels](t, s).EachChannel, nil)
 	})
 }
@@ -106,7 +107,7 @@ func appendLog(t *testing.T, s msglog.Store, token topology.Token, ref topology.
 		for _, c := range cs[from:min(from+1000, n)] {
 			rows = append(rows, msglog.Row{Rev: c.Rev, Time: msglog.Time(token, uint64(from+1)), Blob: c.Append(nil)})
 		}
-		must(t, s.Append(callContext(t), shard, token, []msglog.Write{{Channel: ref, Rows: rows}}))
+		testutil.Must(t, s.Append(callContext(t), shard, token, []msglog.Write{{Channel: ref, Rows: rows}}))
 	}
 }
 
@@ -115,22 +116,22 @@ func History(t *testing.T, h historytest.Harness) {
 	t.Helper()
 	t.Run("1 deletion is durable, 2 other history remains, 3 and is listed", func(t *testing.T) {
 		in, err := h()
-		must(t, err)
-		t.Cleanup(func() { must(t, in.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, in.Close()) })
 		refs, cs := neighbours(), append(changes(4998), change.Change{Rev: 4999, Kind: change.Pinned}, change.Change{Rev: 5000, Kind: change.MessageDeleted})
 		cs[4998].Target, cs[4999].Target = cs[2].AsTarget(), cs[3].AsTarget()
 		for _, ref := range refs {
 			for from := 0; from < len(cs); from += 1000 {
-				must(t, in.Store().Apply(callContext(t), []history.Batch{{Channel: ref, Changes: cs[from : from+1000]}}))
+				testutil.Must(t, in.Store().Apply(callContext(t), []history.Batch{{Channel: ref, Changes: cs[from : from+1000]}}))
 			}
-			must(t, in.Store().SetEmitted(callContext(t), ref, 5000))
+			testutil.Must(t, in.Store().SetEmitted(callContext(t), ref, 5000))
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs)
 		for range 2 {
-			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
+			testutil.Must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
 			wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 			wantHistory(t, in.Store(), refs)
-			must(t, in.Crash())
+			testutil.Must(t, in.Crash())
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 		wantHistory(t, in.Store(), refs)

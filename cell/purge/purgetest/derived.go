@@ -10,6 +10,7 @@ import (
 	"parley/cell/readstate/readstatetest"
 	"parley/cell/search"
 	"parley/cell/search/searchtest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -19,18 +20,18 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	filled := func(t *testing.T) (readstatetest.Instance, []topology.ChannelRef) {
 		t.Helper()
 		in, err := h()
-		must(t, err)
-		t.Cleanup(func() { must(t, in.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, in.Close()) })
 		refs := neighbours()
 		for _, ref := range refs {
 			for _, u := range []topology.UserID{"ann", "anna", change.MentionAll} {
 				user := readstate.User{Place: ref.Place, ID: u}
 				if u != change.MentionAll {
 					_, err := in.Store().Put(callContext(t), user, ref.Channel, readstate.Position{Seq: 1, Message: "m"})
-					must(t, err)
+					testutil.Must(t, err)
 				}
-				must(t, in.Store().AddMentions(callContext(t), []readstate.Mention{{User: user, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))
-				must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Channel: ref.Channel, Kind: readstate.KindMute, Item: string(ref.Channel) + "."}}))
+				testutil.Must(t, in.Store().AddMentions(callContext(t), []readstate.Mention{{User: user, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))
+				testutil.Must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Channel: ref.Channel, Kind: readstate.KindMute, Item: string(ref.Channel) + "."}}))
 			}
 		}
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs)
@@ -40,12 +41,12 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	t.Run("1 deletion is durable, 2 other channels remain, 3 and are listed", func(t *testing.T) {
 		in, refs := filled(t)
 		purgeChannel := func() {
-			must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), refs[0].Place, allUsers, []topology.ChannelID{refs[0].Channel, "Cnone"}))
+			testutil.Must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), refs[0].Place, allUsers, []topology.ChannelID{refs[0].Channel, "Cnone"}))
 		}
 		for range 2 {
 			purgeChannel()
 			wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs[1:])
-			must(t, in.Crash())
+			testutil.Must(t, in.Crash())
 		}
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs[1:])
 		for i, ref := range refs {
@@ -60,13 +61,13 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	t.Run("1 an empty list selects all channels, 2 of the given users only", func(t *testing.T) {
 		in, refs := filled(t)
 		p := refs[0].Place
-		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, []topology.UserID{"ann", change.MentionAll, "nobody"}, nil))
-		must(t, in.Crash())
+		testutil.Must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, []topology.UserID{"ann", change.MentionAll, "nobody"}, nil))
+		testutil.Must(t, in.Crash())
 		for _, ref := range refs {
 			wantReading(t, in.Store(), ref, "ann", ref.Place != p)
 			wantReading(t, in.Store(), ref, "anna", true)
 		}
-		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, allUsers, nil))
+		testutil.Must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, allUsers, nil))
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs[2:])
 	})
 }
@@ -74,12 +75,12 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 func purgePreference(t *testing.T, in readstatetest.Instance, ref topology.ChannelRef) {
 	t.Helper()
 	user := readstate.User{Place: ref.Place, ID: "ann"}
-	must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Kind: readstate.KindPreference, Item: "theme"}}))
+	testutil.Must(t, in.Store().PutRecords(callContext(t), []readstate.Record{{User: user, Kind: readstate.KindPreference, Item: "theme"}}))
 	for _, chs := range [][]topology.ChannelID{{ref.Channel}, nil} {
-		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), ref.Place, []topology.UserID{user.ID}, chs))
-		must(t, in.Crash())
+		testutil.Must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), ref.Place, []topology.UserID{user.ID}, chs))
+		testutil.Must(t, in.Crash())
 		rs, err := readstate.AllRecords(callContext(t), in.Store(), readstate.Query{User: user, Kind: readstate.KindPreference})
-		must(t, err)
+		testutil.Must(t, err)
 		if len(rs) != len(chs) {
 			t.Errorf("after purging channels %v: %d preferences, want %d", chs, len(rs), len(chs))
 		}
@@ -91,17 +92,17 @@ func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u top
 	t.Helper()
 	user := readstate.User{Place: ref.Place, ID: u}
 	marks, err := s.Marks(callContext(t), user)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, ok := marks[ref.Channel]; ok != present {
 		t.Errorf("%v: unexpected read position state for %s: present = %v", ref, u, ok)
 	}
 	rs, err := s.Records(callContext(t), []readstate.Query{readstate.Query{User: user, Kind: readstate.KindMute}.WithPrefix(string(ref.Channel) + ".")})
-	must(t, err)
+	testutil.Must(t, err)
 	if (len(rs[0]) > 0) != present {
 		t.Errorf("%v: %s has %d records", ref, u, len(rs[0]))
 	}
 	n, err := s.Mentions(callContext(t), user, map[topology.ChannelID]readstate.From{ref.Channel: {}})
-	must(t, err)
+	testutil.Must(t, err)
 	if (n[ref.Channel] > 0) != present {
 		t.Errorf("%v: %s has %d mentions", ref, u, n[ref.Channel])
 	}
@@ -122,7 +123,7 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 			gone := time.Date(2022, 3, i+1, 0, 0, 0, 0, time.UTC).UnixMicro()
 			docs = append(docs, search.Doc{Channel: ref, ID: change.NewID(gone/1000, uint64(i+1), 1, 0), Version: 1, TS: gone, Seq: 1, Author: "ann", Gone: true})
 		}
-		must(t, h.Index.Put(callContext(t), docs))
+		testutil.Must(t, h.Index.Put(callContext(t), docs))
 		refresh(t, h)
 		wantFound(t, as[purge.Index](t, h.Index).EachIndexed, refs)
 		return h, refs
@@ -139,7 +140,7 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 		t.Run(name, func(t *testing.T) {
 			h, refs := filled(t)
 			for range 2 {
-				must(t, as[purge.Index](t, h.Index).ForgetDocs(callContext(t), refs[0].Place, c.chs(refs)))
+				testutil.Must(t, as[purge.Index](t, h.Index).ForgetDocs(callContext(t), refs[0].Place, c.chs(refs)))
 				refresh(t, h)
 				wantFound(t, as[purge.Index](t, h.Index).EachIndexed, refs[c.left:])
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -22,13 +23,6 @@ func callContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // as asserts that a driver implements the purge interface T.
@@ -81,7 +75,7 @@ func neighbours() []topology.ChannelRef {
 func wantFound(t *testing.T, each func(context.Context, func(topology.ChannelRef) error) error, want []topology.ChannelRef) {
 	t.Helper()
 	got := []topology.ChannelRef{}
-	must(t, each(callContext(t), func(ref topology.ChannelRef) error {
+	testutil.Must(t, each(callContext(t), func(ref topology.ChannelRef) error {
 		if !slices.Contains(got, ref) {
 			got = append(got, ref)
 		}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // Volume is a directory that changes like a mounted Kubernetes Secret: each file is a symlink into
@@ -49,9 +51,7 @@ func (v *Volume) Set(pairs ...string) {
 
 func (v *Volume) check(err error) {
 	v.tb.Helper()
-	if err != nil {
-		v.tb.Fatal(err)
-	}
+	testutil.Must(v.tb, err)
 }
 
 // Read returns the content of a file.

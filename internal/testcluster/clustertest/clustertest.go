@@ -13,34 +13,10 @@ import (
 
 	"parley/internal/process"
 	"parley/internal/testcluster"
+	"parley/internal/testutil"
 )
 
-const (
-	pollInterval = 50 * time.Millisecond
-	logTailBytes = 4 << 10
-)
-
-// Must fails the test if err is not nil.
-func Must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
-
-// Until waits until the condition holds, and fails the test after testcluster.Timeout.
-func Until(tb testing.TB, what string, holds func() bool) {
-	tb.Helper()
-	tick, late := time.NewTicker(pollInterval), time.After(testcluster.Timeout)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-late:
-			tb.Fatalf("timed out after %s waiting until %s", testcluster.Timeout, what)
-		}
-	}
-}
+const logTailBytes = 4 << 10
 
 // Binary returns the path of a program such as parley or etcd: the value of NAME_BIN, or the file in
 // the repository's directory bin. The test's package must be two levels below the repository's root.
@@ -56,14 +32,6 @@ func Binary(tb testing.TB, name string) string {
 	return path
 }
 
-// FreeAddr returns an address on 127.0.0.1 that is free for TCP and UDP.
-func FreeAddr(tb testing.TB) string {
-	tb.Helper()
-	addr, err := testcluster.FreeAddr(tb.Context())
-	Must(tb, err)
-	return addr
-}
-
 // New returns a cluster without nodes in a temporary directory. The default of cfg.Binary is
 // Binary(tb, "parley").
 func New(tb testing.TB, cfg testcluster.Config) *testcluster.Cluster {
@@ -72,7 +40,7 @@ func New(tb testing.TB, cfg testcluster.Config) *testcluster.Cluster {
 		cfg.Binary = Binary(tb, "parley")
 	}
 	c, err := testcluster.New(cfg)
-	Must(tb, err)
+	testutil.Must(tb, err)
 	tb.Cleanup(func() {
 		if err := c.Kill(); err != nil {
 			tb.Error(err)
@@ -112,12 +80,12 @@ func StartDev(tb testing.TB, cfg testcluster.DevConfig) *Dev {
 	cfg.Dir, cfg.LogFile = cmp.Or(cfg.Dir, filepath.Join(dir, "data")), filepath.Join(dir, "dev.log")
 	var d *testcluster.Dev
 	var err error
-	Until(tb, "the ports in "+cfg.Dir+" are free", func() bool { // an existing directory has ports that another test may be using
+	testutil.Eventually(tb, "the ports in "+cfg.Dir+" are free", func() bool { // an existing directory has ports that another test may be using
 		_ = os.Remove(cfg.LogFile) // absent at the first attempt
 		d, err = testcluster.StartDev(tb.Context(), cfg)
 		return err == nil || !strings.Contains(err.Error(), "ports in use")
 	})
-	Must(tb, err)
+	testutil.Must(tb, err)
 	return &Dev{Process: adopt(tb, "parley dev", d.Process), Dir: d.Dir, CLI: d.CLI, dev: d}
 }
 
@@ -129,9 +97,9 @@ func (d *Dev) InfoFile() string { return d.dev.InfoFile() }
 func (d *Dev) StartNode(tb testing.TB, drain time.Duration, add func(*testcluster.Cluster) *testcluster.Node) (*Process, *testcluster.Node) {
 	tb.Helper()
 	ports, err := d.dev.Ports()
-	Must(tb, err)
+	testutil.Must(tb, err)
 	n := add(New(tb, testcluster.Config{Binary: d.CLI.Binary, CADir: filepath.Join(d.Dir, "ca"), Drain: drain}))
 	n.Config["etcd"] = []string{fmt.Sprint("127.0.0.1:", ports[n.Region+"/etcd"])}
-	Must(tb, n.Start(tb.Context()))
+	testutil.Must(tb, n.Start(tb.Context()))
 	return &Process{Process: n.Process, tb: tb, name: n.Name}, n
 }

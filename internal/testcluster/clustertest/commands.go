@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"parley/internal/testcluster"
+	"parley/internal/testutil"
 )
 
 // Commands runs parley commands in a test.
@@ -82,7 +83,7 @@ func (c Commands) Eventually(args ...string) testcluster.Result {
 // Decode runs a command with -o json that must succeed, and decodes its output.
 func (c Commands) Decode(into any, args ...string) {
 	c.tb.Helper()
-	Must(c.tb, c.cli().JSON(c.tb.Context(), into, args...))
+	testutil.Must(c.tb, c.cli().JSON(c.tb.Context(), into, args...))
 }
 
 // Background starts a command on the host without waiting for it.

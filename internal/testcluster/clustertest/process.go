@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/internal/process"
+	"parley/internal/testutil"
 )
 
 // Process is a program that runs in the background of a test.
@@ -25,7 +26,7 @@ func Start(tb testing.TB, cmd *exec.Cmd) *Process {
 		Name: cmd.String(), Binary: cmd.Path, Args: cmd.Args[1:], Env: cmd.Env, OnlyEnv: cmd.Env != nil, Dir: cmd.Dir, Stdin: cmd.Stdin,
 		LogFile: filepath.Join(tb.TempDir(), "output"),
 	})
-	Must(tb, p.Launch())
+	testutil.Must(tb, p.Launch())
 	return adopt(tb, cmd.String(), p)
 }
 
@@ -39,7 +40,7 @@ func adopt(tb testing.TB, name string, p *process.Process) *Process {
 // AwaitOutput waits until the process has written text, and fails the test if it exits instead.
 func (p *Process) AwaitOutput(text string) {
 	p.tb.Helper()
-	Until(p.tb, "the output contains "+text, func() bool { return !p.Running() || strings.Contains(p.Output(), text) })
+	testutil.Eventually(p.tb, "the output contains "+text, func() bool { return !p.Running() || strings.Contains(p.Output(), text) })
 	if !strings.Contains(p.Output(), text) {
 		p.tb.Fatalf("%s exited without writing %q", p.name, text)
 	}
@@ -48,7 +49,7 @@ func (p *Process) AwaitOutput(text string) {
 // Wait waits until the process has exited, and returns its exit code, or -1 if a signal ended it.
 func (p *Process) Wait() int {
 	p.tb.Helper()
-	Until(p.tb, p.name+" exits", func() bool { return !p.Running() })
+	testutil.Eventually(p.tb, p.name+" exits", func() bool { return !p.Running() })
 	return p.ExitCode()
 }
 
@@ -68,8 +69,8 @@ func (p *Process) Expect(code int, texts ...string) {
 // Signal sends a signal to the process, which must be running.
 func (p *Process) Signal(s syscall.Signal) {
 	p.tb.Helper()
-	Must(p.tb, p.Alive())
-	Must(p.tb, p.Process.Signal(s))
+	testutil.Must(p.tb, p.Alive())
+	testutil.Must(p.tb, p.Process.Signal(s))
 }
 
 // Stop sends SIGTERM and expects exit code 0.

@@ -1,24 +1,63 @@
-package celltest
+// Package testutil has the helpers that the tests of all packages share.
+package testutil
 
 import (
 	"context"
 	"io"
 	"log/slog"
 	"os"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"parley/internal/freeport"
 )
 
 // Timeout bounds every wait. It only detects hangs, so it allows for an overloaded machine.
 const Timeout = 3 * time.Minute
 
-// Must fails the test if err is not nil.
+// Must stops the test if a step that it depends on has failed.
 func Must(tb testing.TB, err error) {
 	tb.Helper()
 	if err != nil {
 		tb.Fatal(err)
 	}
+}
+
+// FreeAddr returns an address on 127.0.0.1 that is free for TCP and UDP, and that no other test gets.
+func FreeAddr(tb testing.TB) string {
+	tb.Helper()
+	port, err := freeport.Next(tb.Context())
+	Must(tb, err)
+	return "127.0.0.1:" + strconv.Itoa(port)
+}
+
+// Buffer collects output that a test reads while it is being written.
+type Buffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *Buffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *Buffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// Take returns the output and empties the buffer.
+func (b *Buffer) Take() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	defer b.text.Reset()
+	return b.text.String()
 }
 
 // CloseAtEnd closes c when the test ends, and reports its error.
