@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/controlplane/state"
+	"parley/internal/disk"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 )
@@ -141,11 +142,7 @@ func (f snapshotFiles) write(s *state.State, at time.Time) error {
 	if err := os.Rename(temp, f.path(at)); err != nil {
 		return err
 	}
-	dir, err := os.Open(f.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return disk.SyncDir(f.dir)
 }
 
 // prune removes the oldest snapshots. It keeps the one written at newest even if the clock has

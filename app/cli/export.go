@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -70,8 +68,10 @@ func (j *exportJob) run(cmd *cobra.Command, c *client.Client, args []string) err
 	}
 	if args[0] == "-" {
 		err = write(cmd.OutOrStdout())
+	} else if info, statErr := os.Lstat(args[0]); statErr == nil && !info.Mode().IsRegular() {
+		err = usage("%s is not a regular file; name a ZIP file, or - for standard output", args[0])
 	} else {
-		err = replaceFile(args[0], write)
+		err = writeWholeFile(args[0], write)
 	}
 	if err != nil {
 		return err
@@ -151,27 +151,4 @@ func (j *exportJob) printTotals(out io.Writer, t exporter.Totals) {
 	if !j.private {
 		fmt.Fprintln(out, "private channels and direct messages are not included; an owner can add them with --private")
 	}
-}
-
-// replaceFile calls write with a temporary file that only the user can read, and renames it to name
-// if that succeeds.
-func replaceFile(name string, write func(io.Writer) error) error {
-	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
-		return usage("%s is not a regular file; name a ZIP file, or - for standard output", name)
-	}
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return usage("cannot create %s: %v", name, errors.Unwrap(err))
-	}
-	defer func() { _ = os.Remove(f.Name()) }() // already gone after the rename
-	if err = write(f); err == nil {
-		err = f.Sync()
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), name)
 }

@@ -23,29 +23,18 @@ func snapshotSave() *cobra.Command {
 			return err
 		}
 		defer func() { err = errors.Join(err, stream.Close()) }()
-		// Write to a temporary file and rename it, so that a failure leaves no partial snapshot.
-		tmp := args[0] + ".part"
-		f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-		if err != nil {
-			return usage("%v", err)
-		}
-		defer func() {
-			if err != nil {
-				_ = os.Remove(tmp) // discard the partial file
-			}
-		}()
 		size := 0
-		for stream.Receive() {
-			n, err := f.Write(stream.Msg().GetData())
-			if err != nil {
-				return errors.Join(err, f.Close())
+		err = writeWholeFile(args[0], func(w io.Writer) error {
+			for stream.Receive() {
+				n, err := w.Write(stream.Msg().GetData())
+				if err != nil {
+					return err
+				}
+				size += n
 			}
-			size += n
-		}
-		if err := errors.Join(stream.Err(), f.Sync(), f.Close()); err != nil {
-			return err
-		}
-		if err := os.Rename(tmp, args[0]); err != nil {
+			return stream.Err()
+		})
+		if err != nil {
 			return err
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "%d bytes saved to %s\n", size, args[0])

@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strconv"
 	"time"
 
@@ -82,22 +79,4 @@ func (e *lostExport) receive(cmd *cobra.Command, c controlv1connect.ControlServi
 		}
 	}
 	return stream.Err()
-}
-
-// writeWholeFile creates a file that only its owner can read. If write fails, it leaves no partial
-// file, and an existing one is unchanged.
-func writeWholeFile(path string, write func(io.Writer) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
-	if err != nil {
-		return usage("cannot write %s: %v", path, errors.Unwrap(err))
-	}
-	defer func() { _ = os.Remove(f.Name()) }() // fails once the file has been renamed
-	if err := write(f); err != nil {
-		_ = f.Close() // report the original error
-		return err
-	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }

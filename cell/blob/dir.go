@@ -49,7 +49,7 @@ func OpenDir(root string, reserveBytes int64) (*Dir, error) {
 	if err := os.MkdirAll(d.path(tempDir), 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for files: %w", err)
 	}
-	if err := syncDir(filepath.Dir(d.root)); err != nil && !errors.Is(err, fs.ErrPermission) {
+	if err := disk.SyncDir(filepath.Dir(d.root)); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("create the directory for files: %w", err)
 	}
 	d.sweep()
@@ -129,7 +129,7 @@ func (d *Dir) publish(temp, key string) error {
 	}
 	// Sync every ancestor, because a concurrent Put may have created one and not yet synced it.
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
-		if err := syncDir(d.path(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.SyncDir(d.path(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		if dir == "." {
@@ -197,7 +197,7 @@ func (d *Dir) Delete(ctx context.Context, key string) error {
 		dir = path.Dir(dir)
 	}
 	for ; ; dir = path.Dir(dir) {
-		if err := syncDir(d.path(dir)); !absent(err) || dir == "." {
+		if err := disk.SyncDir(d.path(dir)); !absent(err) || dir == "." {
 			return dirError(err)
 		}
 	}
@@ -274,14 +274,6 @@ func (d *Dir) path(key string) string { return filepath.Join(d.root, filepath.Fr
 
 func absent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // dirError gives a file system error its kind. It returns nil for nil.

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"parley/cell/search"
+	"parley/internal/disk"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -211,7 +212,7 @@ func (d *DB) open(dir string, create bool) (*yearIndex, error) {
 func (d *DB) makeDir(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	for ; err == nil && dir != d.cfg.Dir; dir = filepath.Dir(dir) {
-		err = syncDir(filepath.Dir(dir))
+		err = disk.SyncDir(filepath.Dir(dir))
 	}
 	return err
 }

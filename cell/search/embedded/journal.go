@@ -18,6 +18,7 @@ import (
 	"sync"
 
 	"parley/cell/search"
+	"parley/internal/disk"
 	"parley/internal/topology"
 )
 
@@ -175,7 +176,7 @@ func (j *journal) write(records []byte) (err error) {
 			return err
 		}
 		j.files = append(j.files, journalFile{number: j.last})
-		if err := syncDir(j.dir); err != nil {
+		if err := disk.SyncDir(j.dir); err != nil {
 			j.closeFile()
 			return err
 		}
@@ -319,7 +320,7 @@ func (j *journal) removeUpTo(number uint64, keep []topology.Place) error {
 		if err := os.Remove(j.path(j.files[0].number)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		if err := syncDir(j.dir); err != nil {
+		if err := disk.SyncDir(j.dir); err != nil {
 			return err
 		}
 		j.files = j.files[1:]

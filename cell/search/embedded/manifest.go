@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"parley/internal/disk"
 )
 
 // The manifest lists an index's segment files and their deleted documents. Replacing it atomically
@@ -40,33 +42,7 @@ func saveManifest(dir string, next uint64, segs []*segment) error {
 		}
 	}
 	b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
-	return replaceFile(dir, manifestName, b)
-}
-
-// replaceFile replaces a file atomically and durably. A crash leaves either the old or the new
-// contents.
-func replaceFile(dir, name string, b []byte) error {
-	tmp := filepath.Join(dir, name+".new")
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, filepath.Join(dir, name)); err != nil {
-		return err
-	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return disk.Replace(filepath.Join(dir, manifestName), b, 0o600)
 }
 
 // deletedRuns returns the run-length encoding of the deleted documents, as pairs of gap and length.
