@@ -21,9 +21,7 @@ import (
 func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 	t.Parallel()
 	a, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	bundles, endpoint := map[string]*pki.Bundle{}, ""
 	var holders []regions.Holder
 	for _, id := range []pki.Identity{
@@ -34,27 +32,17 @@ func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 		{Role: pki.RoleGateway, Region: "eu", Cell: "eu-2", Name: "eu-2"},
 	} {
 		b, err := a.Issue(id, []string{"localhost", "127.0.0.1"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		dir := filepath.Join(t.TempDir(), id.Name)
-		if err := b.Write(dir); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, b.Write(dir))
 		text, err := os.ReadFile(filepath.Join(dir, "cert.pem"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		h, err := regions.HolderOf(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		bundles[id.Name] = b
 		if id.Role == pki.RoleEtcd {
 			e, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			t.Cleanup(e.Close)
 			endpoint = e.Endpoint()
 			continue
@@ -64,9 +52,7 @@ func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 	put := func(who, key string) error {
 		t.Helper()
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: bundles[who].Client(pki.RoleEtcd), Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		defer func() { _ = c.Close() }()
 		_, err = c.Put(t.Context(), "/parley/v1/"+key, "x")
 		return err
@@ -74,18 +60,14 @@ func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 	if err := put("eu-1", "keys/forged"); err != nil {
 		t.Fatalf("write before Guard: %v", err)
 	}
-	if err := put("eu-2", "live/gateways/eu-2/gw"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, put("eu-2", "live/gateways/eu-2/gw"))
 	control := bundles["control-1"].Client(pki.RoleEtcd)
 	withoutOne := holders[:len(holders)-1]
 	if err := regions.Guard(t.Context(), []string{endpoint}, control, withoutOne); !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "gateways/eu-2/gw") {
 		t.Errorf("a registered cell would be locked out: %v", err)
 	}
 	for range 2 {
-		if err := regions.Guard(t.Context(), []string{endpoint}, control, holders); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, regions.Guard(t.Context(), []string{endpoint}, control, holders))
 	}
 	for _, c := range []struct {
 		who, key string
@@ -112,9 +94,7 @@ func TestGuard_RolesWriteOnlyTheirOwnKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, r.Table, "the edge is registered", func() bool { return len(r.LiveEdges()) == 1 })
-	if err := regions.Unguard(t.Context(), []string{endpoint}, control); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, regions.Unguard(t.Context(), []string{endpoint}, control))
 	if err := put("eu-1", "live/gateways/eu-2/gw"); err != nil {
 		t.Errorf("write after Unguard: %v", err)
 	}

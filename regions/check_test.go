@@ -21,9 +21,7 @@ func TestCheck_ClassifiesEndpoints(t *testing.T) {
 	testutil.Must(t, ca.issue(t, pki.RoleEtcd).Write(dir))
 	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)}
 	etcd, err := regions.StartEtcd(t.Context(), conf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(etcd.Close)
 	at, ours := conf.ClientAddr, ca.issue(t, pki.RoleGateway).Client(pki.RoleEtcd)
 	if away, faults := regions.Check(t.Context(), []string{at, etcd.Endpoint()}, ours); len(away)+len(faults) > 0 {

@@ -28,14 +28,10 @@ func TestEtcd_RecoversFromAFullDisk(t *testing.T) {
 		Log:  slog.New(slog.NewTextHandler(&said, nil)),
 		free: func(string) (uint64, error) { return free.Load(), nil },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(etcd.Close)
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{etcd.Endpoint()}, Logger: zap.NewNop(), DialTimeout: 5 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = client.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

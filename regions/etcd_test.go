@@ -18,32 +18,22 @@ import (
 func TestEtcdAcceptsOnlyClientsOfItsCA(t *testing.T) {
 	t.Parallel()
 	ca, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	issue := func(id pki.Identity) *pki.Bundle {
 		b, err := ca.Issue(id, []string{"127.0.0.1", "localhost"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		return b
 	}
 	dir := t.TempDir()
-	if err := issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}).Write(dir); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}).Write(dir))
 	conf := regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: dir, Log: testLog(t)}
 	etcd, err := regions.StartEtcd(t.Context(), conf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(etcd.Close)
 
 	client := issue(pki.Identity{Region: "eu", Role: pki.RoleControl, Name: "cp-1"}).Client(pki.RoleEtcd)
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "eu", Endpoints: []string{etcd.Endpoint()}, TLS: client})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	mustSync(t, p, snapshot(10, routes(10)))
 	edge := issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "eu-edge-1"}).Client(pki.RoleEtcd)
@@ -53,9 +43,7 @@ func TestEtcdAcceptsOnlyClientsOfItsCA(t *testing.T) {
 	}
 
 	bare, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + conf.ClientAddr}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = bare.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -81,14 +69,10 @@ func TestEtcdConfigIsChecked(t *testing.T) {
 func TestEtcdStopsDuringStatusRequests(t *testing.T) {
 	t.Parallel()
 	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), Log: testLog(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(etcd.Close)
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "eu", Endpoints: []string{etcd.Endpoint()}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	if c, err := p.Condition(t.Context()); err != nil || c.Bytes == 0 || c.Full {
 		t.Fatalf("%+v, %v", c, err)

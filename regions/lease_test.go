@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/regions"
 )
 
@@ -38,13 +39,9 @@ func TestLeaseOfACrashedProcessExpires(t *testing.T) {
 	// Simulate a crashed holder with a lease that is never renewed.
 	c := etcd.client()
 	lease, err := c.Grant(t.Context(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	_, err = c.Put(t.Context(), "/parley/v1/live/gateways/eu-0/gw-1", `{"id":"gw-1","cell":"eu-0","incarnation":1}`, clientv3.WithLease(lease.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := r.RegisterGateway(t.Context(), regions.Gateway{ID: "gw-2", Cell: "eu-0"}); err != nil {
 		t.Fatal(err)
 	}
@@ -63,19 +60,13 @@ func TestRegistrationIsRevokedOnShutdown(t *testing.T) {
 	defer cancel()
 	gw := regions.Gateway{ID: "gw-1", Cell: "eu-0", LinkAddr: "a:1", APIAddr: "a:2", Incarnation: 2}
 	g, err := holder.RegisterGateway(ctx, gw)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	edge := regions.Edge{ID: "eu-edge-7", Region: "eu", URL: "https://e7"}
 	e, err := holder.RegisterEdge(t.Context(), edge)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	await(t, watcher.Table, "the gateway and the edge are registered", func() bool { return len(watcher.Gateways("eu-0")) == 1 && len(watcher.LiveEdges()) == 1 })
 	gw.Draining = true
-	if err := g.UpdateGateway(gw); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, g.UpdateGateway(gw))
 	await(t, watcher.Table, "the gateway is draining", func() bool { return watcher.Gateways("eu-0")[0].Draining })
 	if diff := cmp.Diff([]regions.Gateway{gw}, watcher.Gateways("eu-0")); diff != "" {
 		t.Errorf("gateways (-want +got):\n%s", diff)
@@ -99,9 +90,7 @@ func TestCellWithExpiredLeasesKeepsItsGateways(t *testing.T) {
 	// The leases expire one after the other, as when a cell is partitioned from etcd.
 	for _, id := range []string{"gw-1", "gw-2"} {
 		lease, err := c.Grant(t.Context(), 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if _, err := c.Put(t.Context(), "/parley/v1/live/gateways/eu-0/"+id, `{"id":"`+id+`","cell":"eu-0"}`, clientv3.WithLease(lease.ID)); err != nil {
 			t.Fatal(err)
 		}
@@ -142,9 +131,7 @@ func TestLostLeaseIsReacquired(t *testing.T) {
 	c := etcd.client()
 	waitKey(t, c, key, true)
 	resp, err := c.Get(t.Context(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	old := clientv3.LeaseID(resp.Kvs[0].Lease)
 	if _, err := c.Revoke(t.Context(), old); err != nil {
 		t.Fatal(err)
@@ -189,18 +176,14 @@ func TestLoadsAreReported(t *testing.T) {
 	r := run(t, etcd.config(""))
 	load := regions.Load{Cell: "eu-0", Connections: 1, At: time.Unix(1_700_000_000, 0).UTC(), Top: make([]regions.TopWorkspace, 80)}
 	for load.Connections = 1; load.Connections <= 3; load.Connections++ {
-		if err := r.ReportLoad(load); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, r.ReportLoad(load))
 	}
 	await(t, r.Table, "the last report has arrived", func() bool { return len(r.Loads()) == 1 && r.Loads()[0].Connections == 3 })
 	if got := len(r.Loads()[0].Top); got != 50 {
 		t.Errorf("the report names %d workspaces, want 50", got)
 	}
 	got, err := etcd.publisher().Loads(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if diff := cmp.Diff(r.Loads(), got); diff != "" {
 		t.Errorf("as the leader reads it (-want +got):\n%s", diff)
 	}

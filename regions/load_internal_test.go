@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -22,9 +23,7 @@ func TestSumLoads_SumsACellsProcesses(t *testing.T) {
 	}
 	for _, p := range parts {
 		b, err := json.Marshal(p)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		table.apply([]update{{key: loadKey(p), value: b}})
 	}
 	want := []Load{

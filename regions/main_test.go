@@ -53,9 +53,7 @@ func startEtcd(tb testing.TB) *server {
 func (s *server) start() {
 	s.t.Helper()
 	e, err := regions.StartEtcd(s.t.Context(), s.conf)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	s.etcd = e
 }
 
@@ -67,9 +65,7 @@ func (s *server) endpoints() []string { return []string{"http://" + s.conf.Clien
 func (s *server) client() *clientv3.Client {
 	s.t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: s.endpoints(), Logger: zap.NewNop(), DialTimeout: time.Second})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	s.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -77,9 +73,7 @@ func (s *server) client() *clientv3.Client {
 func (s *server) publisher() *regions.Publisher {
 	s.t.Helper()
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "eu", Endpoints: s.endpoints(), PageSize: 7, Log: testLog(s.t)})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	s.t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -101,9 +95,7 @@ type running struct {
 func run(tb testing.TB, cfg regions.Config) running {
 	tb.Helper()
 	r, err := regions.Open(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	go func() { done <- r.Run(ctx, func() { close(ready) }) }()

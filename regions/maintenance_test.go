@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"parley/internal/testutil"
 )
 
 // TestCompact overwrites a key many times and checks that old revisions are discarded, which bounds
@@ -25,9 +27,7 @@ func TestCompact(t *testing.T) {
 	}
 	write()
 	first, err := p.Compact(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := c.Get(t.Context(), "/parley/v1/loads/x", clientv3.WithRev(first-1)); err != nil {
 		t.Errorf("the first Compact call discarded history: %v", err)
 	}

@@ -68,16 +68,12 @@ func startMembers(t *testing.T) []*member {
 	for _, m := range all {
 		m.Cluster = strings.Join(peers, ",")
 		text, err := json.Marshal(m)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		cmd := exec.CommandContext(context.Background(), os.Args[0])
 		cmd.Env, cmd.Stderr = append(os.Environ(), memberVariable+"="+string(text)), t.Output()
 		_, inErr := cmd.StdinPipe()
 		out, outErr := cmd.StdoutPipe()
-		if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, errors.Join(inErr, outErr, cmd.Start()))
 		m.process = cmd.Process
 		t.Cleanup(func() {
 			_ = cmd.Process.Kill()
@@ -140,9 +136,7 @@ func TestRegister_SurvivesStalledMember(t *testing.T) {
 	if created := <-deletions; !created.Created {
 		t.Fatalf("watch was not created: %v", created.Err())
 	}
-	if err := stalled.process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, stalled.process.Signal(syscall.SIGSTOP))
 	start := time.Now()
 	for resp := range deletions {
 		for _, e := range resp.Events {

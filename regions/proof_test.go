@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -31,9 +32,7 @@ func verify(statement, _, signature []byte) error {
 func (s *server) signing() *regions.Publisher {
 	s.t.Helper()
 	p, err := regions.NewPublisher(regions.PublisherConfig{Region: "eu", Endpoints: s.endpoints(), PageSize: 7, Sign: sign, Verify: verify, Log: testLog(s.t)})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	s.t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -53,9 +52,7 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	p := etcd.signing()
 	mustSync(t, p, snapshot(11, rs))
 	rs[1] = topology.Route{Workspace: rs[1].Workspace, Cell: "eu-9", Epoch: 9}
-	if err := p.Apply(t.Context(), 12, regions.PutRoute(rs[1])); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 12, regions.PutRoute(rs[1])))
 	await(t, r.Table, "the signed change is applied", func() bool { return holds(r.Table, rs) })
 
 	foreign := make(chan []topology.WorkspaceID)
@@ -96,9 +93,7 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 			}
 		}
 	}
-	if err := p.Apply(t.Context(), 13, regions.PutRoute(route(500))); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 13, regions.PutRoute(route(500))))
 	await(t, r.Table, "the later change is applied", func() bool { return holds(r.Table, append(rs[:500:500], route(500))) })
 
 	// A registry that starts now trusts the stored route until the control plane corrects it.
@@ -106,8 +101,6 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	if got, _ := late.Route(rs[1].Workspace); got.Cell != "evil" {
 		t.Fatalf("new registry has route %v", got)
 	}
-	if err := p.Apply(t.Context(), 14, regions.PutRoute(rs[1])); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 14, regions.PutRoute(rs[1])))
 	await(t, late.Table, "the new registry has the corrected route", func() bool { got, _ := late.Route(rs[1].Workspace); return got == rs[1] })
 }

@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -52,16 +53,10 @@ func TestApplyWritesOneEntry(t *testing.T) {
 	mustSync(t, p, snapshot(10, routes(50)))
 	c := etcd.client()
 	before, err := c.Get(t.Context(), "/parley/v1/", clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Apply(t.Context(), 11, regions.PutRoute(topology.Route{Workspace: workspace(3), Cell: "x", Epoch: 50})); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
+	testutil.Must(t, p.Apply(t.Context(), 11, regions.PutRoute(topology.Route{Workspace: workspace(3), Cell: "x", Epoch: 50})))
 	after, err := c.Get(t.Context(), "/parley/v1/", clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if after.Header.Revision != before.Header.Revision+1 {
 		t.Errorf("one change took %d revisions", after.Header.Revision-before.Header.Revision)
 	}
@@ -134,9 +129,7 @@ func TestManyChangesInOneApply(t *testing.T) {
 	for _, rt := range routes(500) {
 		changes = append(changes, regions.PutRoute(rt))
 	}
-	if err := p.Apply(t.Context(), 11, changes...); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 11, changes...))
 	if r := run(t, etcd.config("")); !holds(r.Table, routes(500)) {
 		t.Errorf("got %d routes", r.Len())
 	}

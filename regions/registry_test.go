@@ -40,9 +40,7 @@ func TestLoadOfManyPagesThenWatch(t *testing.T) {
 	odd := topology.Route{Workspace: "Wodd", Cell: "us-0", Epoch: 1}
 	err := p.Apply(t.Context(), 11, regions.PutRoute(moved), regions.PutRoute(odd), regions.DeleteRoute(rs[4].Workspace),
 		regions.DeleteKey("k1"), regions.DeleteCell("us-0"), regions.PutEdges(nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	await(t, r.Table, "index 11", func() bool { return r.Index() == 11 })
 	if got, _ := r.Route(moved.Workspace); got != moved {
 		t.Errorf("moved route: got %+v", got)
@@ -69,9 +67,7 @@ func TestWithoutRoutesReadsTheRest(t *testing.T) {
 	if r.Len() != 0 || r.Index() != 10 || len(r.Cells()) != 2 {
 		t.Errorf("got %d routes, index %d, %d cells", r.Len(), r.Index(), len(r.Cells()))
 	}
-	if err := p.Apply(t.Context(), 12, regions.PutRoute(route(50)), regions.PutCell(regions.Cell{ID: "eu-9", Region: "eu"})); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 12, regions.PutRoute(route(50)), regions.PutCell(regions.Cell{ID: "eu-9", Region: "eu"})))
 	await(t, r.Table, "the watch delivers the cell", func() bool { return len(r.Cells()) == 3 })
 	if r.Len() != 0 {
 		t.Errorf("got %d routes by watch", r.Len())
@@ -193,9 +189,7 @@ func TestCompactionForcesAReload(t *testing.T) {
 	mustSync(t, p, snapshot(12, routes(10)))
 	c := etcd.client()
 	resp, err := c.Get(t.Context(), "x")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := c.Compact(t.Context(), resp.Header.Revision); err != nil {
 		t.Fatal(err)
 	}
@@ -225,17 +219,13 @@ func TestPreferredRouteWinsUntilEtcdCatchesUp(t *testing.T) {
 		t.Errorf("after Prefer: %+v", got)
 	}
 	// etcd has not caught up yet: its epoch is still lower.
-	if err := p.Apply(t.Context(), 11, regions.PutRoute(topology.Route{Workspace: ws, Cell: "eu-2", Epoch: 4})); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 11, regions.PutRoute(topology.Route{Workspace: ws, Cell: "eu-2", Epoch: 4})))
 	await(t, r.Table, "index 11", func() bool { return r.Index() == 11 })
 	if got, _ := r.Route(ws); got != told {
 		t.Errorf("a lower epoch of etcd won: %+v", got)
 	}
 	caughtUp := topology.Route{Workspace: ws, Cell: "us-2", Epoch: 5}
-	if err := p.Apply(t.Context(), 12, regions.PutRoute(caughtUp)); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, p.Apply(t.Context(), 12, regions.PutRoute(caughtUp)))
 	await(t, r.Table, "index 12", func() bool { return r.Index() == 12 })
 	if got, _ := r.Route(ws); got != caughtUp {
 		t.Errorf("after etcd caught up: %+v", got)

@@ -10,31 +10,24 @@ import (
 	"parley/app/roles"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // Check reports all problems with the files needed at startup in one run and creates no files.
 func TestCheck_ReportsEveryFileNeededAtStartup(t *testing.T) {
 	at := t.TempDir()
 	ca, err := pki.OpenAuthority(filepath.Join(at, "ca"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	certs := func(r pki.Role) string {
 		b, err := ca.Issue(pki.Identity{Region: "eu", Role: r, Name: "n"}, []string{"127.0.0.1"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		dir := filepath.Join(at, "certs", string(r))
-		if err := b.Write(dir); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, b.Write(dir))
 		return dir
 	}
 	file := func(name, text string) string {
 		path := filepath.Join(at, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	control := roles.DefaultControl()

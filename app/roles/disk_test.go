@@ -11,6 +11,7 @@ import (
 
 	"parley/app/roles"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // edgeIn returns an edge config that lacks only certificates, so the edge claims its data directory
@@ -52,13 +53,9 @@ func TestDirectory_OfAnotherNodeIsRefused(t *testing.T) {
 func TestDirectory_InUseIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	f, err := os.Create(filepath.Join(dir, "owner"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = f.Close() }()
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB))
 	err = roles.RunEdge(t.Context(), func() {}, edgeIn(dir), slog.New(slog.DiscardHandler))
 	if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), dir+" is locked by another process") {
 		t.Errorf("got %v", err)
@@ -70,12 +67,8 @@ func TestDirectory_InUseIsRefused(t *testing.T) {
 func TestDirectory_IsPrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "node")
 	file := filepath.Join(dir, "state", "snapshot")
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, []byte("seeds"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	testutil.Must(t, os.WriteFile(file, []byte("seeds"), 0o644))
 	_ = roles.RunEdge(t.Context(), func() {}, edgeIn(dir), slog.New(slog.DiscardHandler)) // fails because the certificates are missing
 	for name, want := range map[string]os.FileMode{dir: 0o700, filepath.Dir(file): 0o700, file: 0o600} {
 		if is, err := os.Stat(name); err != nil || is.Mode().Perm() != want {

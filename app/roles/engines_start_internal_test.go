@@ -16,6 +16,7 @@ import (
 
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // startWith opens the stores of a cell with the given engines and no time to retry.
@@ -37,9 +38,7 @@ func startWith(t *testing.T, configure func(*Engines)) error {
 func replyingServer(t *testing.T, reply string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var work sync.WaitGroup
 	t.Cleanup(func() { _ = l.Close(); work.Wait() })
 	work.Go(func() {

@@ -13,6 +13,7 @@ import (
 	"parley/app/roles"
 	"parley/internal/problem"
 	"parley/internal/settings"
+	"parley/internal/testutil"
 )
 
 const onEngines = `
@@ -35,9 +36,7 @@ stores:
 func load(t *testing.T, text string) (roles.Cell, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "cell.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	c := roles.DefaultCell()
 	if err := settings.Load(file, &c, pflag.NewFlagSet("", pflag.ContinueOnError), func(string) string { return "" }); err != nil {
 		return c, err
@@ -47,9 +46,7 @@ func load(t *testing.T, text string) (roles.Cell, error) {
 
 func TestEngines_KeepTheirDefaults(t *testing.T) {
 	c, err := load(t, onEngines)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if c.Stores.Cassandra.Replication != 3 || c.Stores.Kafka.Replication != 3 || c.Stores.Postgres.StaleMax == 0 {
 		t.Fatalf("%+v", c.Stores)
 	}
@@ -80,9 +77,7 @@ func TestCheck_ReportsEveryUnreachableEngine(t *testing.T) {
 		text = strings.ReplaceAll(text, "127.0.0.1:"+port, "127.0.0.1:1")
 	}
 	c, err := load(t, strings.Replace(text, "host: 127.0.0.1, ", "host: 127.0.0.1, port: 1, ", 1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	err = c.Check(t.Context())
 	for _, section := range []string{"cassandra", "kafka", "redis", "postgres", "elasticsearch"} {
 		if err == nil || !strings.Contains(err.Error(), "stores."+section) {
@@ -95,9 +90,7 @@ func TestCheck_ReportsEveryUnreachableEngine(t *testing.T) {
 func hangUp(t *testing.T) (at string, met *atomic.Int64) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	met = new(atomic.Int64)
 	done := make(chan struct{})
 	t.Cleanup(func() { _ = l.Close(); <-done })
@@ -134,9 +127,7 @@ func TestVia_EveryDriverUsesTheProxy(t *testing.T) {
 	}
 	text = strings.Replace(text, "host: 127.0.0.1, ", "host: db.invalid, ", 1)
 	c, err := load(t, text+"  "+via.String()+"\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := c.Check(t.Context()); err == nil {
 		t.Error("Check accepted engines that close every connection")
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"parley/internal/testutil"
 )
 
 // The gauge reflects each health check, except a check canceled by the cell's shutdown.
@@ -29,9 +31,7 @@ func TestWatchEngine_GaugeReflectsHealthChecks(t *testing.T) {
 	} {
 		w.watchEngine(c.ctx, engine{name: "redis", check: func(context.Context) error { return c.found }}, up)
 		var m dto.Metric
-		if err := up.Write(&m); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, up.Write(&m))
 		if got := m.GetGauge().GetValue(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.what, got, c.want)
 		}

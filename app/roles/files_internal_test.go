@@ -12,6 +12,7 @@ import (
 
 	"parley/cell/blob/s3"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 func TestFiles_SharedCellHasNoDefaultDirectory(t *testing.T) {
@@ -31,9 +32,7 @@ func TestFiles_BadSettingsAreNamed(t *testing.T) {
 	defer denying.Close()
 	bucket := s3.Config{Endpoint: denying.URL, Bucket: "files", AccessKey: "a", SecretKey: "b"}
 	plainFile := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(plainFile, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(plainFile, nil, 0o600))
 	for want, files := range map[string]Files{
 		"files.quota_bytes: ":     {QuotaBytes: -1},
 		"files.dir: cannot":       {Dir: "shared", S3: bucket},

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 func TestHasher_Format(t *testing.T) {
@@ -31,9 +32,7 @@ func TestHasher_Format(t *testing.T) {
 		}
 	}
 	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if n := families[0].GetMetric()[0].GetHistogram().GetSampleCount(); int(n) != 1+len(cases) {
 		t.Errorf("%d hashes were computed; a missing or invalid hash must cost one too (A2)", n)
 	}
@@ -44,9 +43,7 @@ func TestHashWorkerProcess(t *testing.T) {
 	if os.Args[len(os.Args)-1] != "serve-hashes" {
 		t.Skip("runs only as a child process")
 	}
-	if err := ServeHashes(os.Stdin, os.Stdout); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, ServeHashes(os.Stdin, os.Stdout))
 }
 
 func TestHasher_Worker(t *testing.T) {

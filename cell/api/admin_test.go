@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -272,9 +273,7 @@ func TestOpenAPI(t *testing.T) {
 func documented(t *testing.T) (out []string) {
 	t.Helper()
 	b, err := os.ReadFile("../../docs/api/protocol.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	table, _, _ := strings.Cut(string(b), "\n### Limits")
 	quoted := regexp.MustCompile("`((?:GET|POST|DELETE|PUT)[A-Z, ]*) ([^`?]+)")
 	last := ""

@@ -8,6 +8,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -118,9 +119,7 @@ func TestCursors_FromTheFuture(t *testing.T) {
 	base := "/api/v1/channels/" + string(ch.ID)
 	m := c.post(ch.ID, "first")
 	at, err := change.ParseID(m.MessageID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	later := func(seq topology.Seq, rev topology.Rev) string {
 		return string(change.NewID(at.MS, at.Number, seq, rev))
 	}

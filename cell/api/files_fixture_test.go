@@ -21,6 +21,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/ids"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/throttle"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -170,8 +171,6 @@ func (a answered) returns(status int, body string) answered {
 func testImage(t *testing.T, width, height int) string {
 	t.Helper()
 	var b bytes.Buffer
-	if err := png.Encode(&b, image.NewGray(image.Rect(0, 0, width, height))); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, png.Encode(&b, image.NewGray(image.Rect(0, 0, width, height))))
 	return b.String()
 }

@@ -20,6 +20,7 @@ import (
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/slack"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -33,15 +34,11 @@ func exported(t *testing.T) *slack.Export {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "export.zip")
 	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	z := zip.NewWriter(f)
 	put := func(file, data string) {
 		w, err := z.Create(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if _, err := w.Write([]byte(data)); err != nil {
 			t.Fatal(err)
 		}
@@ -53,16 +50,10 @@ func exported(t *testing.T) *slack.Export {
 		put(fmt.Sprintf("old-%d/2020-09-14.json", i+1), `[{"type":"message","user":"U1","text":"hello","ts":"1600000001.000100"}]`)
 	}
 	put("channels.json", "["+strings.Join(channels, ",\n")+"]")
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, z.Close())
+	testutil.Must(t, f.Close())
 	e, err := slack.Open(name, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return e
 }
 

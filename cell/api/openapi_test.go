@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -70,13 +71,9 @@ func TestOpenAPI_DeclaresRequestLimits(t *testing.T) {
 	}
 	for name, event := range chat.Events() {
 		b, err := json.Marshal(event)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		var fields map[string]any
-		if err := json.Unmarshal(b, &fields); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, json.Unmarshal(b, &fields))
 		for f := range fields {
 			if _, ok := types[name].Properties[f]; !ok {
 				t.Errorf("event %s lacks %s", name, f)

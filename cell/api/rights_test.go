@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
@@ -146,9 +147,7 @@ func TestAPI_MethodLimit(t *testing.T) {
 	n := 0
 	for _, name := range names {
 		source, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		n += strings.Count(string(source), "\nfunc (a *API) ")
 	}
 	if n == 0 || n > limit {

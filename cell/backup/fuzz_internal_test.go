@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -101,9 +102,7 @@ func FuzzState(f *testing.F) {
 	f.Add(wrap(plain))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		compressed, err := compress(t.Context(), nil, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, object := range [][]byte{b, wrap(b), wrap(compressed)} {
 			s, err := parseState("key", object)
 			if _, _, named := parseName(s.Last.Point); err == nil && (!named || s.Heads == nil) {

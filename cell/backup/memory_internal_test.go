@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -19,9 +20,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	const channels, perChannel, heapMax = 2360, 1000, 96 << 20
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	var peak uint64
 	sample := func() {

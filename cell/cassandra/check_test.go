@@ -14,15 +14,14 @@ import (
 	"time"
 
 	"parley/cell/cassandra"
+	"parley/internal/testutil"
 )
 
 // server handles each connection with serve until the test ends.
 func server(t *testing.T, serve func(c net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var conns []net.Conn
@@ -88,13 +87,9 @@ func text(b []byte, s string) []byte {
 
 func TestCheck_ReportsConnectionErrors(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(password, []byte("wrong\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(password, []byte("wrong\n"), 0o600))
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	gone := closed.Addr().String()
 	_ = closed.Close()
 

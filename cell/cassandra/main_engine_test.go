@@ -22,6 +22,7 @@ import (
 	"parley/cell/history"
 	"parley/cell/history/historytest"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -69,9 +70,7 @@ func makeKeyspace(tb testing.TB, cfg cassandra.Config) {
 	if err != nil {
 		tb.Fatalf("Open: %v", err)
 	}
-	if err := db.Close(); err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, db.Close())
 }
 
 func dropAtEnd(tb testing.TB, cfg cassandra.Config) {

@@ -10,6 +10,7 @@ import (
 
 	"parley/cell/cassandra"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 )
 
 // TestCassandra_Metrics checks that requests are counted by query name and that a reopened store
@@ -19,9 +20,7 @@ func TestCassandra_Metrics(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	for range 2 {
 		db, err := cassandra.Open(t.Context(), cfg, "eu-1", nil, reg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if _, err := db.Log().Fences(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -30,9 +29,7 @@ func TestCassandra_Metrics(t *testing.T) {
 		}
 		counted := map[string]uint64{}
 		found, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, f := range found {
 			for _, m := range f.GetMetric() {
 				for _, l := range m.GetLabel() {

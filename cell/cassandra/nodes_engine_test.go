@@ -147,18 +147,14 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 	tok := raise(t, db.Log(), 0)
 	now := time.Now()
 	kept := posts(1, 3, now, "kept")
-	if err := db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, kept)); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, kept)))
 	for node := 2; node <= 3; node++ {
 		defer func() { // restart the node even if the test fails
 			if err := n.do("start", node); err != nil {
 				t.Error(err)
 			}
 		}()
-		if err := n.do("kill", node); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, n.do("kill", node))
 	}
 	// The first calls run before the coordinator detects the dead nodes, the later ones after.
 	for round := range 5 {
@@ -180,9 +176,7 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 		}
 	}
 	for node := 2; node <= 3; node++ {
-		if err := n.do("start", node); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, n.do("start", node))
 	}
 	back := time.Now()
 	next := write(ref, tok, 2, posts(4, 1, now, "next"))
@@ -249,9 +243,7 @@ func TestCassandra_StartsDuringANodeCrash(t *testing.T) {
 	cfg := keyspace(t)
 	way := &dying{}
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", 8, way, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := db.Close(); err != nil {
 		t.Error(err)
 	}

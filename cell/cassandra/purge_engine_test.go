@@ -20,6 +20,7 @@ import (
 	"parley/cell/msglog/msglogtest"
 	"parley/cell/purge"
 	"parley/cell/purge/purgetest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -77,9 +78,7 @@ func TestPurge(t *testing.T) {
 func forgetAll(t *testing.T, in *instance, ref topology.ChannelRef) {
 	t.Helper()
 	for _, store := range []any{in.db.Log(), in.db.History()} {
-		if err := forget(t.Context(), store, in, ref); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, forget(t.Context(), store, in, ref))
 	}
 }
 
@@ -108,30 +107,18 @@ func rowsOf(cs []change.Change) []msglog.Row {
 func TestPurge_LateHistoryWrite(t *testing.T) {
 	cfg := keyspace(t)
 	one, err := newInstance(cfg, 16)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = one.Close() }()
 	other := &instance{cfg: cfg, rows: 16, n: one.n}
-	if err := other.open(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, other.open())
 	defer func() { _ = other.Close() }()
 	ref, cs := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}, thread(40)
 	log, late := logInstance{one}.Store(), historyInstance{other}.Store()
-	if err := log.Append(t.Context(), ref.Shard(), 1, []msglog.Write{{Channel: ref, Rows: rowsOf(cs)}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := late.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[:1]}}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, log.Append(t.Context(), ref.Shard(), 1, []msglog.Write{{Channel: ref, Rows: rowsOf(cs)}}))
+	testutil.Must(t, late.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[:1]}}))
 	forgetAll(t, one, ref)
-	if err := late.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[1:]}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := late.SetEmitted(t.Context(), ref, cs[len(cs)-1].Rev); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, late.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[1:]}}))
+	testutil.Must(t, late.SetEmitted(t.Context(), ref, cs[len(cs)-1].Rev))
 	for _, store := range []any{one.db.Log(), one.db.History()} {
 		if err := each(t.Context(), store, one, func(ref topology.ChannelRef) error {
 			t.Errorf("%T still has data of %v", store, ref)
@@ -147,18 +134,12 @@ func TestPurge_LateHistoryWrite(t *testing.T) {
 func TestPurge_ResumesAfterAnInterruption(t *testing.T) {
 	cfg := keyspace(t)
 	in, err := newInstance(cfg, 16)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = in.Close() }()
 	ref, cs := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}, thread(100)
 	fill := func() {
-		if err := (logInstance{in}).Store().Append(t.Context(), ref.Shard(), 1, []msglog.Write{{Channel: ref, Rows: rowsOf(cs)}}); err != nil {
-			t.Fatal(err)
-		}
-		if err := (historyInstance{in}).Store().Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[:60]}}); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, (logInstance{in}).Store().Append(t.Context(), ref.Shard(), 1, []msglog.Write{{Channel: ref, Rows: rowsOf(cs)}}))
+		testutil.Must(t, (historyInstance{in}).Store().Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs[:60]}}))
 	}
 	for limit := time.Millisecond; ; limit += 3 * time.Millisecond {
 		ref.Channel += "x"

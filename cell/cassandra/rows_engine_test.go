@@ -85,9 +85,7 @@ func TestCassandra_Trim(t *testing.T) {
 	cfg := keyspace(t)
 	now := time.Now()
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", rows, nil, func() time.Time { return now })
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	tok := raise(t, db.Log(), 0)
 	n := uint64(0)
@@ -95,9 +93,7 @@ func TestCassandra_Trim(t *testing.T) {
 		t.Helper()
 		n++
 		cs := posts(from, count, at, "text")
-		if err := db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, n, cs)); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, n, cs)))
 		return cs
 	}
 	left := func() (revs []int64) {
@@ -106,19 +102,13 @@ func TestCassandra_Trim(t *testing.T) {
 		for rev := int64(0); it.Scan(&rev); {
 			revs = append(revs, rev)
 		}
-		if err := it.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, it.Close())
 		return revs
 	}
 	derive := func(cs []change.Change, emitted topology.Rev) {
 		t.Helper()
-		if err := db.History().Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs}}); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.History().SetEmitted(t.Context(), ref, emitted); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, db.History().Apply(t.Context(), []history.Batch{{Channel: ref, Changes: cs}}))
+		testutil.Must(t, db.History().SetEmitted(t.Context(), ref, emitted))
 	}
 	old := now.Add(-31 * 24 * time.Hour)
 	cs := post(1, 10, old)
@@ -129,9 +119,7 @@ func TestCassandra_Trim(t *testing.T) {
 	derive(posts(15, 1, now, "text"), 15)
 	post(16, 4, now) // bucket 1 can be dropped; bucket 2 has recent changes
 	testutil.Eventually(t, "bucket 1 to be dropped", func() bool { return len(left()) == 12 })
-	if err := db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, posts(1, 3, old, "late"))); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, posts(1, 3, old, "late"))))
 	for _, rev := range left() {
 		if rev < 8 {
 			t.Errorf("rev %d is in a bucket that was dropped", rev)
@@ -151,9 +139,7 @@ func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 	const rows = 4
 	cfg := keyspace(t)
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", rows, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	imported, other := ref, ref
 	imported.Channel, other.Channel = topology.ChannelID(ids.New(ids.Channel)), "C2"
@@ -161,24 +147,14 @@ func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 	long := time.Now().Add(-20 * 365 * 24 * time.Hour)
 	for _, ch := range []topology.ChannelRef{imported, other} { // the trimmer processes them in order
 		fs, err := db.Log().Raise(t.Context(), "me", []msglog.Claim{{Shard: ch.Shard(), From: tokens[ch.Shard()]}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		tok := fs[0].Token
 		tokens[ch.Shard()] = tok
 		cs := posts(1, 10, long, "text")
-		if err := db.Log().Append(t.Context(), ch.Shard(), tok, write(ch, tok, 1, cs)); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.History().Apply(t.Context(), []history.Batch{{Channel: ch, Changes: cs}}); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.History().SetEmitted(t.Context(), ch, 10); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.Log().Append(t.Context(), ch.Shard(), tok, write(ch, tok, 2, posts(11, 4, long, "text"))); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, db.Log().Append(t.Context(), ch.Shard(), tok, write(ch, tok, 1, cs)))
+		testutil.Must(t, db.History().Apply(t.Context(), []history.Batch{{Channel: ch, Changes: cs}}))
+		testutil.Must(t, db.History().SetEmitted(t.Context(), ch, 10))
+		testutil.Must(t, db.Log().Append(t.Context(), ch.Shard(), tok, write(ch, tok, 2, posts(11, 4, long, "text"))))
 	}
 	testutil.Eventually(t, "an old channel's first bucket to be dropped", func() bool {
 		got, err := db.Log().Tail(t.Context(), other, 1, 1)
@@ -195,34 +171,24 @@ func TestCassandra_LateWritesInLaterBuckets(t *testing.T) {
 	const rows = 4
 	cfg := keyspace(t)
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", rows, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	s, now := db.Log(), time.Now()
 	t1 := raise(t, s, 0)
 	late := func() {
 		t.Helper()
-		if err := s.Append(t.Context(), ref.Shard(), t1, write(ref, t1, 9, posts(3, 30, now, "late"))); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, s.Append(t.Context(), ref.Shard(), t1, write(ref, t1, 9, posts(3, 30, now, "late"))))
 	}
-	if err := s.Append(t.Context(), ref.Shard(), t1, write(ref, t1, 1, posts(1, 2, now, "kept"))); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.Append(t.Context(), ref.Shard(), t1, write(ref, t1, 1, posts(1, 2, now, "kept"))))
 	late()
 	t2 := raise(t, s, t1)
 	seal := msglog.Seal{Channel: ref, Rows: write(ref, t2, 1, posts(1, 2, now, "kept"))[0].Rows, Above: 2, Time: msglog.Time(t2, 0)}
-	if err := s.Repair(t.Context(), ref.Shard(), t2, []msglog.Seal{seal}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.Repair(t.Context(), ref.Shard(), t2, []msglog.Seal{seal}))
 	for rev := topology.Rev(3); rev <= 40; rev++ {
 		if rev%3 == 0 {
 			late()
 		}
-		if err := s.Append(t.Context(), ref.Shard(), t2, write(ref, t2, uint64(rev), posts(rev, 1, now, "kept"))); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, s.Append(t.Context(), ref.Shard(), t2, write(ref, t2, uint64(rev), posts(rev, 1, now, "kept"))))
 		got, err := s.Tail(t.Context(), ref, 1, 100)
 		if err != nil || len(got) != int(rev) {
 			t.Fatalf("after rev %d the log has %d rows, %v", rev, len(got), err)
@@ -245,9 +211,7 @@ func TestCassandra_LongChanges(t *testing.T) {
 		return msglog.Row{Rev: rev, Time: msglog.Time(tok, uint64(rev)), Blob: []byte(strings.Repeat("x", size))}
 	}
 	rows := []msglog.Row{row(1, 3<<20), row(2, 400<<10), row(3, 400<<10), row(4, 10), row(5, 3<<20)}
-	if err := s.Append(t.Context(), ref.Shard(), tok, []msglog.Write{{Channel: ref, Rows: rows}}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.Append(t.Context(), ref.Shard(), tok, []msglog.Write{{Channel: ref, Rows: rows}}))
 	got, err := s.Tail(t.Context(), ref, 1, 10)
 	if err != nil || len(got) != len(rows) || len(got[4].Blob) != 3<<20 {
 		t.Fatalf("%d rows, %v", len(got), err)
@@ -266,14 +230,10 @@ func TestCassandra_Page_ManyBuckets(t *testing.T) {
 	const n = 150
 	cfg := keyspace(t)
 	db, err := cassandra.Connect(t.Context(), cfg, "cell", 8, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	h := db.History()
-	if err := h.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: posts(1, n, time.Now(), "text")}}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, h.Apply(t.Context(), []history.Batch{{Channel: ref, Changes: posts(1, n, time.Now(), "text")}}))
 	for _, q := range []history.PageQuery{
 		{Limit: 50},
 		{Limit: 1000},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/cell/cassandra"
+	"parley/internal/testutil"
 )
 
 // Processes that start together agree on one store ID, which is not a fence and is lost with the
@@ -45,12 +46,8 @@ func TestCassandra_StoreID(t *testing.T) {
 		t.Errorf("fences %v, %v", fences, err)
 	}
 	s, err := cassandra.Dial(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer s.Close()
-	if err := s.Query("DROP KEYSPACE " + cfg.Keyspace).WithContext(t.Context()).Exec(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.Query("DROP KEYSPACE "+cfg.Keyspace).WithContext(t.Context()).Exec())
 	expect("after the keyspace was dropped", 0)
 }

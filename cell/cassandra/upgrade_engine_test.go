@@ -12,6 +12,7 @@ import (
 	"parley/cell/cassandra"
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/internal/testutil"
 )
 
 // A message and a checkpoint that were stored under schema version 1 can be amended after the
@@ -20,9 +21,7 @@ func TestCassandra_MigratesVersion1(t *testing.T) {
 	cfg, ctx := config(t), t.Context()
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	dropAtEnd(t, cfg)
 	s, err := cassandra.Dial(ctx, cfg)

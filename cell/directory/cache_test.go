@@ -12,6 +12,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -47,9 +48,7 @@ func processes(t *testing.T) (open func() *directory.Directory, clock *handClock
 	file := migrated.File(t, t.TempDir())
 	open = func() *directory.Directory {
 		d, err := directory.Open(t.Context(), file, clock.now, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		t.Cleanup(func() {
 			if err := d.Close(); err != nil {
 				t.Error(err)
@@ -58,18 +57,14 @@ func processes(t *testing.T) (open func() *directory.Directory, clock *handClock
 		return d
 	}
 	d := open()
-	if err := d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	if _, err := d.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := d.CreateChannel(t.Context(), place, directory.Channel{ID: "C1", Name: "one", CreatedBy: "U1", Importing: true}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.FinishImport(t.Context(), place, "C1"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.FinishImport(t.Context(), place, "C1"))
 	return open, clock
 }
 
@@ -83,9 +78,7 @@ func cached(t *testing.T, cfg directory.CacheConfig) (*directory.Cache, *directo
 func isMember(t *testing.T, c *directory.Cache, u topology.UserID) bool {
 	t.Helper()
 	_, ok, err := c.Member(t.Context(), place, "C1", u)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return ok
 }
 
@@ -106,9 +99,7 @@ func TestCache_EntriesExpireAfterTheTTL(t *testing.T) {
 			if _, err := other.AddMembers(t.Context(), place, "C1", []topology.UserID{"U1"}, "U1", clock.now()); err != nil {
 				t.Fatal(err)
 			}
-			if err := other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateFenced}); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateFenced}))
 			clock.add(c.old - 1)
 			if isMember(t, cache, "U1") {
 				t.Error("the result was not cached")
@@ -120,9 +111,7 @@ func TestCache_EntriesExpireAfterTheTTL(t *testing.T) {
 			if w, err := cache.Workspace(t.Context(), "W1"); err != nil || w.Open() {
 				t.Errorf("the row is %+v, %v", w, err)
 			}
-			if err := other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen}); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen}))
 			if _, err := other.RemoveMember(t.Context(), place, "C1", "U1", "U1", clock.now()); err != nil {
 				t.Fatal(err)
 			}
@@ -142,9 +131,7 @@ func TestCache_SeesAnImportFinishedByAnotherProcess(t *testing.T) {
 	if _, err := directory.Readable(t.Context(), cache, place, "U1", false, "C2"); err == nil {
 		t.Error("the channel is readable during its import")
 	}
-	if err := other.FinishImport(t.Context(), place, "C2"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, other.FinishImport(t.Context(), place, "C2"))
 	if _, err := directory.Readable(t.Context(), cache, place, "U1", false, "C2"); err != nil {
 		t.Errorf("after the import: %v", err)
 	}
@@ -158,9 +145,7 @@ func TestCache_ReadsItsOwnWrites(t *testing.T) {
 	if err != nil || !isMember(t, cache, "U1") {
 		t.Fatalf("not a member after joining: %v", err)
 	}
-	if err := cache.OutboxDone(ctx, e, 2, 7); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, cache.OutboxDone(ctx, e, 2, 7))
 	if m, _, err := cache.Member(ctx, place, "C1", "U1"); err != nil || m.JoinedSeq != 7 {
 		t.Errorf("joined at %+v, %v", m, err)
 	}
@@ -168,20 +153,14 @@ func TestCache_ReadsItsOwnWrites(t *testing.T) {
 		t.Errorf("still a member after leaving: %v", err)
 	}
 	w, err := cache.Workspace(ctx, "W1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	w.Name, w.State = "New", directory.StateFenced
-	if err := cache.PutWorkspace(ctx, w); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, cache.PutWorkspace(ctx, w))
 	if got, err := cache.Workspace(ctx, "W1"); err != nil || got != w {
 		t.Errorf("the row is %+v, %v", got, err)
 	}
 	w.State = directory.StateOpen
-	if err := cache.PutWorkspace(ctx, w); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, cache.PutWorkspace(ctx, w))
 	// Missing rows are not cached.
 	_, err = cache.Channel(ctx, place, "C2")
 	if !problem.Is(err, problem.NotFound) {
@@ -192,18 +171,14 @@ func TestCache_ReadsItsOwnWrites(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	row, _, err := cache.CreateChannel(ctx, place, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U2", Importing: true}, []topology.UserID{"U2"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, ok, err := cache.Member(ctx, place, "C2", "U2"); !ok || err != nil {
 		t.Errorf("the initial member is missing: %v", err)
 	}
 	if got, err := cache.Channel(ctx, place, "C2"); err != nil || got != row {
 		t.Errorf("the channel is %+v, %v", got, err)
 	}
-	if err := cache.FinishImport(ctx, place, "C2"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, cache.FinishImport(ctx, place, "C2"))
 	if got, err := cache.Channel(ctx, place, "C2"); err != nil || got.Importing {
 		t.Errorf("the channel is %+v, %v", got, err)
 	}
@@ -298,9 +273,7 @@ func TestCache_IsNotStaleAfterAMoveStepCommits(t *testing.T) {
 		}()
 		for open := true; open; {
 			w, err := d.Workspace(t.Context(), "W1")
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			open = w.Open()
 		}
 		if w, err := cache.Fresh().Workspace(t.Context(), "W1"); err != nil || w.Open() {

@@ -88,18 +88,14 @@ func serving(t *testing.T, dir channel.Directory, bus router.Bus) *channel.Clust
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	db, err := pebbledb.Open(pebbledb.Config{Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	cluster := channel.NewCluster(channel.ClusterConfig{Cell: "eu-1", Logger: quiet})
 	cfg := channel.Default()
 	cfg.ID, cfg.Cell = "cs-1", "eu-1"
 	server, err := channel.New(cfg, channel.Deps{
 		Log: db.Log(), History: db.History(), Events: db.Events(), Bus: bus, Directory: dir, Peers: cluster, Logger: quiet,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	go func() { ended <- server.Run(ctx, func() { close(ready) }) }()

@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -45,16 +46,12 @@ func TestInvalidation_ReachesOtherProcesses(t *testing.T) {
 func TestUpgrade_ChannelNamesAndLongMembershipLists(t *testing.T) {
 	ctx, file := t.Context(), filepath.Join(t.TempDir(), "d.db")
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeOld(t, goose.DialectSQLite3, db,
 		"UPDATE channels SET name = CASE id WHEN 'C1' THEN 'cafe\u0301' WHEN 'C2' THEN 'n\u0303' ELSE '\u00f1' END",
 		`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) INSERT INTO members SELECT 'W1', 1, 'X' || i, 'U1', 0, 1 FROM n`)
 	d, err := directory.Open(ctx, file, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }() // the file is temporary
 	for name, want := range map[string]topology.ChannelID{"caf\u00e9": "C1", "n\u0303": "C2", "\u00f1": "C3"} {
 		if row, err := d.ChannelByName(ctx, place, name); err != nil || row.ID != want {

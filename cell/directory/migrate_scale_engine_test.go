@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // oldDatabase creates a Postgres directory with populate, and returns an admin connection to it.
@@ -22,9 +23,7 @@ func oldDatabase(t *testing.T, version int64, users int, more ...string) (scratc
 	t.Helper()
 	s := database(t)
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeAt(t, goose.DialectPostgres, db, version, append(populate(version, users), more...))
 	if db, err = admin(s.admin); err != nil {
 		t.Fatal(err)
@@ -54,9 +53,7 @@ func TestPostgres_MigrationIsLinear(t *testing.T) {
 	}{{2, `ALTER TABLE users SET (autovacuum_enabled = off)`}, {7, `ANALYZE`}} {
 		t.Run(fmt.Sprint("schema ", c.version), func(t *testing.T) {
 			s, db := oldDatabase(t, c.version, users, c.statistics)
-			if err := s.open(t).Close(); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, s.open(t).Close())
 			// A session publishes its counters when it ends.
 			waitForRow(t, db, `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend' HAVING COUNT(*) = 1`)
 			var reads int
@@ -78,17 +75,13 @@ func TestPostgres_BackfillRetries(t *testing.T) {
 	s, db := oldDatabase(t, 2, users)
 	s.cfg.LockTimeout = 100 * time.Millisecond
 	holder, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = holder.Close() }()
 	tx, err := holder.BeginTx(t.Context(), nil)
 	if err == nil {
 		_, err = tx.ExecContext(t.Context(), `SELECT 1 FROM counters FOR UPDATE`)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	retrying := make(retryLog, 1)
 	opened := make(chan error, 1)
 	var d *directory.Directory
@@ -102,9 +95,7 @@ func TestPostgres_BackfillRetries(t *testing.T) {
 	case err := <-opened:
 		t.Fatalf("OpenPostgres returned while the row was locked: %v", err)
 	}
-	if err := errors.Join(tx.Rollback(), <-opened); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, errors.Join(tx.Rollback(), <-opened))
 	defer func() { _ = d.Close() }()
 	checkMigrated(t, d, db, users)
 }

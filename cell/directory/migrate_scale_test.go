@@ -19,6 +19,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // oldSchemas are the schema versions that commits 0996845 and 77a5384 write.
@@ -61,9 +62,7 @@ func oldFile(t *testing.T, version int64, users int) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_pragma=cache_size(-65536)")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeAt(t, goose.DialectSQLite3, db, version, populate(version, users))
 	return file
 }
@@ -96,9 +95,7 @@ func checkMigrated(t *testing.T, d *directory.Directory, db *sql.DB, users int) 
 func checkMigratedFile(t *testing.T, d *directory.Directory, file string, users int) {
 	t.Helper()
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _, _ = db.Close(), d.Close() }()
 	checkMigrated(t, d, db, users)
 }
@@ -177,9 +174,7 @@ func TestSQLite_MigrationSurvivesKill(t *testing.T) {
 		killWhenRowExists(t, file, reached)
 	}
 	d, err := directory.Open(t.Context(), file, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	checkMigratedFile(t, d, file, users)
 }
 
@@ -189,15 +184,11 @@ func killWhenRowExists(t *testing.T, file, from string) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSQLite_MigrationSurvivesKill$")
 	var output bytes.Buffer
 	child.Env, child.Stdout, child.Stderr = append(os.Environ(), migrateFileVar+"="+file), &output, &output
-	if err := child.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, child.Start())
 	running, exited := context.WithCancel(t.Context())
 	go func() { _ = child.Wait(); exited() }() // the exit code is checked below
 	db, err := sql.Open("sqlite", "file:"+file+"?mode=ro")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	for sleep.For(running, time.Millisecond) == nil {
 		if db.QueryRowContext(t.Context(), `SELECT 1 FROM `+from+` LIMIT 1`).Scan(new(int)) == nil {
@@ -216,12 +207,8 @@ func TestSQLite_MigrationIsLogged(t *testing.T) {
 	open := func() string {
 		var log bytes.Buffer
 		d, err := directory.Open(t.Context(), file, time.Now, slog.New(slog.NewTextHandler(&log, nil)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := d.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
+		testutil.Must(t, d.Close())
 		return log.String()
 	}
 	log := open()
@@ -242,9 +229,7 @@ func TestSQLite_MigrationIsLogged(t *testing.T) {
 func TestSQLite_RefusesNewerSchema(t *testing.T) {
 	file := oldFile(t, 7, 100)
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	if _, err := db.ExecContext(t.Context(), `INSERT INTO goose_db_version (version_id, is_applied) VALUES (999, 1)`); err != nil {
 		t.Fatal(err)
@@ -268,8 +253,6 @@ func TestNeedsUpgrade(t *testing.T) {
 	if err == nil {
 		err = d.Close()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	check("an upgraded file", file, false)
 }

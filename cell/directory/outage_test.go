@@ -11,6 +11,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -159,9 +160,7 @@ func TestForChannels_CachesAllMembershipsOfAUser(t *testing.T) {
 func TestCache_S1_ServesNoStaleEntriesWhileTheDatabaseIsUp(t *testing.T) {
 	o := newOutage(t)
 	o.askAll()
-	if err := o.other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 2, Generation: 2, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 2, Generation: 2, State: directory.StateOpen}))
 	o.clock.add(2 * time.Second)
 	if w, err := o.Workspace(t.Context(), "W1"); err != nil || w.Generation != 2 {
 		t.Errorf("workspace %+v, %v", w, err)
@@ -184,9 +183,7 @@ func TestCache_S1_PolledEntriesNeedNoQuery(t *testing.T) {
 		return m, err
 	}
 	before, err := ask(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	o.clock.add(time.Hour)
 	o.Poll(t.Context())
 	if _, err := ask(ended); !problem.Is(err, problem.Unavailable) {
@@ -197,9 +194,7 @@ func TestCache_S1_PolledEntriesNeedNoQuery(t *testing.T) {
 		t.Fatalf("the outbox has %v, %v", es, err)
 	}
 	for _, e := range es {
-		if err := o.other.OutboxDone(t.Context(), e, 7, 5); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, o.other.OutboxDone(t.Context(), e, 7, 5))
 	}
 	if m, err := ask(t.Context()); err != nil || m == before || m.JoinedSeq != 5 {
 		t.Errorf("join position: %+v, %v", m, err)
@@ -255,9 +250,7 @@ func TestForChannels_WorkspaceStateIsPolled(t *testing.T) {
 	}
 	put := func(epoch topology.Epoch, s directory.State) {
 		t.Helper()
-		if err := o.other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: epoch, Generation: 1, State: s}); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, o.other.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: epoch, Generation: 1, State: s}))
 	}
 	want(t.Context(), true, true)
 	o.clock.add(time.Hour)
@@ -293,9 +286,7 @@ func TestCache_S3_NegativeEntriesAreNotServedStale(t *testing.T) {
 	if _, _, err := o.other.CreateChannel(ctx, place, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U1", Importing: true}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.other.PutWorkspace(ctx, directory.Workspace{ID: "W2", Epoch: 1, Generation: 1, State: directory.StateFenced}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.other.PutWorkspace(ctx, directory.Workspace{ID: "W2", Epoch: 1, Generation: 1, State: directory.StateFenced}))
 	o.Poll(ctx)
 	ask := map[string]func() error{
 		"no member":           func() error { _, _, err := o.Member(ctx, place, "C1", "U2"); return err },
@@ -361,9 +352,7 @@ func TestCache_S4_PollsChangesOfOtherProcesses(t *testing.T) {
 
 	o.Poll(ctx)
 	o.askAll()
-	if err := o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateFenced}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateFenced}))
 	o.Poll(ctx)
 	o.Begin()
 	_, err = o.Workspace(ctx, "W1")
@@ -371,15 +360,11 @@ func TestCache_S4_PollsChangesOfOtherProcesses(t *testing.T) {
 
 	// The cache processes changes made during the outage before it treats the outage as over.
 	o.Poll(ctx)
-	if err := o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen}))
 	o.Poll(ctx)
 	o.askAll()
 	o.Begin()
-	if err := o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 4, Generation: 1, State: directory.StateFenced}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 4, Generation: 1, State: directory.StateFenced}))
 	o.Poll(ctx)
 	if w, err := o.Workspace(ctx, "W1"); err != nil || w.Open() {
 		t.Errorf("after the outage: %+v, %v", w, err)
@@ -394,9 +379,7 @@ func TestCache_S4_ManyChanges(t *testing.T) {
 	if _, err := o.other.RemoveMember(ctx, place, "C1", "U1", "U1", o.clock.now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.Skip(ctx, directory.FollowMax); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, o.Skip(ctx, directory.FollowMax))
 	o.Poll(ctx)
 	o.Begin()
 	_, _, err := o.Member(ctx, place, "C1", "U1")
@@ -421,9 +404,7 @@ func TestCache_RefusedWritesChangeNothing(t *testing.T) {
 func TestWatch_OutageCancelsCalls(t *testing.T) {
 	o := newOutage(t)
 	ctx, done, err := o.Enter(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer done()
 	o.Begin()
 	select {

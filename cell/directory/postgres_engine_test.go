@@ -22,6 +22,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/directory/directorytest"
+	"parley/internal/testutil"
 )
 
 // server returns the admin URL of the Postgres server under test.
@@ -117,9 +118,7 @@ func newScratch(u *url.URL) (s scratch, err error) {
 func database(tb testing.TB) scratch {
 	tb.Helper()
 	s, err := newScratch(server(tb))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	tb.Cleanup(func() {
 		if err := s.drop(); err != nil {
 			tb.Error(err)
@@ -130,9 +129,7 @@ func database(tb testing.TB) scratch {
 
 func (s scratch) exec(t *testing.T, queries ...string) {
 	t.Helper()
-	if err := run(s.admin, queries...); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, run(s.admin, queries...))
 }
 
 // onServer holds the directories of several processes that share a dedicated database.
@@ -195,9 +192,7 @@ func TestPostgres(t *testing.T) {
 func (s scratch) open(tb testing.TB) *directory.Directory {
 	tb.Helper()
 	d, err := directory.OpenPostgres(tb.Context(), s.cfg, time.Now, nil)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	tb.Cleanup(func() {
 		if err := d.Close(); err != nil {
 			tb.Error(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 )
 
 var portOne = regexp.MustCompile(`127\.0\.0\.1:\d+/`)
@@ -22,18 +23,14 @@ var portOne = regexp.MustCompile(`127\.0\.0\.1:\d+/`)
 func TestPostgres_CheckReportsMisconfiguration(t *testing.T) {
 	role := "parley_test_role"
 	u := server(t)
-	if err := run(u, "DROP ROLE IF EXISTS "+role, "CREATE ROLE "+role+" LOGIN PASSWORD 'x'"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, run(u, "DROP ROLE IF EXISTS "+role, "CREATE ROLE "+role+" LOGIN PASSWORD 'x'"))
 	t.Cleanup(func() {
 		if err := run(u, "DROP ROLE "+role); err != nil {
 			t.Error(err)
 		}
 	})
 	word := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(word, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(word, []byte("x"), 0o600))
 	asRole := func(cfg *directory.Config) { cfg.URL, cfg.PasswordFile = withUser(t, cfg.URL, role), word }
 	for name, c := range map[string]struct {
 		tables bool // create the tables first
@@ -97,9 +94,7 @@ func TestPostgres_CheckReportsMisconfiguration(t *testing.T) {
 func withUser(t *testing.T, to, user string) string {
 	t.Helper()
 	u, err := url.Parse(to)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	u.User = url.User(user)
 	return u.String()
 }
@@ -107,9 +102,7 @@ func withUser(t *testing.T, to, user string) string {
 func withDatabase(t *testing.T, to, database string) string {
 	t.Helper()
 	u, err := url.Parse(to)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	u.Path = "/" + database
 	return u.String()
 }
@@ -117,9 +110,7 @@ func withDatabase(t *testing.T, to, database string) string {
 func (s scratch) tables(t *testing.T) (n int) {
 	t.Helper()
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	if err := db.QueryRowContext(context.Background(), `SELECT COUNT(*) FROM pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')`).Scan(&n); err != nil {
 		t.Fatal(err)
@@ -159,9 +150,7 @@ func TestPostgres_CheckAcceptsAValidDatabase(t *testing.T) {
 	own.Schema = "cell_9"
 	s.exec(t, "CREATE SCHEMA cell_9")
 	d, err := directory.OpenPostgres(t.Context(), own, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, State: directory.StateOpen}); err != nil {
 		t.Error(err)
 	}

@@ -21,15 +21,14 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // answering starts a fake server that handles every connection with say.
 func answering(t *testing.T, say func(net.Conn)) directory.Config {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -129,9 +128,7 @@ func TestConfig_Validate(t *testing.T) {
 
 func TestCheck_Files(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "empty")
-	if err := os.WriteFile(empty, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(empty, nil, 0o600))
 	base := directory.DefaultConfig()
 	base.Host, base.Database, base.User = "127.0.0.1", "cell", "parley"
 	for field, set := range map[string]func(*directory.Config){
@@ -159,9 +156,7 @@ func caFile(t *testing.T) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate(t).Certificate[0]})
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(file, text, 0o600))
 	return file
 }
 
@@ -178,14 +173,10 @@ func withTLS(answer byte, then func(net.Conn)) func(net.Conn) {
 func TestCheck_TLS(t *testing.T) {
 	ours := certificate(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	self := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	der, err := x509.CreateCertificate(rand.Reader, self, self, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	strange := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	over := func(cert tls.Certificate) func(net.Conn) {
 		return func(c net.Conn) {

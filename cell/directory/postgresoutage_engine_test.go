@@ -30,9 +30,7 @@ func peopled(t *testing.T) (scratch, *directory.Directory) {
 	}
 	d := direct.open(t)
 	ctx := t.Context()
-	if err := d.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	if _, err := d.PutUsers(ctx, place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -178,9 +176,7 @@ func followed(t *testing.T, d *directory.Directory, cache *directory.Cache, else
 		},
 	} {
 		_, was, err := cache.Member(t.Context(), place, "C1", "U1")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if _, err := change(); err != nil {
 			t.Fatal(err)
 		}
@@ -231,9 +227,7 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 	defer func() { _ = db.Close() }()
 	testutil.Eventually(t, "the server is executing the write", func() bool {
 		var called bool
-		if err := db.QueryRowContext(t.Context(), `SELECT is_called FROM tries`).Scan(&called); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, db.QueryRowContext(t.Context(), `SELECT is_called FROM tries`).Scan(&called))
 		return called
 	})
 	s.proxy.Stop()
@@ -291,13 +285,9 @@ func TestPostgres_RetriesTransactionConflicts(t *testing.T) {
 func (s scratch) tries(t *testing.T) (n int) {
 	t.Helper()
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
-	if err := db.QueryRowContext(t.Context(), `SELECT last_value FROM tries`).Scan(&n); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, db.QueryRowContext(t.Context(), `SELECT last_value FROM tries`).Scan(&n))
 	return n
 }
 
@@ -329,14 +319,10 @@ func timeouts(t *testing.T, open func(scratch, testing.TB) *directory.Directory)
 		t.Fatal(err)
 	}
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	tx, err := db.BeginTx(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := tx.ExecContext(t.Context(), `SELECT 1 FROM workspaces FOR UPDATE`); err != nil {
 		t.Fatal(err)
 	}
@@ -349,9 +335,7 @@ func timeouts(t *testing.T, open func(scratch, testing.TB) *directory.Directory)
 	if _, err := d.User(t.Context(), place, "U1"); err != nil || d.Away() {
 		t.Errorf("concurrent read: %v; unavailable: %v", err, d.Away())
 	}
-	if err := tx.Rollback(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, tx.Rollback())
 }
 
 // Callers see no error when an administrator terminates a connection.

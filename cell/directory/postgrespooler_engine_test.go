@@ -24,9 +24,7 @@ import (
 func (s scratch) pooled(t *testing.T) scratch {
 	t.Helper()
 	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	addr := free.Addr().String()
 	_ = free.Close()
 	host, port, _ := net.SplitHostPort(s.proxy.Upstream)
@@ -43,9 +41,7 @@ unix_socket_dir =
 auth_type = any
 pool_mode = session
 `, name, host, port, name, s.admin.User.Username(), strings.ReplaceAll(password, "'", "''"), at)
-	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 	args := []string{conf}
 	if os.Getuid() == 0 {
 		args = []string{"-u", "nobody", conf} // PgBouncer refuses to run as root
@@ -74,13 +70,9 @@ pool_mode = session
 // settings as startup parameters.
 func TestPostgres_Pooler(t *testing.T) {
 	s := database(t).pooled(t)
-	if err := directory.Check(t.Context(), s.cfg); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, directory.Check(t.Context(), s.cfg))
 	ds := []*directory.Directory{s.open(t), s.open(t)} // simulates two processes
-	if err := ds[0].PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, ds[0].PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	if _, err := ds[1].PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "bob"}}); err != nil {
 		t.Fatal(err)
 	}

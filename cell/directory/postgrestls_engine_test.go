@@ -15,6 +15,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/credential/credentialtest"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // withTLSOn enables TLS on the server for the duration of the test.
@@ -22,34 +23,22 @@ func withTLSOn(t *testing.T, ca *credentialtest.Authority, host string) {
 	t.Helper()
 	u := server(t)
 	db, err := admin(u)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }()
 	var data string
-	if err := db.QueryRowContext(t.Context(), "SHOW data_directory").Scan(&data); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, db.QueryRowContext(t.Context(), "SHOW data_directory").Scan(&data))
 	owner, err := os.Stat(data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	cert, key := ca.Pair("postgres", host)
 	set := []string{"ALTER SYSTEM SET ssl = on"}
 	for name, file := range map[string]string{"ssl_cert_file": cert, "ssl_key_file": key, "ssl_ca_file": ca.File()} {
 		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		own := filepath.Join(data, "test-"+filepath.Base(file))
-		if err := os.WriteFile(own, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.WriteFile(own, b, 0o600))
 		t.Cleanup(func() { _ = os.Remove(own) })
 		if at, ok := owner.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
-			if err := os.Chown(own, int(at.Uid), int(at.Gid)); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, os.Chown(own, int(at.Uid), int(at.Gid)))
 		}
 		set = append(set, fmt.Sprintf("ALTER SYSTEM SET %s = '%s'", name, own))
 	}
@@ -58,9 +47,7 @@ func withTLSOn(t *testing.T, ca *credentialtest.Authority, host string) {
 			t.Error(err)
 		}
 	})
-	if err := run(u, append(set, "SELECT pg_reload_conf()")...); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, run(u, append(set, "SELECT pg_reload_conf()")...))
 	for on, until := "", time.Now().Add(10*time.Second); on != "on"; { // the reload is asynchronous
 		if err := db.QueryRowContext(t.Context(), "SHOW ssl").Scan(&on); err != nil || time.Now().After(until) {
 			t.Fatal(on, err)
@@ -89,9 +76,7 @@ func TestPostgres_RotatesPasswordAndCertificates(t *testing.T) {
 		}
 	}
 	d, err := directory.OpenPostgres(t.Context(), cfg, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }() // closing a terminated TLS connection fails
 
 	s.exec(t, "ALTER ROLE "+role+" PASSWORD 'second'")
@@ -117,19 +102,13 @@ func TestPostgres_TLS(t *testing.T) {
 	direct.User, direct.RawQuery = url.User(direct.User.Username()), ""
 	good.URL, good.ConnectTimeout, good.ApplicationName = direct.String(), 3*time.Second, "parley over tls"
 	good.PasswordFile = filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(good.PasswordFile, []byte(word), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(good.PasswordFile, []byte(word), 0o600))
 	files := ca.Files("parley")
 	good.CAFile, good.CertFile, good.KeyFile = files.CA, files.Cert, files.Key
 	d, err := directory.OpenPostgres(t.Context(), good, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var plain int
 	var names string
 	err = db.QueryRowContext(t.Context(), `SELECT COUNT(*) FILTER (WHERE NOT ssl), COALESCE(MAX(client_dn), '') FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = $1`, good.ApplicationName).Scan(&plain, &names)
@@ -141,9 +120,7 @@ func TestPostgres_TLS(t *testing.T) {
 	}
 	_ = db.Close()
 	front, err := url.Parse(s.cfg.URL) // the proxy's address is not in the certificate
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, c := range map[string]struct {
 		edit func(*directory.Config)
 		says string

@@ -9,21 +9,18 @@ import (
 	"time"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
 // A process crash cannot show that commits are synced, so this test checks the pragmas.
 func TestOpen_CommitsAreSynced(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }()
 	pragma := func(db *sql.DB, name string) (v string) {
 		t.Helper()
-		if err := db.QueryRowContext(t.Context(), "PRAGMA "+name).Scan(&v); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, db.QueryRowContext(t.Context(), "PRAGMA "+name).Scan(&v))
 		return v
 	}
 	if v := pragma(d.write, "synchronous"); v != "2" {
@@ -40,14 +37,10 @@ func TestOpen_CommitsAreSynced(t *testing.T) {
 // A full disk is reported as kind full, so that clients do not retry immediately.
 func TestOpen_ReportsAFullDisk(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }()
 	place := topology.Place{Workspace: "W1", Generation: 1}
-	if err := d.PutWorkspace(t.Context(), Workspace{ID: "W1", Epoch: 1, Generation: 1, State: StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.PutWorkspace(t.Context(), Workspace{ID: "W1", Epoch: 1, Generation: 1, State: StateOpen}))
 	d.write.SetMaxOpenConns(1)
 	if _, err := d.write.ExecContext(t.Context(), "PRAGMA max_page_count = 1"); err != nil { // caps the database at its current size
 		t.Fatal(err)
@@ -63,9 +56,7 @@ func TestOpen_ReportsAFullDisk(t *testing.T) {
 // Adding members to a channel must not scan all users in the workspace.
 func TestOpen_AddingMembersDoesNotScanUsers(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }()
 	args := []any{"W1", 0}
 	from, and := d.engine.inList("id", placeholders(&args, make([]string, 50)))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -18,9 +19,7 @@ func TestPostgres_PrefetchedDataIsInvalidatedByAChange(t *testing.T) {
 	s, elsewhere := peopled(t)
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	there := topology.Place{Workspace: "W2", Generation: 7}
 	move := func(step directory.Step, epoch topology.Epoch) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -20,9 +21,7 @@ func TestCache_S4_PollEvictsADeletedChannel(t *testing.T) {
 	if err == nil {
 		err = o.other.OutboxDone(ctx, e, 2, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	o.Poll(ctx)
 	if _, err := o.Channel(ctx, place, "C1"); !problem.Is(err, problem.NotFound) {
 		t.Errorf("after the next poll: %v", err)
@@ -43,9 +42,7 @@ func TestCache_S4_PendingDeletionKeepsOtherEntries(t *testing.T) {
 			if err == nil && refused {
 				err = o.other.OutboxRefused(ctx, e)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			o.Poll(ctx)
 			o.Begin()
 			if _, ok, err := o.Member(ctx, place, "C1", "U1"); err != nil || !ok {

@@ -7,12 +7,11 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 )
 
 func TestRecipients_Postgres(t *testing.T) {
 	d, err := directory.OpenPostgres(t.Context(), database(t).cfg, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	testRecipients(t, d)
 }

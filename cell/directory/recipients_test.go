@@ -10,14 +10,13 @@ import (
 	"parley/cell/directory"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
 func TestRecipients_SQLite(t *testing.T) {
 	d, err := directory.Open(t.Context(), migrated.File(t, t.TempDir()), time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	testRecipients(t, d)
 }
 
@@ -28,9 +27,7 @@ func testRecipients(t *testing.T, d *directory.Directory) {
 	ctx, now := t.Context(), time.Now()
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	defer func() { must(d.Close()) }()
 	same := func(what string, want, got any, err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -21,9 +22,7 @@ func openFrom(t *testing.T, version int64, now func() time.Time, rows ...string)
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeAt(t, goose.DialectSQLite3, db, version, append(rows, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ('W1', 1, 1, 'open', 'one', 'One')`))
 	if d, err = directory.Open(t.Context(), file, now, nil); err != nil {
 		t.Fatal(err)
@@ -57,9 +56,7 @@ func TestAudit_Retention(t *testing.T) {
 	d, file := openFrom(t, 12, func() time.Time { return now })
 	write := func() {
 		t.Helper()
-		if err := d.Audit(t.Context(), place, directory.AuditEntry{Action: "a.b"}); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, d.Audit(t.Context(), place, directory.AuditEntry{Action: "a.b"}))
 	}
 	check := func(when string, listed, stored int) {
 		t.Helper()
@@ -79,9 +76,7 @@ func TestAudit_Retention(t *testing.T) {
 	check("after the next write", 2, 2)
 
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = db.Close() }() // a close error does not affect the test
 	if _, err := db.ExecContext(t.Context(), `UPDATE audit_log SET id = $1 WHERE id = 3`, directory.AuditEntriesMax+1); err != nil {
 		t.Fatal(err)

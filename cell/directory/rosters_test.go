@@ -18,6 +18,7 @@ import (
 	"parley/cell/router"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -52,9 +53,7 @@ func rostersAtOnce(t *testing.T, ds []*directory.Directory) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	log, bus := &sharedLog{}, router.NewLocal(router.LocalConfig{})
-	if err := ds[0].PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, ds[0].PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
 	us := []directory.User{{ID: "U0", Name: "0"}, {ID: "U1", Name: "1"}, {ID: "U2", Name: "2"}}
 	if _, err := ds[0].PutUsers(ctx, place, us); err != nil {
 		t.Fatal(err)
@@ -89,9 +88,7 @@ func rostersAtOnce(t *testing.T, ds []*directory.Directory) {
 	late := time.After(30 * time.Second)
 	for left := -1; left != 0; {
 		es, err := ds[0].OutboxPending(ctx, 0, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		select {
 		case <-late:
 			t.Fatalf("%d entries are left", len(es))
@@ -124,9 +121,7 @@ func inOrder(t *testing.T, log *sharedLog, d *directory.Directory) {
 	changes := 0
 	for _, u := range []topology.UserID{"U0", "U1", "U2"} {
 		cs, err := d.UserChanges(t.Context(), place, u, 0, 10_000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		changes += len(cs)
 		if _, ok, err := d.Member(t.Context(), place, "C1", u); ok != in[u] || err != nil {
 			t.Errorf("%s is a member: %v, in the log: %v, %v", u, ok, in[u], err)
@@ -142,9 +137,7 @@ func TestSQLite_ConcurrentRosters(t *testing.T) {
 	var ds []*directory.Directory
 	for range 3 {
 		d, err := directory.Open(t.Context(), file, time.Now, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		defer func() {
 			if err := d.Close(); err != nil {
 				t.Error(err)

@@ -15,6 +15,7 @@ import (
 	"parley/cell/directory/directorytest"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -121,14 +122,10 @@ func TestOpen_RejectsBadFiles(t *testing.T) {
 // A path may contain URI delimiters.
 func TestOpen_AnyPath(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "what?mode=memory#100%25")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.Mkdir(dir, 0o700))
 	file := filepath.Join(dir, "d.db")
 	d, err := directory.Open(t.Context(), file, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := d.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, State: directory.StateOpen}); err != nil {
 		t.Error(err)
 	}

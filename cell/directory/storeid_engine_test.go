@@ -2,7 +2,11 @@
 
 package directory_test
 
-import "testing"
+import (
+	"testing"
+
+	"parley/internal/testutil"
+)
 
 // Processes agree on one store ID, and see that it is gone when the tables are dropped.
 func TestPostgres_StoreID(t *testing.T) {
@@ -17,9 +21,7 @@ func TestPostgres_StoreID(t *testing.T) {
 		t.Fatalf("IDs %d and %d: %v, %v", a, b, errA, errB)
 	}
 	for _, log := range []int64{5, 6} {
-		if err := first.PairLog(t.Context(), log); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, first.PairLog(t.Context(), log))
 		if got, err := second.PairedLog(t.Context()); got != log || err != nil {
 			t.Errorf("paired with log %d, %v; want %d", got, err, log)
 		}

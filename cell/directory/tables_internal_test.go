@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -129,9 +130,7 @@ func CheckRevokeAll(t *testing.T, d *Directory) {
 		}
 		fillTables(t, d, topology.Place{Workspace: ws, Generation: 7})
 	}
-	if err := NewCache(d, CacheConfig{}).RevokeAll(t.Context(), topology.Place{Workspace: "revoked", Generation: 7}, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, NewCache(d, CacheConfig{}).RevokeAll(t.Context(), topology.Place{Workspace: "revoked", Generation: 7}, time.Now()))
 	for _, tab := range tablesWhere(func(tab table) bool { return tab.deletion&withWorkspace != 0 || tab.credentials != noCredentials }) {
 		query := `SELECT workspace FROM ` + tab.name
 		if tab.name == "workspaces" {

@@ -11,15 +11,14 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
 func TestPostgres_MigratesVersion2(t *testing.T) {
 	s := database(t)
 	db, err := admin(s.admin)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeOld(t, goose.DialectPostgres, db, manyOld())
 	opensOld(t, func() (*directory.Directory, error) {
 		return directory.OpenPostgres(context.Background(), s.cfg, time.Now, nil)
@@ -46,9 +45,7 @@ func sixteen(t *testing.T, do func(n int) error) (first, last time.Duration) {
 	t.Helper()
 	for n := range 16 {
 		began := time.Now()
-		if err := do(n); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, do(n))
 		switch took := time.Since(began); {
 		case n < 4:
 			first += took

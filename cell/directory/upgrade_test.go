@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -40,17 +41,13 @@ func makeOld(t *testing.T, dialect goose.Dialect, db *sql.DB, more ...string) {
 // makeAt creates and populates a directory at the given schema version.
 func makeAt(t *testing.T, dialect goose.Dialect, db *sql.DB, version int64, rows []string) {
 	t.Helper()
-	if err := directory.TablesAt(t.Context(), dialect, db, version); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, directory.TablesAt(t.Context(), dialect, db, version))
 	for _, q := range rows {
 		if _, err := db.ExecContext(t.Context(), q); err != nil {
 			t.Fatalf("%.80s: %v", q, err)
 		}
 	}
-	if err := db.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, db.Close())
 }
 
 // opensOld opens a version 2 directory from several processes concurrently. Users must keep their
@@ -65,9 +62,7 @@ func opensOld(t *testing.T, open func() (*directory.Directory, error)) {
 	}
 	all.Wait()
 	for i, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		t.Cleanup(func() {
 			if err := ds[i].Close(); err != nil {
 				t.Error(err)
@@ -76,9 +71,7 @@ func opensOld(t *testing.T, open func() (*directory.Directory, error)) {
 	}
 	d, ctx := ds[0], t.Context()
 	us, err := d.Users(ctx, place, "", 10)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want := []directory.User{
 		{ID: "U1", Name: "ann", DisplayName: "Ann", Admin: true},
 		{ID: "U2", Name: "foo"},
@@ -133,9 +126,7 @@ func manyOld() string {
 func TestSQLite_MigratesVersion2(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeOld(t, goose.DialectSQLite3, db, manyOld())
 	var one sync.Mutex // a cell has one process on SQLite
 	opensOld(t, func() (*directory.Directory, error) {
@@ -150,9 +141,7 @@ func TestSQLite_MigratesVersion2(t *testing.T) {
 func TestSQLite_MigratesVersion6(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	makeAt(t, goose.DialectSQLite3, db, 6, []string{
 		`INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ('W1', 1, 1, 'open', 'one', 'One')`,
 		`INSERT INTO users (workspace, generation, id, name, display_name, admin, folded, inactive, signed_out, entry) VALUES
@@ -160,9 +149,7 @@ func TestSQLite_MigratesVersion6(t *testing.T) {
 		`UPDATE counters SET value = 2`,
 	})
 	d, err := directory.Open(t.Context(), file, time.Now, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = d.Close() }() // a close error does not affect the test
 	us, err := d.Users(t.Context(), place, "", 10)
 	want := []directory.User{
@@ -173,9 +160,7 @@ func TestSQLite_MigratesVersion6(t *testing.T) {
 		t.Error(diff, err)
 	}
 	now := time.Now()
-	if err := d.PutLink(t.Context(), place, "link", directory.Link{Person: "U1", Until: now.Add(time.Hour).UnixMicro()}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.PutLink(t.Context(), place, "link", directory.Link{Person: "U1", Until: now.Add(time.Hour).UnixMicro()}))
 	if _, err := d.BeginSignIn(t.Context(), place, "link", "secret", directory.SignIn{ID: "S1"}, now); err != nil {
 		t.Fatal(err)
 	}

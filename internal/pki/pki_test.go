@@ -12,23 +12,20 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 )
 
 func authority(t *testing.T) *pki.Authority {
 	t.Helper()
 	a, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return a
 }
 
 func issue(t *testing.T, a *pki.Authority, role pki.Role) *pki.Bundle {
 	t.Helper()
 	b, err := a.Issue(pki.Identity{Region: "eu", Cell: "eu-1", Role: role, Name: "eu-1-" + string(role)}, []string{"localhost", "127.0.0.1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return b
 }
 
@@ -36,9 +33,7 @@ func issue(t *testing.T, a *pki.Authority, role pki.Role) *pki.Bundle {
 func handshake(t *testing.T, server, client *tls.Config) (peer pki.Identity, serverErr, clientErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = l.Close() }()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -58,9 +53,7 @@ func handshake(t *testing.T, server, client *tls.Config) (peer pki.Identity, ser
 		accepted <- err
 	}()
 	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = c.Close() }()
 	clientErr = tls.Client(c, client).HandshakeContext(ctx)
 	if clientErr != nil {
@@ -102,13 +95,9 @@ func TestMutualTLS_AcceptsOnlyExpectedRoles(t *testing.T) {
 func TestAuthority_IsReloadedFromDisk(t *testing.T) {
 	dir := t.TempDir()
 	first, err := pki.OpenAuthority(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	second, err := pki.OpenAuthority(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	_, serverErr, clientErr := handshake(t, issue(t, first, pki.RoleGateway).Server(pki.RoleEdge), issue(t, second, pki.RoleEdge).Client(pki.RoleGateway))
 	if serverErr != nil || clientErr != nil {
 		t.Fatalf("server: %v, client: %v", serverErr, clientErr)
@@ -117,13 +106,9 @@ func TestAuthority_IsReloadedFromDisk(t *testing.T) {
 
 func TestBundle_IsWrittenAndLoaded(t *testing.T) {
 	b, dir := issue(t, authority(t), pki.RoleEdge), t.TempDir()
-	if err := b.Write(dir); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, b.Write(dir))
 	back, err := pki.LoadBundle(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if d := cmp.Diff(b.Identity(), back.Identity()); d != "" {
 		t.Error(d)
 	}
@@ -135,9 +120,7 @@ func TestBundle_IsWrittenAndLoaded(t *testing.T) {
 func TestParseURI(t *testing.T) {
 	id := pki.Identity{Role: pki.RoleControl, Name: "control-1"}
 	back, err := pki.ParseURI(id.URI())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if d := cmp.Diff(id, back); d != "" {
 		t.Error(d)
 	}
@@ -156,16 +139,12 @@ func TestSign_SignatureIsBoundToARole(t *testing.T) {
 	control, cell := issue(t, a, pki.RoleControl), issue(t, a, pki.RoleCell)
 	said := []byte("this key signs")
 	signer, signature, err := control.Sign(said)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := cell.Signed(said, signer, signature, pki.RoleControl); err != nil {
 		t.Errorf("verifying the control plane's signature: %v", err)
 	}
 	theirs, other, err := cell.Sign(said)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, err := range map[string]error{
 		"another role":        cell.Signed(said, theirs, other, pki.RoleControl),
 		"another's signature": cell.Signed(said, signer, other, pki.RoleControl),
@@ -196,16 +175,12 @@ func TestRenew_AppliesToNewConnections(t *testing.T) {
 	a, dir := authority(t), t.TempDir()
 	write := func(b *pki.Bundle) {
 		t.Helper()
-		if err := b.Write(dir); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, b.Write(dir))
 	}
 	first, edge := issue(t, a, pki.RoleGateway), issue(t, a, pki.RoleEdge)
 	write(first)
 	b, err := pki.LoadBundle(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	server := b.Server(pki.RoleEdge)
 	meets := func(client *pki.Bundle, ok bool) {
 		t.Helper()
@@ -229,9 +204,7 @@ func TestRenew_AppliesToNewConnections(t *testing.T) {
 	}
 	meets(edge, false)
 	meets(issue(t, other, pki.RoleEdge), true)
-	if err := os.WriteFile(filepath.Join(dir, "key.pem"), []byte("half"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "key.pem"), []byte("half"), 0o600))
 	if renewed, err := b.Renew(); renewed || err == nil {
 		t.Errorf("Renew accepted a truncated key: %v", err)
 	}

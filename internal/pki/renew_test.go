@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/internal/pki"
+	"parley/internal/testutil"
 )
 
 // A peer that still has the old CA certificate must accept certificates from the renewed one, and
@@ -16,9 +17,7 @@ func TestRenewedAuthority_KeepsTrustInBothDirections(t *testing.T) {
 		dir, id := t.TempDir(), pki.Identity{Role: pki.RoleControl, Name: "control-1"}
 		check := func(err error) {
 			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 		}
 		ca, err := pki.OpenRenewedAuthority(dir)
 		check(err)

@@ -7,23 +7,18 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/testcluster"
+	"parley/internal/testutil"
 )
 
 func TestWorkdir_OnlyTheOwnerCanReadSecrets(t *testing.T) {
 	t.Parallel()
 	p := testcluster.NewWorkdir(t.TempDir())
 	token, err := p.Secret("token", "pot_1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	config, err := p.Write("edge-1", map[string]string{"id": "edge-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	certs, err := p.Certs(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "edge-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for _, file := range []string{token, config, filepath.Join(certs, "key.pem")} {
 		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", file, info, err)

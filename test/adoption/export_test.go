@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"parley/client"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -27,9 +28,7 @@ func orFail(t *testing.T) func(any, error) {
 	t.Helper()
 	return func(_ any, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 }
 

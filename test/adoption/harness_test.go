@@ -34,9 +34,7 @@ func enginePath(t *testing.T, name string) string {
 func freePort(t *testing.T) int {
 	t.Helper()
 	port, err := freeport.Next(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return port
 }
 
@@ -100,16 +98,12 @@ func (s *installation) createWorkspace(slug string, users ...string) (chat.Admin
 	var clients []*client.Client
 	for i, name := range users {
 		made, err := admin.PutUsers(s.t.Context(), []chat.NewUser{{Name: name, Email: name + "@example.com", Admin: i == 0, Owner: i == 0}})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		testutil.Must(s.t, err)
 		general.Members = append(general.Members, made[0].ID)
 		clients = append(clients, s.client(slug, string(made[0].ID)))
 	}
 	channel, err := admin.AdminCreateChannel(s.t.Context(), general)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	return channel, clients
 }
 
@@ -123,9 +117,7 @@ func (s *installation) client(workspace, user string) *client.Client {
 	var issued struct{ Token string }
 	s.Decode(&issued, append([]string{"workspace", "token", workspace}, who...)...)
 	c, err := client.New(client.Config{URL: s.url, Token: issued.Token})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	s.t.Cleanup(c.Close)
 	return c
 }

@@ -10,6 +10,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -24,9 +25,7 @@ func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	anonymous := valueOf(client.New(client.Config{URL: s.url}))
 	defer anonymous.Close()
 	session, token, err := anonymous.CreateSession(ctx, valueOf(users[1].Link(ctx, time.Hour)).Link, "browser")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	bob := valueOf(client.New(client.Config{URL: s.url, Token: token}))
 	defer bob.Close()
 	socket := valueOf(bob.Dial(ctx, false))
@@ -46,9 +45,7 @@ func TestRoles_ApplyToAnOpenSession(t *testing.T) {
 	}
 	send := func(f chat.ClientFrame) {
 		t.Helper()
-		if err := socket.Send(f); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, socket.Send(f))
 	}
 	await(chat.TypeHello)
 	send(chat.ClientFrame{Type: chat.TypePresenceSubscribe, UserIDs: []topology.UserID{session.User.ID}})

@@ -12,6 +12,7 @@ import (
 
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -19,9 +20,7 @@ import (
 func manualBlocks(t *testing.T, heading string, local *strings.Replacer) (blocks []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/operations/serve.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range regexp.MustCompile("(?s)```[a-z]*(\n.*?)```").FindAllStringSubmatch(section, -1) {
@@ -46,9 +45,7 @@ func TestServe_AddSecondMachine(t *testing.T) {
 	}
 	configFile := func(text string) string {
 		file := filepath.Join(t.TempDir(), "config.yaml")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		return file
 	}
 	run := func(commands string) {

@@ -53,23 +53,17 @@ func (s *installation) callSetup(web *http.Client, path, link, name string) (r s
 func fetch(t *testing.T, web *http.Client, url string) (status int, header http.Header, body string) {
 	t.Helper()
 	res, err := web.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = res.Body.Close() }()
 	b, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return res.StatusCode, res.Header, string(b)
 }
 
 func listenOn(t *testing.T, addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 }
 
@@ -81,14 +75,10 @@ func (s *installation) editJSON(name string, edit func(map[string]any)) {
 	if err == nil {
 		err = json.Unmarshal(b, &object)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, err)
 	edit(object)
 	b, _ = json.Marshal(object) // it was decoded from JSON
-	if err := os.WriteFile(file, b, 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	testutil.Must(s.t, os.WriteFile(file, b, 0o600))
 }
 
 func TestServe_SetupLinkCreatesOneWorkspaceAndOneOwner(t *testing.T) {
@@ -134,9 +124,7 @@ func TestServe_SetupLinkCreatesOneWorkspaceAndOneOwner(t *testing.T) {
 	}
 
 	anonymous, err := client.New(client.Config{URL: s.url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer anonymous.Close()
 	token := strings.TrimPrefix(again.InvitationURL, s.url+"/#invite=")
 	if _, err := anonymous.AcceptInvitation(t.Context(), chat.AcceptInvitation{Token: token, Email: "ann@example.com", Name: "ann", Password: "a long enough passphrase"}); err != nil {
@@ -179,9 +167,7 @@ func TestServe_RestoresFromACopy(t *testing.T) {
 	s.Kill()
 
 	restored := newInstallation(t)
-	if err := os.CopyFS(restored.dir, os.DirFS(s.dir)); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.CopyFS(restored.dir, os.DirFS(s.dir)))
 	restored.editJSON("serve.json", func(o map[string]any) {
 		for _, addr := range o["addresses"].(map[string]any) {
 			listenOn(t, addr.(string))
@@ -227,9 +213,7 @@ func TestServe_StartsWithARevokedOperatorToken(t *testing.T) {
 	}
 
 	s.Stop()
-	if err := os.WriteFile(filepath.Join(s.dir, "operator-token"), []byte(next.Secret), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(s.dir, "operator-token"), []byte(next.Secret), 0o600))
 	s.start()
 	s.Parley("user", "list", "--workspace", "acme")
 }
@@ -248,9 +232,7 @@ func TestServe_ExplainsWhyItCannotStart(t *testing.T) {
 	}
 
 	s.dir = t.TempDir()
-	if err := os.WriteFile(filepath.Join(s.dir, "dev.json"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(s.dir, "dev.json"), nil, 0o600))
 	s.launch().Expect(2, "is the data directory of", "use an empty directory")
 }
 

@@ -32,22 +32,16 @@ func issueServerCert(t *testing.T, ca *pki.Authority, dir string, hosts ...strin
 	if err == nil {
 		err = b.Write(dir)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for from, to := range map[string]string{"cert.pem": "fullchain.pem", "key.pem": "privkey.pem"} {
-		if err := os.Rename(filepath.Join(dir, from), filepath.Join(dir, to)); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.Rename(filepath.Join(dir, from), filepath.Join(dir, to)))
 	}
 }
 
 func newAuthority(t *testing.T) *pki.Authority {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return ca
 }
 
@@ -136,9 +130,7 @@ func startPebble(t *testing.T, httpPort, tlsPort int, lifetime time.Duration) *p
 		"certificate": filepath.Join(dir, "fullchain.pem"), "privateKey": filepath.Join(dir, "privkey.pem"),
 		"profiles": map[string]any{"default": map[string]any{"validityPeriod": lifetime.Seconds()}},
 	}})
-	if err := os.WriteFile(filepath.Join(dir, "pebble.json"), config, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "pebble.json"), config, 0o600))
 	cmd := exec.Command(enginePath(t, "pebble"), "-config", filepath.Join(dir, "pebble.json"))
 	cmd.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
 	p := &pebble{
@@ -197,13 +189,9 @@ func TestServe_RenewsInternalCertificates(t *testing.T) {
 	var addrs map[string]any
 	s.editJSON("serve.json", func(o map[string]any) { addrs = o["addresses"].(map[string]any) })
 	ca, err := pki.OpenAuthority(filepath.Join(s.dir, "ca"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	peer, err := ca.Issue(pki.Identity{Role: pki.RoleEdge, Region: "main", Name: "test"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	trust := peer.Client(pki.RoleControl, pki.RoleEtcd)
 	awaitExpiry := func(expiry time.Time) {
 		workload.Until(t, "the certificate expires", func() bool { return time.Now().After(expiry.Add(time.Second)) })
@@ -218,9 +206,7 @@ func TestServe_RenewsInternalCertificates(t *testing.T) {
 
 	s.Stop()
 	b, err := pki.LoadBundle(filepath.Join(s.dir, "certs", "control-1"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	expiry, _ := b.Ends()
 	awaitExpiry(expiry)
 	s.start()

@@ -18,6 +18,7 @@ import (
 	"parley/cell/sso/ssotest"
 	"parley/client"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
@@ -69,9 +70,7 @@ func TestLogin_ReplacesTokens(t *testing.T) {
 	const password = "plum kettle orbit lantern"
 	s, ctx := startServe(t), t.Context()
 	_, users := s.createWorkspace("acme", "ann")
-	if err := users[0].ChangePassword(ctx, "", password); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, users[0].ChangePassword(ctx, "", password))
 	enrollment := valueOf(users[0].BeginTOTP(ctx, password))
 	recovery := valueOf(users[0].ConfirmTOTP(ctx, valueOf(totp.GenerateCode(enrollment.Secret, time.Now()))))
 

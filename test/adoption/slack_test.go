@@ -50,9 +50,7 @@ func newSlackFixture(t *testing.T) *slackFixture {
 func (f *slackFixture) find(ch topology.ChannelID, text string) *chat.Message {
 	f.t.Helper()
 	page, err := f.ann.Before(f.t.Context(), ch, "", 50)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 	if i := slices.IndexFunc(page.Messages, func(m chat.Message) bool { return strings.Contains(m.Text, text) }); i >= 0 {
 		return &page.Messages[i]
 	}
@@ -120,9 +118,7 @@ func TestAlertmanager(t *testing.T) {
 	f := newSlackFixture(t)
 	dir, addr := t.TempDir(), testutil.FreeAddr(t)
 	config := filepath.Join(dir, "alertmanager.yml")
-	if err := os.WriteFile(config, fmt.Appendf(nil, alertmanagerConfig, f.hook.URL, f.bot.APIURL, f.bot.Token), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(config, fmt.Appendf(nil, alertmanagerConfig, f.hook.URL, f.bot.APIURL, f.bot.Token), 0o600))
 	manager := clustertest.Start(t, exec.Command(program, "--config.file", config, "--storage.path", dir, "--web.listen-address", addr, "--cluster.listen-address="))
 	for _, step := range []struct {
 		status, color string

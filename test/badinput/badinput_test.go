@@ -36,9 +36,7 @@ type fault struct {
 func listen(t *testing.T, says string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	var open []net.Conn

@@ -191,27 +191,21 @@ func (e *engines) traces() map[string]bool {
 func startEtcd(t *testing.T) (certs, addr string) {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	issue := func(id pki.Identity) string {
 		b, err := ca.Issue(id, []string{"127.0.0.1"})
 		dir := t.TempDir()
 		if err == nil {
 			err = b.Write(dir)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		return dir
 	}
 	certs = issue(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleGateway, Name: "eu-1"})
 	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{
 		Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), TLSDir: issue(pki.Identity{Region: "eu", Role: pki.RoleEtcd, Name: "etcd-1"}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(etcd.Close)
 	_, addr, _ = strings.Cut(etcd.Endpoint(), "://")
 	return certs, addr

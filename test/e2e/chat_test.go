@@ -11,6 +11,7 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -156,9 +157,7 @@ func (k *talk) checkTyping(t *testing.T) {
 func (k *talk) checkUnread(t *testing.T, d *dev) {
 	t.Helper()
 	fay, err := d.as(t, 1, 0, 0).Me(step(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	k.fay.goes(t, "random")
 	k.gus.enters(t, "lunch?")
 	k.fay.until(t, "#general 1", listed("#general", "1"))
@@ -223,9 +222,7 @@ func channelNamed(t *testing.T, d *dev, name string) topology.ChannelID {
 	t.Helper()
 	for after := ""; ; {
 		page, err := d.as(t, 1, 0, 0).Channels(step(t), after, 200)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, ch := range page.Channels {
 			if ch.Name == name {
 				return ch.ID
@@ -241,9 +238,7 @@ func channelNamed(t *testing.T, d *dev, name string) topology.ChannelID {
 func (k *talk) checkResize(t *testing.T) {
 	t.Helper()
 	for _, size := range []struct{ width, height int }{{50, 12}, {160, 50}, {chatWidth, chatHeight}} {
-		if err := k.fay.resize(size.width, size.height); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, k.fay.resize(size.width, size.height))
 		k.fay.until(t, fmt.Sprintf("a whole screen of %d × %d", size.width, size.height), func(screen string) bool {
 			rows := strings.Split(screen, "\n")
 			wide := slices.ContainsFunc(rows, func(r string) bool { return ansi.StringWidth(r) > size.width })

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"parley/internal/disk"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -123,9 +124,7 @@ func mount(t *testing.T, size string) smallDisk {
 func (s smallDisk) fill(t *testing.T, leave uint64) {
 	t.Helper()
 	f, err := os.OpenFile(s.filler, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = f.Close() }() // the contents do not matter
 	for block := make([]byte, 1<<20); ; {
 		room, err := disk.Free(s.dir)
@@ -143,7 +142,5 @@ func (s smallDisk) fill(t *testing.T, leave uint64) {
 
 func (s smallDisk) free(t *testing.T) {
 	t.Helper()
-	if err := os.Remove(s.filler); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.Remove(s.filler))
 }

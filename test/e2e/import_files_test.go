@@ -22,6 +22,7 @@ import (
 	"parley/app/importer"
 	"parley/client"
 	"parley/internal/slack"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -62,13 +63,9 @@ func checkImportFiles(t *testing.T, d *dev) {
 			{"user":"A","ts":"1600000002.0","files":[{"id":"F2","name":"c.txt","url_private":"https://files.slack.com/c.txt"}]}]`)},
 		"__uploads/F1/b.txt": {Data: []byte("archived")},
 	})
-	if err := errors.Join(err, z.Close(), os.WriteFile(file, b.Bytes(), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, errors.Join(err, z.Close(), os.WriteFile(file, b.Bytes(), 0o600)))
 	export, err := slack.Open(file, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = export.Close() }()
 	var issued struct {
 		Token string `json:"token"`

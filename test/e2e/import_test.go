@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -23,18 +24,14 @@ func smallExport(t *testing.T, days ...int) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "small.zip")
 	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	z := zip.NewWriter(f)
 	put := func(name, data string) {
 		w, err := z.Create(name)
 		if err == nil {
 			_, err = w.Write([]byte(data))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	put("users.json", `[{"id":"U7A","team_id":"T7","name":"runa","profile":{"email":"runa@studio.example"}},{"id":"U7B","team_id":"T7","name":"ann","profile":{}}]`)
 	put("channels.json", `[{"id":"C7A","name":"general","created":1600000000,"members":["U7A","U7B"]},{"id":"C7B","name":"studio","created":1600000000,"members":["U7A"]}]`)
@@ -45,12 +42,8 @@ func smallExport(t *testing.T, days ...int) string {
 			`[{"type":"message","user":"U7A","text":"day %d","ts":"%d.000100"},{"type":"message","user":"U7B","text":"reply %d","ts":"%d.000200","thread_ts":"%d.000100"}]`,
 			day, ts, day, ts, first+days[0]*86400))
 	}
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, z.Close())
+	testutil.Must(t, f.Close())
 	return name
 }
 

@@ -112,9 +112,7 @@ func (d *dev) as(t *testing.T, workspace, user, edge int) *client.Client {
 func (d *dev) with(t *testing.T, token string, edge int) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Config{URL: d.info.Edges[edge].URL, Token: token})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -132,9 +130,7 @@ func history(t *testing.T, c *client.Client, ch topology.ChannelID) []chat.Messa
 	var all []chat.Message
 	for after := topology.MessageID("0"); ; {
 		page, err := c.After(step(t), ch, after, chat.PageMax)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		all = append(all, page.Messages...)
 		if !page.HasMore {
 			return all

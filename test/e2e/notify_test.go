@@ -16,6 +16,7 @@ import (
 
 	"parley/cell/notify/mail/mailtest"
 	"parley/cell/notify/push/pushtest"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -37,21 +38,15 @@ func checkNotifications(t *testing.T, d *dev) {
 	defer service.Close()
 	recipient := d.as(t, 0, away, 1)
 	settings, err := recipient.NotificationSettings(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := recipient.RegisterDevice(ctx, service.Subscribe("browser", settings.VAPIDPublicKey).Request()); err != nil {
 		t.Fatal(err)
 	}
 	const text = "the café opens at 9 & closes at 5 你好"
 	posted, err := d.as(t, 0, sender, 0).Post(ctx, ws.Channels[0].ID, chat.PostRequest{Text: "@" + ws.Users[away].Name + " " + text})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	push, err := service.Wait(ctx, func(pushtest.Push) bool { return true })
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want, err := push.Payload()
 	if err != nil || want.MessageID != posted.MessageID || want.UserID != ws.Users[away].ID || !strings.Contains(want.Body, text) {
 		t.Errorf("the push is %+v, error %v", want, err)

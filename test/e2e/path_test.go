@@ -17,6 +17,7 @@ import (
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/testcluster"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -89,16 +90,12 @@ func checkInfo(t *testing.T, d *dev) {
 		}
 		for u, user := range ws.Users {
 			me, err := d.as(t, i, u, i).Me(step(t))
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			if me.ID != user.ID || me.Name != user.Name {
 				t.Errorf("%s is %+v", user.Name, me)
 			}
 			ch, err := d.as(t, i, u, 1-i).Channel(step(t), ws.Channels[0].ID)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			if !ch.IsMember || ch.MemberCount < 5 {
 				t.Errorf("%s in #%s: member %t of %d", user.Name, ch.Name, ch.IsMember, ch.MemberCount)
 			}
@@ -115,9 +112,7 @@ func checkInfo(t *testing.T, d *dev) {
 func listen(ctx context.Context, t *testing.T, cs []*client.Client, ch topology.ChannelID, n int) (ready <-chan struct{}, got func() []chat.MessageEvent) {
 	t.Helper()
 	s, err := client.NewStream(cs, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	hello, all := make(chan struct{}), make(chan []chat.MessageEvent, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	go func() { _ = s.Run(ctx) }()
@@ -206,17 +201,11 @@ func checkResume(t *testing.T, d *dev) {
 	ctx, general := step(t), d.info.Workspaces[0].Channels[0].ID
 	reader := []*client.Client{d.as(t, 0, 3, 1), d.as(t, 0, 3, 0)}
 	s, err := reader[0].Dial(ctx, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	raw, _, err := s.Read()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var hello chat.Hello
-	if err := json.Unmarshal(raw, &hello); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, json.Unmarshal(raw, &hello))
 	cursors := map[topology.ChannelID]topology.Rev{chat.UserCursor: topology.Rev(hello.URev)}
 	for _, c := range hello.Channels {
 		cursors[c.ID] = c.Rev
@@ -240,9 +229,7 @@ func checkResume(t *testing.T, d *dev) {
 		}
 		for i := 0; i < quota && cursors[general] < first+posts; i++ {
 			_, e, err := s.Read()
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			if e.ChannelID != general || (e.Type != chat.TypeMessage && e.Type != chat.TypeResumed) {
 				continue
 			}
@@ -261,14 +248,10 @@ func checkResume(t *testing.T, d *dev) {
 		if s, err = reader[n%2].Dial(ctx, true); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Resume(cursors); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, s.Resume(cursors))
 	}
 	_ = s.Close()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, <-done)
 }
 
 func checkRetry(t *testing.T, d *dev) {
@@ -277,9 +260,7 @@ func checkRetry(t *testing.T, d *dev) {
 	a, b := d.as(t, 0, 0, 0), d.as(t, 0, 0, 1)
 	p := chat.PostRequest{Text: "once", ClientMsgID: "key-1"}
 	first, err := a.Post(ctx, general, p)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	again, err := b.Post(ctx, general, p)
 	if err != nil || first != again {
 		t.Errorf("retry returned %+v, %v; want %+v", again, err, first)
@@ -300,9 +281,7 @@ func checkThreads(t *testing.T, d *dev) {
 	ctx, general := step(t), d.info.Workspaces[0].Channels[0].ID
 	c := d.as(t, 0, 0, 0)
 	root, err := c.Post(ctx, general, chat.PostRequest{Text: "root"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var last chat.Posted
 	for i := range 7 {
 		if last, err = c.Post(ctx, general, chat.PostRequest{Text: fmt.Sprint("reply ", i), ThreadRoot: &root.MessageID}); err != nil {
@@ -315,9 +294,7 @@ func checkThreads(t *testing.T, d *dev) {
 	var got []string
 	for after := topology.MessageID(""); ; {
 		page, err := c.Replies(ctx, general, root.MessageID, after, 3)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, m := range page.Messages {
 			got = append(got, m.Text)
 			after = m.MessageID
@@ -330,9 +307,7 @@ func checkThreads(t *testing.T, d *dev) {
 		t.Error(diff)
 	}
 	page, err := c.Before(ctx, general, "", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	m := page.Messages[0]
 	if m.MessageID != root.MessageID || m.ReplyCount != 7 || m.LastReplyTS == nil || *m.LastReplyTS != last.TS {
 		t.Errorf("unexpected thread root %+v", m)
@@ -348,9 +323,7 @@ func checkUnread(t *testing.T, d *dev) {
 	general := ws.Channels[0].ID
 	me, other := d.as(t, 0, 1, 1), d.as(t, 0, 0, 0)
 	head, err := other.Post(ctx, general, chat.PostRequest{Text: "read up to here"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := me.MarkRead(ctx, general, head.MessageID); err != nil {
 		t.Fatal(err)
 	}
@@ -361,9 +334,7 @@ func checkUnread(t *testing.T, d *dev) {
 	}
 	eventually(t, "4 unread, 3 mentions", func() string {
 		u, err := me.Unread(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, c := range u.Channels {
 			if c.ChannelID == general {
 				return fmt.Sprintf("%d unread, %d mentions", c.UnreadCount, c.MentionCount)
@@ -395,9 +366,7 @@ func checkIsolation(t *testing.T, d *dev) {
 		}
 	}
 	private, err := c.CreateChannel(ctx, chat.CreateChannelRequest{Name: "secret", Private: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	out := d.as(t, 0, 2, 1)
 	for name, err := range map[string]error{
 		"reading a private channel": second(out.Before(ctx, private.ID, "", 10)),
@@ -410,9 +379,7 @@ func checkIsolation(t *testing.T, d *dev) {
 		}
 	}
 	list, err := out.Channels(ctx, "", chat.PageMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for _, ch := range list.Channels {
 		if ch.ID == private.ID {
 			t.Error("a private channel is listed for a non-member")
@@ -433,13 +400,9 @@ func checkRemoval(t *testing.T, d *dev) {
 	ctx, ws := step(t), d.info.Workspaces[0]
 	owner, guest := d.as(t, 0, 0, 0), d.as(t, 0, 2, 1)
 	ch, err := owner.CreateChannel(ctx, chat.CreateChannelRequest{Name: "for-a-while", Private: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	s, err := guest.Dial(ctx, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = s.Close() }()
 	if _, _, err := s.Read(); err != nil {
 		t.Fatal(err)
@@ -453,9 +416,7 @@ func checkRemoval(t *testing.T, d *dev) {
 	saw := func(until func(chat.Envelope) bool) (texts []string) {
 		for {
 			raw, e, err := s.Read()
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			var m chat.MessageEvent
 			if e.ChannelID == ch.ID && e.Type == chat.TypeMessage && json.Unmarshal(raw, &m) == nil {
 				texts = append(texts, m.Message.Text)
@@ -477,9 +438,7 @@ func checkRemoval(t *testing.T, d *dev) {
 		}
 	}
 	marker, err := owner.Post(ctx, ws.Channels[0].ID, chat.PostRequest{Text: "marker"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if after := saw(func(e chat.Envelope) bool { return e.ChannelID == ws.Channels[0].ID && e.Rev == marker.Rev }); len(after) > 0 {
 		t.Errorf("removed member received %q", after)
 	}
@@ -493,20 +452,14 @@ func checkRemoval(t *testing.T, d *dev) {
 func (d *dev) ask(t *testing.T, method, path, body string) (int, problem.Document, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(step(t), method, d.info.Edges[0].URL+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	req.Header.Set("Authorization", "Bearer "+d.info.Workspaces[0].Users[0].Token)
 	req.Header.Set("Content-Type", "application/json")
 	res, err := (&http.Client{Timeout: stepMax}).Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = res.Body.Close() }()
 	b, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var doc problem.Document
 	if res.StatusCode >= 400 && json.Unmarshal(b, &doc) != nil {
 		t.Errorf("%s %s: no JSON: %s", method, path, b)

@@ -9,6 +9,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -32,9 +33,7 @@ func checkPeople(t *testing.T, d *dev) {
 		ended := make(chan time.Time, len(d.info.Edges))
 		for edge := range d.info.Edges {
 			s, err := at(old, edge).Dial(step(t), false)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			if _, _, err := s.Read(); err != nil {
 				t.Fatal(err)
@@ -104,9 +103,7 @@ func checkPeople(t *testing.T, d *dev) {
 func checkLooks(t *testing.T, member, admin *client.Client) {
 	t.Helper()
 	ch, err := member.CreateChannel(step(t), chat.CreateChannelRequest{Name: "zoes-own", Private: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	read := func() error {
 		_, err := admin.Before(step(t), ch.ID, "", 1)
 		return err
@@ -114,9 +111,7 @@ func checkLooks(t *testing.T, member, admin *client.Client) {
 	if err := read(); !problem.Is(err, problem.Denied) {
 		t.Errorf("admin read without audited access: got %v, want kind denied", err)
 	}
-	if err := admin.RequestAdminAccess(step(t), ch.ID, "the auditors asked"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, admin.RequestAdminAccess(step(t), ch.ID, "the auditors asked"))
 	if err := read(); err != nil {
 		t.Errorf("admin read with audited access: %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -17,9 +18,7 @@ func checkPresenceAfterMove(t *testing.T, d *dev) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	ws := d.info.Workspaces[1]
 	subject, observer := d.as(t, 1, 0, 0), d.as(t, 1, 1, len(d.info.Edges)-1)

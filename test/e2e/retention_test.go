@@ -11,6 +11,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -80,9 +81,7 @@ func importAged(t *testing.T, admin *client.Client, author topology.UserID, name
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	ch, err := admin.AdminCreateChannel(step(t), chat.AdminChannelRequest{Name: name, ImportDigest: strings.Repeat("a", 64)})
 	must(err)

@@ -11,6 +11,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -31,9 +32,7 @@ func checkSearch(t *testing.T, d *dev) {
 		posted := time.Now()
 		for {
 			page, err := finder.Search(ctx, client.SearchQuery{Text: word + " heuhaufen in:general"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			if len(page.Messages) == 1 && page.Messages[0].ChannelID == general && len(page.Messages[0].Highlights) == 2 {
 				break
 			}

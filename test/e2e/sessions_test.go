@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -28,9 +29,7 @@ type browser struct {
 func newBrowser(t *testing.T, edge string) *browser {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return &browser{t, &http.Client{Jar: jar}, edge}
 }
 
@@ -41,26 +40,18 @@ func (b *browser) ask(method, at string, body, out any, header ...string) int {
 		at = b.edge + at
 	}
 	sent, err := json.Marshal(body)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	testutil.Must(b.t, err)
 	r, err := http.NewRequestWithContext(step(b.t), method, at, bytes.NewReader(sent))
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	testutil.Must(b.t, err)
 	r.Header.Set("Origin", b.edge)
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
 	res, err := b.http.Do(r)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	testutil.Must(b.t, err)
 	defer func() { _ = res.Body.Close() }() // the body is read in full
 	got, err := io.ReadAll(res.Body)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	testutil.Must(b.t, err)
 	if out != nil && res.StatusCode < 300 {
 		if err := json.Unmarshal(got, out); err != nil {
 			b.t.Fatalf("%s %s: %s: %v", method, at, got, err)
@@ -88,9 +79,7 @@ func (b *browser) signIn(address string) (s chat.Session) {
 func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 	b.t.Helper()
 	at, err := url.Parse(b.edge)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	testutil.Must(b.t, err)
 	d := websocket.Dialer{Jar: b.http.Jar}
 	ws, res, err := d.DialContext(step(b.t), "ws://"+at.Host+"/connect?session="+session, http.Header{"Origin": {origin}}) //nolint:bodyclose // a successful upgrade has no body, and an error body is buffered
 	if err != nil {

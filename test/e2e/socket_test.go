@@ -13,6 +13,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"parley/client"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -40,9 +41,7 @@ func until[E any](t *testing.T, s *client.Socket, what string, fits func(e E, he
 func connect(t *testing.T, c *client.Client) *client.Socket {
 	t.Helper()
 	s, err := c.Dial(step(t), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	if _, head, err := s.Read(); err != nil || head.Type != chat.TypeHello {
 		t.Fatalf("the first event is %+v, %v", head, err)
@@ -52,9 +51,7 @@ func connect(t *testing.T, c *client.Client) *client.Socket {
 
 func send(t *testing.T, s *client.Socket, f chat.ClientFrame) {
 	t.Helper()
-	if err := s.Send(f); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.Send(f))
 }
 
 // checkSocket exercises the WebSocket protocol as a client would.
@@ -109,17 +106,13 @@ func checkGain(t *testing.T, d *dev, here, there *client.Socket, bob topology.Us
 	t.Helper()
 	owner := d.as(t, 0, 0, 0)
 	ch, err := owner.CreateChannel(step(t), chat.CreateChannelRequest{Name: "sockets", Topic: "t"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	gained := func(e chat.ChannelEvent, h chat.Envelope) bool {
 		return h.Type == chat.TypeChannel && e.Event == chat.ChannelGained && e.ChannelID == ch.ID
 	}
 	until(t, here, "gained", gained)
 	rev, err := owner.AddMembers(step(t), ch.ID, []topology.UserID{bob})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if e := until(t, there, "gained", gained); e.URev == 0 || e.Channel == nil || e.Channel.Name != "sockets" {
 		t.Errorf("gained: %+v", e)
 	}
@@ -142,9 +135,7 @@ func checkPresence(t *testing.T, d *dev, watcher *client.Socket) {
 	t.Helper()
 	carol := d.info.Workspaces[0].Users[2].ID
 	s, err := d.as(t, 0, 2, 0).Dial(step(t), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	is := func(status string) func(chat.PresenceEvent, chat.Envelope) bool {
 		return func(e chat.PresenceEvent, h chat.Envelope) bool {
 			return h.Type == chat.TypePresence && e.UserID == carol && e.Status == status
@@ -173,9 +164,7 @@ func checkConnect(t *testing.T, d *dev) {
 		}
 		defer func() { _ = ws.Close() }()
 		_, b, err := ws.ReadMessage()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		var h chat.Hello
 		if err := json.Unmarshal(b, &h); err != nil || h.UserID != user.ID {
 			t.Errorf("hello is %s", b)
@@ -187,9 +176,7 @@ func checkConnect(t *testing.T, d *dev) {
 	}
 	for edge := range d.info.Edges { // a load balancer may route the socket to a different edge
 		ticket, err := d.as(t, 0, 0, edge).Ticket(step(t))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if typ, status := dial(url.Values{"ticket": {ticket.Ticket}}); typ != chat.TypeHello {
 			t.Errorf("?ticket= of edge %d got %d", edge, status)
 		}

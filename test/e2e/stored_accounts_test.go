@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // checkStoredAccounts checks that stored roles, audit entries and bot tokens are intact.
@@ -30,14 +32,10 @@ func checkStoredAccounts(t *testing.T, d *dev, want stored) {
 	}
 	for name, token := range want.Bots {
 		req, err := http.NewRequestWithContext(step(t), http.MethodPost, d.info.Edges[0].URL+"/slack/api/auth.test", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		req.Header.Set("Authorization", "Bearer "+token)
 		res, err := (&http.Client{}).Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		var got struct {
 			User  string `json:"user"`
 			Error string `json:"error"`

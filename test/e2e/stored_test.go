@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"parley/client"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -162,9 +163,7 @@ func checkStoredReads(t *testing.T, people map[string]*client.Client, want store
 	counts := map[string]string{}
 	for who, c := range people {
 		got, err := c.Unread(step(t))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, r := range got.Channels {
 			for name := range want.Channels {
 				if storedChannel(t, c, name).ID != r.ChannelID {
@@ -189,9 +188,7 @@ func checkStoredReads(t *testing.T, people map[string]*client.Client, want store
 func storedChannel(t *testing.T, c *client.Client, name string) chat.Channel {
 	t.Helper()
 	page, err := c.Channels(step(t), "", chat.PageMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	i := slices.IndexFunc(page.Channels, func(ch chat.Channel) bool { return ch.Name == name })
 	if i < 0 {
 		return chat.Channel{}
@@ -214,9 +211,7 @@ func storedIn(t *testing.T, c *client.Client, ch topology.ChannelID) (all []stor
 			continue
 		}
 		page, err := c.Replies(step(t), ch, m.MessageID, "", chat.PageMax)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, r := range page.Messages {
 			add(r)
 		}
@@ -228,33 +223,23 @@ func storedIn(t *testing.T, c *client.Client, ch topology.ChannelID) (all []stor
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = f.Close() }() // it was only read
 	z, err := zstd.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer z.Close()
 	for r := tar.NewReader(z); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		to := filepath.Join(dir, h.Name)
 		if h.Typeflag == tar.TypeDir {
-			if err := os.MkdirAll(to, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, os.MkdirAll(to, 0o700))
 			continue
 		}
-		if err := sparse(to, r, h.Size); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, sparse(to, r, h.Size))
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/charmbracelet/x/vt"
 	"github.com/creack/pty"
 	"golang.org/x/term"
+
+	"parley/internal/testutil"
 )
 
 const (
@@ -58,18 +60,14 @@ func sit(t *testing.T, cmd *exec.Cmd, width, height int) *terminal {
 	if s.keys, s.line, err = pty.Open(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.resize(width, height); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, s.resize(width, height))
 	if s.before, err = term.GetState(int(s.line.Fd())); err != nil {
 		t.Fatal(err)
 	}
 	cmd.Env = append(cmd.Env, "TERM=xterm-256color")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.line, s.line, s.line
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, cmd.Start())
 	s.reading.Go(s.draw)
 	s.reading.Go(s.reply)
 	go func() { s.done <- cmd.Wait() }()
@@ -192,9 +190,7 @@ func (s *terminal) left(t *testing.T) {
 	}
 	s.until(t, "the restored screen and cursor", func(string) bool { return !s.alone() && s.cursor() })
 	after, err := term.GetState(int(s.line.Fd()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if !reflect.DeepEqual(s.before, after) {
 		t.Errorf("terminal modes were not restored: before %+v, after %+v", s.before, after)
 	}

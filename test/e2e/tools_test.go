@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -115,18 +116,14 @@ func makeExport(t *testing.T, messages int) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "export.zip")
 	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	z := zip.NewWriter(f)
 	put := func(name string, v any) {
 		w, err := z.Create(name)
 		if err == nil {
 			err = json.NewEncoder(w).Encode(v)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 	r := rand.New(rand.NewPCG(1, 1))
 	type object map[string]any
@@ -161,12 +158,8 @@ func makeExport(t *testing.T, messages int) string {
 		}
 	}
 	put("channels.json", channels)
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, z.Close())
+	testutil.Must(t, f.Close())
 	return name
 }
 
@@ -188,9 +181,7 @@ func checkImport(t *testing.T, d *dev) {
 		t.Errorf("a check against another file: %v\n%s", err, out)
 	}
 	bad := filepath.Join(t.TempDir(), "bad.zip")
-	if err := os.WriteFile(bad, []byte("PK"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(bad, []byte("PK"), 0o600))
 	if _, err := d.run(t, "import", "slack", bad, "--workspace", "globex"); err == nil {
 		t.Error("importing a corrupt file succeeded")
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"parley/internal/testutil"
 )
 
 const (
@@ -29,12 +31,8 @@ func rules(t *testing.T) (out []rule) {
 	t.Helper()
 	var file struct{ Groups []struct{ Rules []rule } }
 	b, err := os.ReadFile(filepath.Join(dir, "rules.yml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := yaml.Unmarshal(b, &file); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
+	testutil.Must(t, yaml.Unmarshal(b, &file))
 	for _, g := range file.Groups {
 		out = append(out, g.Rules...)
 	}
@@ -62,9 +60,7 @@ func dashboards(t *testing.T) (out []question) {
 			}
 		}
 		b, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if err := json.Unmarshal(b, &board); err != nil {
 			t.Fatalf("%s: %v", f, err)
 		}

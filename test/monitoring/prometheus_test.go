@@ -45,26 +45,18 @@ type server struct{ url string }
 func prometheus(t *testing.T, c cluster) server {
 	t.Helper()
 	at := t.TempDir()
-	if err := os.CopyFS(at, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.CopyFS(at, os.DirFS(dir)))
 	for _, role := range []string{"control", "cell", "edge"} {
 		found, err := exec.CommandContext(t.Context(), "jq", "--arg", "role", role, "-f", filepath.Join(at, "targets", "dev.jq"), c.file).Output()
 		if err != nil {
 			t.Fatalf("jq: %v", err)
 		}
-		if err := os.WriteFile(filepath.Join(at, "targets", role+".yml"), found, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.WriteFile(filepath.Join(at, "targets", role+".yml"), found, 0o600))
 	}
 	conf := filepath.Join(at, "prometheus.yml")
 	b, err := os.ReadFile(conf)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(conf, bytes.ReplaceAll(b, []byte("interval: 15s"), []byte("interval: 1s")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
+	testutil.Must(t, os.WriteFile(conf, bytes.ReplaceAll(b, []byte("interval: 15s"), []byte("interval: 1s")), 0o600))
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
 		t.Fatalf("%v: install the Debian package prometheus", err)

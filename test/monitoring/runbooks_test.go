@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"parley/app/cli"
+	"parley/internal/testutil"
 )
 
 const runbookLinesMax = 40
@@ -39,9 +40,7 @@ func TestRunbooks_EachAlertHasOne(t *testing.T) {
 		}
 	}
 	all, err := os.ReadDir(runbooks)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for _, f := range all {
 		if of[f.Name()] == "" {
 			t.Errorf("no alert links to %s", f.Name())
@@ -55,15 +54,11 @@ var typed = regexp.MustCompile("(?m)(?:^|`)parley((?: [a-z][a-z-]*)+)")
 // TestRunbooks_CommandsExist checks that every parley command in the runbooks exists.
 func TestRunbooks_CommandsExist(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(runbooks, "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	seen := 0
 	for _, f := range files {
 		b, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		for _, m := range typed.FindAllStringSubmatch(string(b), -1) {
 			seen++
 			var out, errs bytes.Buffer

@@ -19,6 +19,7 @@ import (
 	"parley/internal/process"
 	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -87,9 +88,7 @@ func TestCrashAndRestart(t *testing.T) {
 func resettingServer(t *testing.T) string {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for c, err := l.AcceptTCP(); err == nil; c, err = l.AcceptTCP() {
@@ -105,9 +104,7 @@ func resettingServer(t *testing.T) string {
 func manualPage(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return string(b)
 }
 

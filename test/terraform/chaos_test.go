@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"parley/internal/testcluster/clustertest"
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -28,9 +29,7 @@ func (c *cluster) begin(t *testing.T, args ...string) *clustertest.Process {
 
 func (c *cluster) save(t *testing.T, name, content string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(c.Dir, name), []byte(content), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(c.Dir, name), []byte(content), 0o700))
 }
 
 // drill starts a small drill on cell eu-1.
@@ -85,9 +84,7 @@ func TestChaos(t *testing.T) {
 func scrape(t *testing.T, addr, series string) float64 {
 	t.Helper()
 	res, err := new(http.Client).Get("http://" + addr + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = res.Body.Close() }()
 	page, _ := io.ReadAll(res.Body)
 	_, rest, _ := strings.Cut(string(page), "\n"+series+" ")
@@ -100,9 +97,7 @@ func scrape(t *testing.T, addr, series string) float64 {
 func followTutorial(t *testing.T, c *cluster) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/operations/chaos.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	source := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
 	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))
 	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
@@ -142,9 +137,7 @@ func endBadly(t *testing.T, c *cluster) {
 	c.drill(t, "bad-revert", "faults: [{do: command, inject: [touch, fault], verify: [test, -e, fault], revert: [mv, fault, trash/]}]\n").
 		Expect(1, "STILL BROKEN", "may still be in effect", "mv fault trash/", "parley chaos revert")
 	c.begin(t, "chaos", "revert", "bad-revert").Expect(1, "STILL BROKEN")
-	if err := os.Mkdir(filepath.Join(c.Dir, "trash"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.Mkdir(filepath.Join(c.Dir, "trash"), 0o700))
 	c.begin(t, "chaos", "revert", "bad-revert").Expect(0, "repaired", nothingBroken)
 
 	const pause = "faults: [{do: pause, target: {owner_of: canary}, for: 10m}]\n"

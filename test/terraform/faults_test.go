@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/testutil"
 	"parley/test/workload"
 )
 
@@ -149,15 +150,11 @@ func TestFaults(t *testing.T) {
 	t.Run("a workspace whose cell hangs", func(t *testing.T) {
 		m.write(t, "slow", "resource \"parley_workspace\" \"slow\" {\n slug = \"slow\"\n home_region = \"eu\"\n protected = false\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
 		for _, cell := range []string{"eu-1", "eu-2"} {
-			if err := c.Node(cell).Pause(); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, c.Node(cell).Pause())
 		}
 		out, err := m.run(t, "apply", "-auto-approve", "-no-color")
 		for _, cell := range []string{"eu-1", "eu-2"} {
-			if err := c.Node(cell).Continue(); err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, c.Node(cell).Continue())
 		}
 		if err != nil || !strings.Contains(out, "Workspace slow is not active yet") {
 			t.Fatalf("%v\n%s", err, out)
@@ -175,9 +172,7 @@ func TestFaults(t *testing.T) {
 		}()
 		workload.Until(t, "some new workspaces exist", func() bool { return c.teams(t) > 15 })
 		p := c.Node("control-1")
-		if err := p.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, p.Kill())
 		time.AfterFunc(time.Second, func() { _ = p.Start(t.Context()) }) // a failed restart fails the apply below
 		if out := <-done; !strings.HasPrefix(out, "<nil>") {
 			t.Fatal(out)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // thirdCell returns a module block that runs a third cell on this machine.
@@ -65,9 +67,7 @@ func TestClusterLifecycle(t *testing.T) {
 	m.edit(t, "resources-parley_workspace", `slug        = "acme"`, "slug = \"acme\"\n  protected = false")
 	m.apply(t)
 	for _, region := range []string{"eu", "us"} { // a region with edges is in use
-		if err := c.Node(region + "-edge-1").Stop(); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, c.Node(region+"-edge-1").Stop())
 	}
 	if out, err := m.run(t, "destroy", "-auto-approve", "-no-color"); err != nil {
 		t.Fatalf("terraform destroy: %v\n%s", err, out)
@@ -84,9 +84,7 @@ func TestClusterLifecycle(t *testing.T) {
 func (m *module) block(t *testing.T, name, resource string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, name+".tf"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	_, after, ok := strings.Cut(string(b), `" "`+resource+`" {`)
 	body, _, closed := strings.Cut(after, "\n}\n")
 	start := strings.LastIndex(string(b[:len(b)-len(after)]), "resource ")
@@ -101,13 +99,9 @@ func (m *module) block(t *testing.T, name, resource string) string {
 func (m *module) secretsStayOut(t *testing.T, c *cluster) {
 	t.Helper()
 	secret, err := os.ReadFile(filepath.Join(m.dir, "backup.token"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	state, err := os.ReadFile(filepath.Join(m.dir, "terraform.tfstate"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for _, s := range []string{strings.TrimSpace(string(secret)), c.Token} {
 		if strings.Contains(string(state), s) {
 			t.Error("a secret is in the state")

@@ -14,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"parley/internal/testcluster"
+	"parley/internal/testutil"
 )
 
 // onKubernetes uses each Kubernetes module once, as an operator would.
@@ -59,9 +60,7 @@ output "manifests" { value = join("---\n", [module.control.manifests, module.ap.
 func TestKubernetes(t *testing.T) {
 	c := build(t)
 	modules, err := filepath.Abs("../../terraform/modules")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	m := c.newModule(t)
 	m.examples(t, "provider")
 	m.write(t, "kubernetes", fmt.Sprintf(onKubernetes, modules))
@@ -72,17 +71,13 @@ func TestKubernetes(t *testing.T) {
 	show := exec.CommandContext(t.Context(), "terraform", "show", "-json", "it.plan")
 	show.Dir, show.Env = m.dir, m.env
 	b, err := show.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var plan struct {
 		Values struct {
 			Outputs map[string]struct{ Value string }
 		} `json:"planned_values"`
 	}
-	if err := json.Unmarshal(b, &plan); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, json.Unmarshal(b, &plan))
 	for _, want := range []string{"cell-passwords", "/etc/parley-secrets", "https://chat.example"} {
 		if !strings.Contains(plan.Values.Outputs["manifests"].Value, want) {
 			t.Errorf("the cell's manifests do not contain %s", want)
@@ -117,9 +112,7 @@ var aboutFiles = regexp.MustCompile(`^(error: )?(cert_dir|public_cert_dir|bootst
 func (c *cluster) takes(t *testing.T, role, name, config string) {
 	t.Helper()
 	file, err := c.Secret(name+".yaml", config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	r, _ := testcluster.CLI{Binary: c.Binary}.Run(t.Context(), role, "--config", file, "--check-config") // fails because of the missing files
 	for line := range strings.SplitSeq(r.Output(), "\n") {
 		if !aboutFiles.MatchString(line) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // TestControlPlaneMembership resizes the control plane from 1 node to 3, 5 and 3 while users chat,
@@ -32,9 +34,7 @@ func TestControlPlaneMembership(t *testing.T) {
 	check := func(names ...string) {
 		t.Helper()
 		token, err := os.ReadFile(filepath.Join(c.Dir, "control", "operator-token"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		c.Token = strings.TrimSpace(string(token))
 		var list struct {
 			ClusterID string `json:"cluster_id"`

@@ -10,15 +10,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // module returns a block that uses one of our modules, with its data directory under the cluster's.
 func (c *cluster) module(t *testing.T, name, source, settings string) string {
 	t.Helper()
 	at, err := filepath.Abs("../../terraform/modules")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return fmt.Sprintf("\nmodule %q {\n  source = %q\n  ca     = %q\n  dir    = %q\n  parley = %q\n%s\n}\n",
 		name, at+"//"+source, filepath.Dir(c.CAFile()), filepath.Join(c.Dir, name), c.Binary, settings)
 }
@@ -51,9 +51,7 @@ func (c *cluster) running(t *testing.T) (dirs []string) {
 		}
 		return nil // ignore files removed during the walk
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return dirs
 }
 
@@ -86,9 +84,7 @@ func (c *cluster) deployControlPlane(t *testing.T, settings string) *module {
 	base.get(t)
 	base.apply(t)
 	token, err := os.ReadFile(filepath.Join(c.Dir, "control", "operator-token"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	c.Token = strings.TrimSpace(string(token))
 	return base
 }

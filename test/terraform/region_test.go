@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 // TestRegionEtcdMembers grows a region's etcd from one member to three and shrinks it again while
@@ -31,9 +33,7 @@ func TestRegionEtcdMembers(t *testing.T) {
 	pids := func() (out []string) {
 		for _, dir := range c.running(t) {
 			pid, err := os.ReadFile(filepath.Join(dir, "pid"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			out = append(out, strings.TrimSpace(string(pid)))
 		}
 		return out
@@ -60,9 +60,7 @@ func TestRegionEtcdMembers(t *testing.T) {
 	// Members can be added again, one that lost its data is replaced, and destroy stops all of them.
 	m.edit(t, "places", one, fmt.Sprintf("%s\n  control = { endpoints = [%q], token_file = %q }", three, "https://"+c.api, c.TokenFile))
 	m.apply(t)
-	if err := os.RemoveAll(filepath.Join(c.Dir, "eu", "etcd-members", "etcd-eu-b", "data")); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.RemoveAll(filepath.Join(c.Dir, "eu", "etcd-members", "etcd-eu-b", "data")))
 	m.apply(t, "-replace=module.eu.terraform_data.etcd_members[0]")
 	checkMembers(3)
 	if out, err := m.run(t, "destroy", "-auto-approve", "-no-color"); err != nil {

@@ -5,6 +5,8 @@ package terraform_test
 import (
 	"strings"
 	"testing"
+
+	"parley/internal/testutil"
 )
 
 const standbyConfig = `
@@ -57,9 +59,7 @@ func TestStandby(t *testing.T) {
 	m.expectOutput(t, "listed", "us-1 us-1 ready true off true") //nolint:dupword // two attributes have the same value
 	m.drop(t, "reader")
 
-	if err := c.Node("eu-1").Kill(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, c.Node("eu-1").Kill())
 	c.parley(t, nil, "workspace", "failover", "acme")
 	m.edit(t, "acme", `"Acme"`, `"Acme Ltd"`)
 	out := m.apply(t)

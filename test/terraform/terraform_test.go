@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"parley/internal/testutil"
 )
 
 const provider = "terraform-provider-parley"
@@ -43,9 +45,7 @@ func (m *module) examples(t *testing.T, dirs ...string) {
 		}
 		for _, f := range files {
 			b, err := os.ReadFile(f)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			m.write(t, strings.ReplaceAll(d, "/", "-"), string(b))
 		}
 	}
@@ -54,26 +54,20 @@ func (m *module) examples(t *testing.T, dirs ...string) {
 func (m *module) drop(t *testing.T, dirs ...string) {
 	t.Helper()
 	for _, d := range dirs {
-		if err := os.Remove(filepath.Join(m.dir, strings.ReplaceAll(d, "/", "-")+".tf")); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.Remove(filepath.Join(m.dir, strings.ReplaceAll(d, "/", "-")+".tf")))
 	}
 }
 
 func (m *module) write(t *testing.T, name, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(m.dir, name+".tf"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(filepath.Join(m.dir, name+".tf"), []byte(text), 0o600))
 }
 
 // edit replaces text in a file. It fails the test if the text is missing.
 func (m *module) edit(t *testing.T, name, old, now string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, name+".tf"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if !strings.Contains(string(b), old) {
 		t.Fatalf("%s does not contain %q", name, old)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -24,9 +25,7 @@ func succeeds[T any](v T, err error) func(*testing.T) T {
 
 func allSucceed(t *testing.T, errs ...error) {
 	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, errors.Join(errs...))
 }
 
 // accountsAreCopied writes every kind of account data, and reads it from the source and from a copy.

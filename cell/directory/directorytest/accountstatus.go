@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
 // accountStatus checks that deactivating, restoring and signing out each revoke earlier tokens.
@@ -33,9 +34,7 @@ func accountStatus(t *testing.T, w *fixture) {
 		checkToken(string(s)+", an earlier token", false, at)
 		checkToken(string(s)+", a new token", s != directory.Deactivate, at.Add(time.Microsecond))
 	}
-	if err := w.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Crash())
 	checkToken("after a crash", false, issued)
 	statusOfOtherUsers(t, w, issued)
 	serviceTokensRevoked(t, w, issued)
@@ -57,9 +56,7 @@ func statusOfOtherUsers(t *testing.T, w *fixture, issued time.Time) {
 func serviceTokensRevoked(t *testing.T, w *fixture, issued time.Time) {
 	t.Helper()
 	for _, at := range []time.Time{issued, start} { // an earlier revocation time has no effect
-		if err := w.Directory().SignOutTools(bg(), w.place, at); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, w.Directory().SignOutTools(bg(), w.place, at))
 	}
 	row, err := w.Directory().Workspace(bg(), w.place.Workspace)
 	if err != nil || row.AdmitsTool(issued) == nil || row.AdmitsTool(issued.Add(time.Second)) != nil {

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -46,9 +47,7 @@ func botLeases(t *testing.T, w *fixture) {
 
 func botTickets(t *testing.T, w *fixture) {
 	for _, secret := range []string{"first", "second", "second"} {
-		if err := w.Directory().PutBotTicket(bg(), w.place, "U1", secret, "app", start); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, w.Directory().PutBotTicket(bg(), w.place, "U1", secret, "app", start))
 	}
 	for range 2 {
 		if app, err := w.Directory().RedeemBotTicket(bg(), w.place, "first", "socket", start); err != nil || app != "app" {
@@ -67,24 +66,18 @@ func botCommands(t *testing.T, w *fixture) {
 	put := func(bot topology.UserID) error {
 		return d.PutCommand(bg(), w.place, chat.Command{Name: "deploy", BotUserID: bot})
 	}
-	if err := put("U1"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, put("U1"))
 	wantKind(t, "another bot's name", put("U2"), problem.Conflict)
 	if _, err := d.PutStanding(bg(), w.place, "U1", directory.Deactivate, start); err != nil {
 		t.Fatal(err)
 	}
 	_, err := d.Command(bg(), w.place, "deploy")
 	wantKind(t, "the command of an inactive bot", err, problem.NotFound)
-	if err := put("U2"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, put("U2"))
 	if all, err := d.Commands(bg(), w.place); err != nil || len(all) != 1 || all[0].BotUserID != "U2" {
 		t.Errorf("Commands = %v, %v", all, err)
 	}
-	if err := d.DeleteCommand(bg(), w.place, "deploy"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.DeleteCommand(bg(), w.place, "deploy"))
 	wantKind(t, "a second deletion", d.DeleteCommand(bg(), w.place, "deploy"), problem.NotFound)
 }
 
@@ -92,9 +85,7 @@ func commandRuns(t *testing.T, w *fixture) {
 	d := w.Directory()
 	begin := func(id string, at time.Time) {
 		t.Helper()
-		if err := d.StartCommandRun(bg(), w.place, directory.CommandRun{ID: id, Started: at.UnixMicro()}, time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, d.StartCommandRun(bg(), w.place, directory.CommandRun{ID: id, Started: at.UnixMicro()}, time.Minute))
 	}
 	begin("old", start)
 	if _, err := d.UpdateCommandRun(bg(), w.place, "old", func(r *directory.CommandRun) error { r.Claim("secret", "app", start); return nil }); err != nil {

@@ -10,6 +10,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -17,18 +18,14 @@ func workspaces(t *testing.T, w *fixture) {
 	d := w.Directory()
 	got, err := d.Workspace(bg(), "W1")
 	first := directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "slug", Name: "Name"}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want(t, "row", first, got)
 	if !got.Open() || got.Place() != w.place {
 		t.Errorf("open %v at %v", got.Open(), got.Place())
 	}
 	changed := first
 	changed.State, changed.Slug, changed.Name = directory.StateFenced, "new", "New"
-	if err := d.PutWorkspace(bg(), changed); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.PutWorkspace(bg(), changed))
 	got, err = d.Workspace(bg(), "W1")
 	if err != nil || got != changed || got.Open() {
 		t.Errorf("after a change: %+v, %v", got, err)
@@ -48,9 +45,7 @@ func epochNeverGoesBack(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.put(t, topology.Place{Workspace: "W1", Generation: 5}, 7, directory.StateCopy)
 	stored, err := d.Workspace(bg(), "W1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, bad := range map[string]directory.Workspace{
 		"lower epoch":                    {ID: "W1", Epoch: 6, Generation: 5, State: directory.StateOpen},
 		"lower epoch, higher generation": {ID: "W1", Epoch: 6, Generation: 9, State: directory.StateOpen},
@@ -147,22 +142,16 @@ func putUsers(t *testing.T, w *fixture) {
 	d := w.Directory()
 	first := []directory.User{{ID: "U2", Name: "bob", DisplayName: "Bob", Admin: true}, {ID: "U1", Name: "ann"}}
 	got, err := d.PutUsers(bg(), w.place, first)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want(t, "first", first, got)
 	got, err = d.PutUsers(bg(), w.place, []directory.User{
 		{ID: "U7", Name: "ann", DisplayName: "Another"}, {ID: "U3", Name: "Ann"}, {ID: "U8", Name: "bob"}, {ID: "U9", Name: "Ann"},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	third := directory.User{ID: "U3", Name: "Ann"}
 	want(t, "repeated", []directory.User{first[1], third, first[0], third}, got)
 	us, err := d.Users(bg(), w.place, "", allRows)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want(t, "all", []directory.User{first[1], first[0], third}, us)
 	u, err := d.User(bg(), w.place, "U2")
 	if err != nil || u != first[0] {
@@ -192,9 +181,7 @@ func usersByName(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	got, err := d.UsersByName(bg(), w.place, []string{"ann", "U1", "U2", "zoë 'x'", "nobody", "ann"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, id := range map[string]topology.UserID{"ann": "U1", "U1": "U1", "U2": "U2", "zoë 'x'": "U3"} {
 		if got[name] != id {
 			t.Errorf("%q is %q, want %q", name, got[name], id)
@@ -216,9 +203,7 @@ func createChannel(t *testing.T, w *fixture) {
 	d := w.Directory()
 	in := directory.Channel{ID: "C1", Name: "général", Topic: "on topic", Private: true, CreatedBy: "U1", CreatedTS: 42}
 	ch, e, err := d.CreateChannel(bg(), w.place, in, []topology.UserID{"U2", "U1", "U2"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if ch.Number == 0 || ch.Number >= 1<<40 {
 		t.Errorf("channel number %d is out of range", ch.Number)
 	}
@@ -294,16 +279,12 @@ func importing(t *testing.T, w *fixture) {
 	_, err = d.RemoveMember(bg(), w.place, "C1", "U1", "U1", start)
 	wantKind(t, "RemoveMember", err, problem.Conflict)
 	for range 2 {
-		if err := d.FinishImport(bg(), w.place, "C1"); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, d.FinishImport(bg(), w.place, "C1"))
 	}
 	w.add(t, w.place, "C1", "U1")
 	row.Importing = false
 	cs, err := d.ListChannels(bg(), w.place, "U2", false, "", allRows)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want(t, "visible channels", []directory.Channel{row}, cs)
 	wantKind(t, "unknown", d.FinishImport(bg(), w.place, "C2"), problem.NotFound)
 }

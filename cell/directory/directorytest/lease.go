@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"parley/internal/testutil"
 )
 
 func lease(t *testing.T, w *fixture) {
@@ -29,9 +31,7 @@ func lease(t *testing.T, w *fixture) {
 			t.Fatalf("%s for %s after %v: %v, %v", c.name, c.holder, c.after, acquired, err)
 		}
 	}
-	if err := w.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Crash())
 	if acquired, err := w.Directory().Lease(bg(), "sweep", "a", start.Add(20*time.Second), time.Second); acquired || err != nil {
 		t.Errorf("another holder acquired the lease after a crash: %v, %v", acquired, err)
 	}

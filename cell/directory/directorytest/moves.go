@@ -11,6 +11,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -102,9 +103,7 @@ func closingRejectsWrites(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.addUsers(t, w.place, "U1", "U2")
 	_, e, err := d.CreateChannel(bg(), w.place, directory.Channel{ID: "C1", Name: "one", CreatedBy: "U1"}, []topology.UserID{"U1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if _, err := d.Move(bg(), order(directory.StepClosing, 7)); err != nil {
 		t.Fatal(err)
 	}
@@ -158,9 +157,7 @@ func (c *twoCells) complete(e directory.Entry, err error) {
 	if err == nil {
 		err = c.d.OutboxDone(bg(), e, 1, 0)
 	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testutil.Must(c.t, err)
 }
 
 func (c *twoCells) move(d *directory.Directory, orders ...directory.Order) {
@@ -182,9 +179,7 @@ func copies(t *testing.T, w *fixture) {
 		t.Errorf("a repeated copy changed %d rows, want 0", n)
 	}
 	before, err := c.d.Writes(bg(), "W1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	// Reuse a channel name, add a member and remove another.
 	c.complete(c.d.DeleteChannel(bg(), c.src, "Cone", 0, "U1", start))
 	_, e, err := c.d.CreateChannel(bg(), c.src, directory.Channel{ID: "Ca", Name: "one", CreatedBy: "U3"}, []topology.UserID{"U3"})
@@ -228,9 +223,7 @@ func copiesBack(t *testing.T, w *fixture) {
 	c.move(c.d, order(directory.StepClosing, 7), order(directory.StepFence, 7), order(directory.StepMoved, 7), back)
 	again := topology.Place{Workspace: "W1", Generation: 9}
 	claim, err := c.d.ClaimCopy(bg(), again)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	copyAll(t, c.other, c.dst, c.d, again, claim)
 	if got := dump(t, c.d, again); got != want {
 		t.Errorf("the data differs after moving back:\n%s\nwant\n%s", got, want)
@@ -274,14 +267,10 @@ func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *dire
 func throughJSON(t *testing.T, page directory.TablePage) (received directory.TablePage) {
 	t.Helper()
 	b, err := json.Marshal(page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	dec := json.NewDecoder(strings.NewReader(string(b)))
 	dec.UseNumber()
-	if err := dec.Decode(&received); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, dec.Decode(&received))
 	return received
 }
 
@@ -318,14 +307,10 @@ func (c *twoCells) checkChangedRows() {
 // value and the number of rows.
 func (c *twoCells) copyChanged(since uint64) (upTo uint64, rows int) {
 	upTo, err := c.d.Writes(bg(), c.src.Workspace)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testutil.Must(c.t, err)
 	for next := (&directory.RowCursor{Writes: since + 1}); next != nil; {
 		changes, err := c.d.ChangedRows(bg(), c.src, *next, upTo, 3)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		testutil.Must(c.t, err)
 		for _, page := range changes.Pages {
 			if _, err := c.other.PutTable(bg(), c.dst, c.claim, throughJSON(c.t, page)); err != nil {
 				c.t.Fatal(err)
@@ -343,13 +328,9 @@ func dump(t *testing.T, d *directory.Directory, p topology.Place) string {
 	var b strings.Builder
 	for _, table := range directory.CopiedTables() {
 		rows, err := d.Table(bg(), p, table, nil, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		text, err := json.Marshal(rows)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		b.Write(append(text, '\n'))
 	}
 	return b.String()

@@ -10,6 +10,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -69,9 +70,7 @@ func walk(t *testing.T, limit int, page func(after string) ([]string, error)) (o
 	after := ""
 	for {
 		got, err := page(after)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if len(got) > limit {
 			t.Fatalf("%d rows, limit %d", len(got), limit)
 		}
@@ -138,9 +137,7 @@ func ackedWritesSurviveCrash(t *testing.T, w *fixture) {
 			w.remove(t, w.place, ch, "U1")
 		}
 		es := pending(t, w.Directory())
-		if err := w.Directory().OutboxDone(bg(), es[0], topology.Rev(i+1), 0); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, w.Directory().OutboxDone(bg(), es[0], topology.Rev(i+1), 0))
 		before := w.snapshot(t, w.place)
 		if err := w.Crash(); err != nil {
 			t.Fatalf("crash %d: %v", i, err)

@@ -11,14 +11,13 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
 func (w *fixture) link(t *testing.T, u topology.UserID, secret string) {
 	t.Helper()
-	if err := w.Directory().PutLink(bg(), w.place, secret, directory.Link{Person: u, Until: start.Add(24 * time.Hour).UnixMicro()}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Directory().PutLink(bg(), w.place, secret, directory.Link{Person: u, Until: start.Add(24 * time.Hour).UnixMicro()}))
 }
 
 func (w *fixture) signIn(t *testing.T, u topology.UserID, id string, at time.Time) {
@@ -43,15 +42,11 @@ func (w *fixture) checkSignIn(t *testing.T, what string, valid bool, id, secret 
 func signIns(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1", "U2")
 	w.signIn(t, "U1", "S1", start)
-	if err := w.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Crash())
 	w.checkSignIn(t, "at first", true, "S1", "secret of S1", start.Add(time.Minute))
 	w.checkSignIn(t, "a wrong secret", false, "S1", "secret of S2", start.Add(time.Minute))
 	w.checkSignIn(t, "an invalid ID", false, "\x00", "secret of S1", start.Add(time.Minute))
-	if err := w.Directory().PutKey(bg(), w.place, "U1", "S1", "key", start.Add(time.Hour), start); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Directory().PutKey(bg(), w.place, "U1", "S1", "key", start.Add(time.Hour), start))
 	if err := w.Directory().PutKey(bg(), w.place, "U2", "S1", "another", start.Add(time.Hour), start); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("key for another user's sign-in: %v", err)
 	}
@@ -117,9 +112,7 @@ func signInRevocation(t *testing.T, w *fixture) {
 	if err := d.EndSignIn(bg(), w.place, "U2", "S1", at); !problem.Is(err, problem.NotFound) {
 		t.Errorf("revoking another user's sign-in: %v", err)
 	}
-	if err := d.EndSignIn(bg(), w.place, "U1", "S1", at); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.EndSignIn(bg(), w.place, "U1", "S1", at))
 	w.checkSignIn(t, "revoked", false, "S1", "secret of S1", at)
 	w.checkSignIn(t, "another sign-in of the same user", true, "S2", "secret of S2", at)
 	if u, err := d.User(bg(), w.place, "U1"); err != nil || !problem.Is(u.AdmitsSignIn("S1", start), problem.Unauthentic) || u.AdmitsSignIn("S2", start) != nil {
@@ -137,9 +130,7 @@ func signInRevocation(t *testing.T, w *fixture) {
 	if _, err := d.LinkOf(bg(), w.place, "waits", at); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("a link issued before the sign-out: %v", err)
 	}
-	if err := d.ForgetOver(bg(), start.Add(2*directory.SignInLife), 1000); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.ForgetOver(bg(), start.Add(2*directory.SignInLife), 1000))
 	for _, table := range []string{"links", "signins", "signin_keys"} {
 		if rows, err := d.Table(bg(), w.place, table, nil, 10); err != nil || len(rows.Rows) > 0 {
 			t.Errorf("%s has %v, %v", table, rows.Rows, err)
@@ -150,9 +141,7 @@ func signInRevocation(t *testing.T, w *fixture) {
 func secretsAreNotStored(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	w.signIn(t, "U1", "S1", start)
-	if err := w.Directory().PutKey(bg(), w.place, "U1", "S1", "a key", start.Add(time.Hour), start); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Directory().PutKey(bg(), w.place, "U1", "S1", "a key", start.Add(time.Hour), start))
 	w.link(t, "U1", "link that waits")
 	all := dump(t, w.Directory(), w.place)
 	for _, secret := range []string{"secret of", "link of", "link that", "a key"} {

@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -61,9 +62,7 @@ func usersByOrigin(t *testing.T, w *fixture) {
 		in[i].Name, in[i].Email, in[i].Is = "renamed", "", ""
 	}
 	want(t, "dry run again", again, w.resolve(t, true, in...))
-	if err := w.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, w.Crash())
 	want(t, "again", again, w.resolve(t, false, in...))
 	us, err := w.Directory().Users(bg(), w.place, "", allRows)
 	if err != nil || len(us) != 6 {
@@ -129,14 +128,10 @@ func nameFolding(t *testing.T, w *fixture) {
 		{ID: "U1", Name: "Ann"}, {ID: "U2", Name: "foo"}, {ID: "U3", Name: "Foo"}, {ID: "U4", Name: "Ørjan"}, {ID: "U5", Name: "zoe\u0308"}, {ID: "U6", Name: "ДАША"},
 	}
 	got, err := d.PutUsers(bg(), w.place, us)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	want(t, "stored", us, got)
 	found, err := d.UsersByName(bg(), w.place, []string{"ann", "ANN", "Ann", "foo", "Foo", "FOO", "ørjan", "ZO\u00cb", "zo\u00eb", "даша", "u1", "an"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, id := range map[string]topology.UserID{
 		"ann": "U1", "ANN": "U1", "Ann": "U1", "foo": "U2", "Foo": "U3", "FOO": "", "ørjan": "U4", "ZO\u00cb": "U5", "zo\u00eb": "U5", "даша": "U6", "u1": "", "an": "",
 	} {
@@ -158,14 +153,10 @@ func imports(t *testing.T, w *fixture) {
 		row, _, err := d.CreateChannel(bg(), w.place, directory.Channel{
 			ID: topology.ChannelID(fmt.Sprintf("C%d", i+1)), Name: fmt.Sprintf("old-%d", i), Importing: true, ImportDigest: "abc", Origin: origin, CreatedBy: "U1", Private: i == 2,
 		}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		all = append(all, row)
 	}
-	if err := d.FinishImport(bg(), w.place, "C2"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, d.FinishImport(bg(), w.place, "C2"))
 	all[1].Importing = false
 	for _, c := range []struct {
 		after string
@@ -173,9 +164,7 @@ func imports(t *testing.T, w *fixture) {
 		want  []directory.Channel
 	}{{"", 10, all}, {"", 2, all[:2]}, {"old-0", 2, all[1:]}, {"old-2", 2, nil}} {
 		got, err := d.Imports(bg(), w.place, c.after, c.limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		want(t, fmt.Sprintf("after %q", c.after), c.want, got)
 	}
 }

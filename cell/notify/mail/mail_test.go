@@ -9,6 +9,7 @@ import (
 	"parley/cell/notify/mail"
 	"parley/cell/notify/mail/mailtest"
 	"parley/cell/notify/push"
+	"parley/internal/testutil"
 )
 
 const from = "Parley <parley@example.com>"
@@ -25,13 +26,9 @@ func writeOne(t *testing.T, m mail.Message) (mailtest.Email, string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "mail")
 	f, err := mail.NewFolder(dir, from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for range 2 { // the repeat must replace the first file
-		if err := f.Send(t.Context(), m); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, f.Send(t.Context(), m))
 	}
 	files, _ := os.ReadDir(dir)
 	got, err := mailtest.ReadFolder(dir)
@@ -39,9 +36,7 @@ func writeOne(t *testing.T, m mail.Message) (mailtest.Email, string) {
 		t.Fatalf("got %d messages in %d files, error %v", len(got), len(files), err)
 	}
 	raw, err := os.ReadFile(filepath.Join(dir, files[0].Name()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return got[0], string(raw)
 }
 
@@ -117,13 +112,9 @@ func FuzzHeaders(f *testing.F) {
 
 func TestFolder_Errors(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, os.WriteFile(file, nil, 0o600))
 	f, err := mail.NewFolder(file, from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	for name, c := range map[string]struct {
 		change func(*mail.Message)
 		want   push.Class

@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
+	"parley/internal/testutil"
 )
 
 // scriptedServer serves the cases that Mailpit cannot produce. The function reply receives each
@@ -22,9 +23,7 @@ import (
 func scriptedServer(t *testing.T, reply func(line string) string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var sessions sync.WaitGroup
 	t.Cleanup(func() { _ = l.Close(); sessions.Wait() }) // hangs if the sender leaks a connection
 	sessions.Go(func() {
@@ -73,9 +72,7 @@ func newSMTP(t *testing.T, cfg mail.SMTPConfig) *mail.SMTP {
 	t.Helper()
 	cfg.From = from
 	s, err := mail.NewSMTP(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return s
 }
 

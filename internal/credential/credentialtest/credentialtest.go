@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"parley/internal/credential"
+	"parley/internal/testutil"
 )
 
 // Authority is a CA for tests.
@@ -39,9 +40,7 @@ func New(tb testing.TB) *Authority {
 func newKey(tb testing.TB) *ecdsa.PrivateKey {
 	tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	return key
 }
 
@@ -55,13 +54,9 @@ func (a *Authority) sign(c *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certi
 		parent = c
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, a.key)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
+	testutil.Must(a.tb, err)
 	signed, err := x509.ParseCertificate(der)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
+	testutil.Must(a.tb, err)
 	return signed
 }
 
@@ -100,18 +95,14 @@ func (a *Authority) Pair(name string, hosts ...string) (certFile, keyFile string
 	a.tb.Helper()
 	cert, key := a.leaf(name, hosts...)
 	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
+	testutil.Must(a.tb, err)
 	return a.write("cert.pem", "CERTIFICATE", cert.Raw), a.write("key.pem", "PRIVATE KEY", der)
 }
 
 func (a *Authority) write(name, kind string, der []byte) string {
 	a.tb.Helper()
 	file := filepath.Join(a.tb.TempDir(), name)
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		a.tb.Fatal(err)
-	}
+	testutil.Must(a.tb, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 	return file
 }
 
@@ -132,8 +123,6 @@ func (a *Authority) Server(hosts ...string) *tls.Config {
 func (a *Authority) Front(listen, engine string) (addr string) {
 	a.tb.Helper()
 	host, _, err := net.SplitHostPort(listen)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
+	testutil.Must(a.tb, err)
 	return NewProxy(a.tb, listen, engine, a.Server(host)).Addr
 }

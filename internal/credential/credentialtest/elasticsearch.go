@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // SetElasticsearchUser gives a user of the engine set "secure" a password and a role in JSON, and waits
@@ -34,16 +35,12 @@ func SetElasticsearchUser(tb testing.TB, user, password, role string) {
 		if err == nil {
 			err = os.Rename(path+".new", path)
 		}
-		if err != nil {
-			tb.Fatal(err)
-		}
+		testutil.Must(tb, err)
 	}
 	const iterations, saltBytes, hashBytes = 1000, 32, 32
 	salt := []byte(rand.Text() + rand.Text())[:saltBytes]
 	hash, err := pbkdf2.Key(sha512.New, password, salt, iterations, hashBytes)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	roleName, encode := "role-"+rand.Text(), base64.StdEncoding.EncodeToString
 	// The role may run as a user of its own name, which shows in the user's privileges once the role applies.
 	edit("roles.yml", fmt.Sprintf(`%s: {"run_as": [%[1]q], %s`, roleName, strings.Join(strings.Fields(role), " ")[1:]), func(string) bool { return false })
@@ -62,14 +59,10 @@ func SetElasticsearchUser(tb testing.TB, user, password, role string) {
 func privileges(tb testing.TB, user, password string) string {
 	tb.Helper()
 	req, err := http.NewRequestWithContext(tb.Context(), http.MethodGet, os.Getenv("PARLEY_TEST_ELASTICSEARCH")+"/_security/user/_privileges", nil) //nolint:gosec // the test server
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	req.SetBasicAuth(user, password)
 	res, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}).Do(req) //nolint:gosec // the test server
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	defer func() { _ = res.Body.Close() }()
 	body, _ := io.ReadAll(res.Body) // the caller retries after a truncated body
 	return string(body)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"parley/internal/testutil"
 )
 
 // Proxy forwards TCP connections to an engine, and can force its clients to reconnect.
@@ -27,9 +29,7 @@ type Proxy struct {
 func NewProxy(tb testing.TB, listen, engine string, conf *tls.Config) *Proxy {
 	tb.Helper()
 	l, err := (&net.ListenConfig{}).Listen(tb.Context(), "tcp", listen)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	p := &Proxy{Addr: l.Addr().String(), engine: engine, conf: conf, open: map[net.Conn]bool{}}
 	p.work.Go(func() { p.accept(l) })
 	tb.Cleanup(func() {

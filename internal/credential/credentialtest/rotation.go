@@ -58,9 +58,7 @@ func (v *Volume) check(err error) {
 func Read(tb testing.TB, file string) string {
 	tb.Helper()
 	b, err := os.ReadFile(file)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testutil.Must(tb, err)
 	return string(b)
 }
 
