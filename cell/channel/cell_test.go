@@ -101,40 +101,7 @@ func (c *cell) reply(ref topology.ChannelRef, root topology.MessageID, text stri
 // seqs, and increasing timestamps and IDs.
 func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 	c.t.Helper()
-	var all []channel.Event
-	for {
-		es, err := c.Servers.Changes(c.ctx(), ref, topology.Rev(len(all)), 500)
-		c.Must(err)
-		if len(es) == 0 {
-			break
-		}
-		all = append(all, es...)
-	}
-	var seq topology.Seq
-	var ts int64
-	var id topology.MessageID
-	for i, e := range all {
-		if e.Rev != topology.Rev(i+1) {
-			c.t.Fatalf("%s: rev %d at position %d", ref.Channel, e.Rev, i+1)
-		}
-		if e.TS <= ts {
-			c.t.Fatalf("%s: rev %d is not later than the one before", ref.Channel, e.Rev)
-		}
-		ts = e.TS
-		if e.Kind == change.Message {
-			if e.Seq != seq+1 || e.ID <= id {
-				c.t.Fatalf("%s: rev %d has seq %d and id %s after seq %d and id %s", ref.Channel, e.Rev, e.Seq, e.ID, seq, id)
-			}
-			seq, id = e.Seq, e.ID
-		}
-		if e.Confirmed >= e.Rev {
-			c.t.Fatalf("%s: rev %d has Confirmed %d, want an earlier rev", ref.Channel, e.Rev, e.Confirmed)
-		}
-		if e.HeadSeq != seq {
-			c.t.Fatalf("%s: rev %d has HeadSeq %d, want %d", ref.Channel, e.Rev, e.HeadSeq, seq)
-		}
-	}
-	return all
+	return celltest.ReadLog(c.t, c.Servers, ref)
 }
 
 func (c *cell) head(ref topology.ChannelRef) channel.Head {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,111 +13,27 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/ownership"
+	"parley/internal/celltest"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
-// load posts to channels from concurrent writers and records the acks.
-type load struct {
-	c     *cell
-	refs  []topology.ChannelRef
-	stop  chan struct{}
-	wg    sync.WaitGroup
-	acked atomic.Int64
-
-	mu      sync.Mutex
-	posts   map[string]change.Change // acked, by key
-	refused map[string]bool          // rejected and not applied
+func (c *cell) load(refs []topology.ChannelRef, writers int) *celltest.Load {
+	return (&celltest.Load{TB: c.t, Servers: c.Servers, Channels: refs, MayRefuse: true}).Start(writers)
 }
 
-func (c *cell) load(refs []topology.ChannelRef, writers int) *load {
-	l := &load{c: c, refs: refs, stop: make(chan struct{}), posts: map[string]change.Change{}, refused: map[string]bool{}}
-	for w := range writers {
-		l.wg.Go(func() { l.write(w) })
-	}
-	return l
-}
-
-func (l *load) write(w int) {
-	for i := 0; ; i++ {
-		select {
-		case <-l.stop:
-			return
-		default:
-		}
-		key := fmt.Sprintf("w%d-%d", w, i)
-		m, err := l.post(l.refs[(w+i)%len(l.refs)], key)
-		l.mu.Lock()
-		if err == nil {
-			l.posts[key] = m
-			l.acked.Add(1)
-		} else {
-			l.refused[key] = true
-		}
-		l.mu.Unlock()
-		if err != nil && !problem.Is(err, problem.Unavailable) {
-			l.c.t.Errorf("post %s: %v", key, err)
-			return
-		}
-	}
-}
-
-// post retries while the outcome is unknown, as a client does.
-func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
-	defer cancel()
-	unknown := false
-	for {
-		m, err := l.c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text of " + key, Key: key})
-		unknown = unknown || problem.Is(err, problem.Unknown)
-		if err == nil || !unknown || ctx.Err() != nil {
-			return m, err
-		}
-	}
-}
-
-// more waits for n more acks.
-func (l *load) more(n int64) {
-	l.c.t.Helper()
-	from := l.acked.Load()
-	testutil.Eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
-}
-
-// end stops the writers and checks invariants 1, 2, 3 and 6: the logs contain exactly the acked
-// posts, each once and at its acked position, and subscribers received only logged changes.
-func (l *load) end(heard *listener) {
-	l.c.t.Helper()
-	close(l.stop)
-	l.wg.Wait()
-	found := map[string]change.Change{}
-	for _, ref := range l.refs {
-		log := l.c.logOf(ref)
-		for _, e := range log {
-			if e.ClientMsgID == "" || e.Kind != change.Message {
-				continue
-			}
-			if l.refused[e.ClientMsgID] {
-				l.c.t.Errorf("%s was rejected but is in the log", e.ClientMsgID)
-			}
-			if _, twice := found[e.ClientMsgID]; twice {
-				l.c.t.Errorf("%s is in the log twice", e.ClientMsgID)
-			}
-			found[e.ClientMsgID] = e.Change
-		}
+// endLoad ends the load and checks invariant 6: subscribers received only logged changes.
+func (c *cell) endLoad(l *celltest.Load, heard *listener) {
+	c.t.Helper()
+	l.End()
+	for _, ref := range l.Channels {
+		log := c.logOf(ref)
 		for _, ev := range heard.of(ref.Channel) {
 			if ev.From > topology.Rev(len(log)) || string(log[ev.From-1].Payload) != string(ev.Payload) {
-				l.c.t.Errorf("%s: the event for rev %d differs from the log", ref.Channel, ev.From)
+				c.t.Errorf("%s: the event for rev %d differs from the log", ref.Channel, ev.From)
 			}
 		}
-	}
-	for key, m := range l.posts {
-		if diff := cmp.Diff(m, found[key]); diff != "" {
-			l.c.t.Errorf("ack of %s differs from the log: %s", key, diff)
-		}
-	}
-	if len(found) != len(l.posts) {
-		l.c.t.Errorf("%d posts acked, %d in the log", len(l.posts), len(found))
 	}
 }
 
@@ -150,14 +65,14 @@ func TestOwners_ShareTheShardsAndKeepTheOrder(t *testing.T) {
 	refs := c.channels(24)
 	heard := c.follow(refs...)
 	l := c.load(refs, 16)
-	l.more(50)
+	l.More(50)
 	b := c.start("cs-2")
 	testutil.Eventually(t, "both servers own channels", func() bool {
 		x, y := owned(a, refs), owned(b, refs)
 		return x > 0 && y > 0 && x+y == len(refs)
 	})
-	l.more(200)
-	l.end(heard)
+	l.More(200)
+	c.endLoad(l, heard)
 }
 
 func TestOwners_OneKilledUnderLoad(t *testing.T) {
@@ -169,13 +84,13 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 	heard := c.follow(refs...)
 	l := c.load(refs, 16)
 	for i := range 3 {
-		l.more(100)
+		l.More(100)
 		b.kill()
-		l.more(100)
+		l.More(100)
 		b = c.start(topology.ServerID(fmt.Sprintf("cs-2-%d", i)))
 	}
-	l.more(100)
-	l.end(heard)
+	l.More(100)
+	c.endLoad(l, heard)
 	for _, ref := range refs {
 		c.derived(ref)
 	}
@@ -198,11 +113,11 @@ func TestOwners_Invariant5_ConflictingOwnersAreSafe(t *testing.T) {
 	refs := c.channels(12)
 	heard := c.follow(refs...)
 	l := c.load(refs, 8)
-	l.more(50)
+	l.More(50)
 	alone("cs-2")
-	l.more(300)
+	l.More(300)
 	flaky.calm.Store(true)
-	l.end(heard)
+	c.endLoad(l, heard)
 	for _, ref := range refs {
 		c.derived(ref)
 		wantRevs(t, c.emitted(ref), int(c.head(ref).Rev))
@@ -217,17 +132,17 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	testutil.Eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	heard := c.follow(refs...)
 	l := c.load(refs, 8)
-	l.more(100)
+	l.More(100)
 	if err := a.Drain(c.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	l.more(100)
+	l.More(100)
 	if n := owned(a, refs); n != 0 {
 		t.Errorf("the drained server still has %d channels", n)
 	}
 	a.kill()
-	l.more(100)
-	l.end(heard)
+	l.More(100)
+	c.endLoad(l, heard)
 }
 
 // mindful is a directory whose cache reports every workspace as open.

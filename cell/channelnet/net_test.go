@@ -15,6 +15,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/channelnet"
 	"parley/cell/history"
+	"parley/internal/celltest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/testutil"
@@ -123,7 +124,7 @@ func TestNet_N1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 	owner.store.stop(false)
 	r := <-keyed
 	testutil.Must(t, r.err)
-	log := from.logOf(ref)
+	log := celltest.ReadLog(t, from.cluster, ref)
 	n := 0
 	for _, e := range log {
 		if e.ClientMsgID == "key" {
@@ -186,11 +187,11 @@ func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
 		})
 	}
 	l := from.load(refs[1:], 4)
-	l.more(100)
+	l.More(100)
 	close(stop)
 	readers.Wait()
-	l.within("during large page reads", 2*time.Second)
-	l.end()
+	within(l, "during large page reads", 2*time.Second)
+	l.End()
 }
 
 func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter ...func(*channelnet.Peers)) *channel.Cluster {

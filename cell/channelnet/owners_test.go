@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/internal/celltest"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/regions"
@@ -41,32 +42,36 @@ func (p *process) reach(refs []topology.ChannelRef) {
 }
 
 // within fails the test if a post exceeded the latency budget for the fault.
-func (l *load) within(what string, limit time.Duration) {
-	l.p.c.tb.Helper()
-	worst := l.worst()
-	l.p.c.tb.Logf("%s: maximum post latency %s", what, worst.Round(time.Millisecond))
+func within(l *celltest.Load, what string, limit time.Duration) {
+	l.TB.Helper()
+	worst := l.Worst()
+	l.TB.Logf("%s: maximum post latency %s", what, worst.Round(time.Millisecond))
 	if limit *= patience; worst > limit {
-		l.p.c.tb.Errorf("%s: a post took %s, more than %s", what, worst, limit)
+		l.TB.Errorf("%s: a post took %s, more than %s", what, worst, limit)
 	}
+}
+
+func (p *process) load(refs []topology.ChannelRef, writers int) *celltest.Load {
+	return (&celltest.Load{TB: p.c.tb, Servers: p.cluster, Channels: refs}).Start(writers)
 }
 
 func TestOwners_HandOverBetweenProcesses(t *testing.T) {
 	t.Parallel()
 	c, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
-	l.more(200)
-	l.worst()
+	l.More(200)
+	l.Worst()
 	a.stop()
-	l.more(200)
-	l.within("SIGTERM", time.Second)
+	l.More(200)
+	within(l, "SIGTERM", time.Second)
 	if n := b.owned(refs); n != len(refs) {
 		t.Errorf("the other process has %d of %d channels", n, len(refs))
 	}
 	a = c.start("a2", "cs-a")
 	shared(t, refs, a, b)
-	l.more(200)
-	l.within("a process joins", time.Second)
-	l.end()
+	l.More(200)
+	within(l, "a process joins", time.Second)
+	l.End()
 }
 
 func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
@@ -74,16 +79,16 @@ func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 	c, _, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	for i := range 3 {
-		l.more(200)
-		l.worst()
+		l.More(200)
+		l.Worst()
 		b.crash()
-		l.more(200)
-		l.within("kill -9", 4*time.Second)
+		l.More(200)
+		within(l, "kill -9", 4*time.Second)
 		b = c.start("b"+string(rune('1'+i)), "cs-b")
 		testutil.Eventually(t, "the new process has channels", func() bool { return b.owned(refs) > 0 })
 	}
-	l.more(200)
-	l.end()
+	l.More(200)
+	l.End()
 }
 
 // A process is paused, loses its shards to another and resumes. The store fences it, and callers
@@ -92,17 +97,17 @@ func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 	t.Parallel()
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
-	l.more(200)
-	l.worst()
+	l.More(200)
+	l.Worst()
 	a.pause(true)
 	testutil.Eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
-	l.more(200)
-	l.within("SIGSTOP", 4*time.Second)
+	l.More(200)
+	within(l, "SIGSTOP", 4*time.Second)
 	a.pause(false)
 	shared(t, refs, a, b)
-	l.more(200)
-	l.within("SIGCONT", 4*time.Second)
-	l.end()
+	l.More(200)
+	within(l, "SIGCONT", 4*time.Second)
+	l.End()
 }
 
 // Repeated connection resets cause no failover, because a process that responds to the next attempt
@@ -115,27 +120,27 @@ func TestOwners_ConnectionResetsCauseNoFailover(t *testing.T) {
 	x, y := a.owned(refs), b.owned(refs)
 	for range 5 {
 		for _, cut := range []*process{a, b} {
-			l.more(50)
+			l.More(50)
 			cut.relay.reset()
 			for _, p := range []*process{a, b, from} {
 				p.reach(refs)
 			}
 		}
 	}
-	l.within("resets", 2*time.Second)
+	within(l, "resets", 2*time.Second)
 	if a.owned(refs) != x || b.owned(refs) != y {
 		t.Errorf("%d and %d channels became %d and %d", x, y, a.owned(refs), b.owned(refs))
 	}
-	l.end()
+	l.End()
 }
 
 // A responsive process still receives requests after it drops out of the registry.
 func TestPeers_ResponsivePeerIsUsedAfterLeavingTheRegistry(t *testing.T) {
 	c, _, _, from, refs := three(t)
 	l := from.load(refs, 4)
-	l.more(50)
+	l.More(50)
 	c.register(func(m map[topology.ServerID]regions.Server) { clear(m) })
-	l.more(200)
-	l.within("without a registry", 2*time.Second)
-	l.end()
+	l.More(200)
+	within(l, "without a registry", 2*time.Second)
+	l.End()
 }

@@ -26,6 +26,7 @@ import (
 	"parley/cell/unread"
 	"parley/internal/celltest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -254,19 +255,14 @@ func TestCounter_Counts(t *testing.T) {
 	}
 }
 
-type tb interface {
-	Helper()
-	Fatal(args ...any)
-}
-
 // mention records that c mentions u, as the worker does.
-func mention(t tb, s readstate.Store, p topology.Place, ch topology.ChannelID, c change.Change, u topology.UserID) {
+func mention(t testutil.TB, s readstate.Store, p topology.Place, ch topology.ChannelID, c change.Change, u topology.UserID) {
 	t.Helper()
 	m := readstate.Mention{
 		User: readstate.User{Place: p, ID: u}, Channel: ch, Seq: c.HeadSeq, Rev: c.Rev, Reply: c.Kind == change.Reply, Author: c.Author,
 	}
 	if err := s.AddMentions(context.Background(), []readstate.Mention{m, m}); err != nil {
-		t.Fatal(err)
+		t.Fatalf("%v", err)
 	}
 }
 

@@ -18,11 +18,19 @@ import (
 // Timeout bounds every wait. It only detects hangs, so it allows for an overloaded machine.
 const Timeout = 3 * time.Minute
 
+// TB is the subset of testing.TB that rapid.T also implements.
+type TB interface {
+	Helper()
+	Cleanup(func())
+	Errorf(format string, args ...any)
+	Fatalf(format string, args ...any)
+}
+
 // Must stops the test if a step that it depends on has failed.
-func Must(tb testing.TB, err error) {
+func Must(tb TB, err error) {
 	tb.Helper()
 	if err != nil {
-		tb.Fatal(err)
+		tb.Fatalf("%v", err)
 	}
 }
 
@@ -61,13 +69,22 @@ func (b *Buffer) Take() string {
 }
 
 // CloseAtEnd closes c when the test ends, and reports its error.
-func CloseAtEnd(tb testing.TB, c io.Closer) {
+func CloseAtEnd(tb TB, c io.Closer) {
 	tb.Helper()
 	tb.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			tb.Errorf("closing %T: %v", c, err)
 		}
 	})
+}
+
+// Open returns what open creates, and closes it when the test ends.
+func Open[C io.Closer](tb TB, open func() (C, error)) C {
+	tb.Helper()
+	c, err := open()
+	Must(tb, err)
+	CloseAtEnd(tb, c)
+	return c
 }
 
 // Logger returns a logger that writes to standard error if PARLEY_TEST_LOG is set, and otherwise

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -81,7 +82,7 @@ func webhooks(t *testing.T, w *fixture) {
 	}
 }
 
-func (w *fixture) addBot(t tb, name string) topology.UserID {
+func (w *fixture) addBot(t testutil.TB, name string) topology.UserID {
 	t.Helper()
 	id, err := w.Directory().ReserveBot(bg(), w.place, name, "")
 	if err == nil {

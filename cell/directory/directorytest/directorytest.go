@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -134,13 +135,6 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Model", func(t *testing.T) { runModel(t, newFixture(t, h)) })
 }
 
-// tb is the subset of testing.TB that rapid.T also implements.
-type tb interface {
-	Helper()
-	Fatalf(format string, args ...any)
-	Errorf(format string, args ...any)
-}
-
 // start is the initial time of the tests' fake clock.
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) //nolint:gochecknoglobals // a constant
 
@@ -153,14 +147,8 @@ type fixture struct {
 func newFixture(t *testing.T, h Harness) *fixture {
 	t.Helper()
 	in, err := h(func() time.Time { return start })
-	if err != nil {
-		t.Fatalf("open: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := in.Close(); err != nil {
-			t.Errorf("close: %v", err)
-		}
-	})
+	testutil.Must(t, err)
+	testutil.CloseAtEnd(t, in)
 	w := &fixture{Instance: in, place: topology.Place{Workspace: "W1", Generation: 1}}
 	w.open(t, w.place, 1)
 	return w
@@ -168,12 +156,12 @@ func newFixture(t *testing.T, h Harness) *fixture {
 
 func bg() context.Context { return context.Background() }
 
-func (w *fixture) open(t tb, p topology.Place, epoch topology.Epoch) {
+func (w *fixture) open(t testutil.TB, p topology.Place, epoch topology.Epoch) {
 	t.Helper()
 	w.put(t, p, epoch, directory.StateOpen)
 }
 
-func (w *fixture) put(t tb, p topology.Place, epoch topology.Epoch, s directory.State) {
+func (w *fixture) put(t testutil.TB, p topology.Place, epoch topology.Epoch, s directory.State) {
 	t.Helper()
 	err := w.Directory().PutWorkspace(bg(), directory.Workspace{
 		ID: p.Workspace, Epoch: epoch, Generation: p.Generation, State: s, Slug: "slug", Name: "Name",
@@ -184,7 +172,7 @@ func (w *fixture) put(t tb, p topology.Place, epoch topology.Epoch, s directory.
 }
 
 // addUsers creates users with names derived from their IDs.
-func (w *fixture) addUsers(t tb, p topology.Place, us ...topology.UserID) {
+func (w *fixture) addUsers(t testutil.TB, p topology.Place, us ...topology.UserID) {
 	t.Helper()
 	rows := make([]directory.User, len(us))
 	for i, u := range us {
@@ -196,7 +184,7 @@ func (w *fixture) addUsers(t tb, p topology.Place, us ...topology.UserID) {
 }
 
 // channel creates a channel with a name derived from its ID.
-func (w *fixture) channel(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
+func (w *fixture) channel(t testutil.TB, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
 	t.Helper()
 	_, e, err := w.Directory().CreateChannel(bg(), p, directory.Channel{ID: ch, Name: "name-" + string(ch), CreatedBy: "U1", CreatedTS: 7}, us)
 	if err != nil {
@@ -205,7 +193,7 @@ func (w *fixture) channel(t tb, p topology.Place, ch topology.ChannelID, us ...t
 	return e
 }
 
-func (w *fixture) add(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
+func (w *fixture) add(t testutil.TB, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().AddMembers(bg(), p, ch, us, "U1", start)
 	if err != nil {
@@ -214,7 +202,7 @@ func (w *fixture) add(t tb, p topology.Place, ch topology.ChannelID, us ...topol
 	return e
 }
 
-func (w *fixture) remove(t tb, p topology.Place, ch topology.ChannelID, u topology.UserID) directory.Entry {
+func (w *fixture) remove(t testutil.TB, p topology.Place, ch topology.ChannelID, u topology.UserID) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().RemoveMember(bg(), p, ch, u, "U1", start)
 	if err != nil {
@@ -223,14 +211,14 @@ func (w *fixture) remove(t tb, p topology.Place, ch topology.ChannelID, u topolo
 	return e
 }
 
-func wantKind(t tb, what string, err error, k problem.Kind) {
+func wantKind(t testutil.TB, what string, err error, k problem.Kind) {
 	t.Helper()
 	if !problem.Is(err, k) {
 		t.Fatalf("%s: err = %v, want kind %s", what, err, k)
 	}
 }
 
-func want(t tb, what string, want, got any) {
+func want(t testutil.TB, what string, want, got any) {
 	t.Helper()
 	if d := cmp.Diff(want, got, cmpopts.EquateEmpty()); d != "" {
 		t.Fatalf("%s (-want +got):\n%s", what, d)
@@ -252,7 +240,7 @@ type snapshot struct {
 // allRows is a page limit larger than any test's row count.
 const allRows = 1000
 
-func (w *fixture) snapshot(t tb, p topology.Place) snapshot {
+func (w *fixture) snapshot(t testutil.TB, p topology.Place) snapshot {
 	t.Helper()
 	d := w.Directory()
 	s := snapshot{
@@ -293,7 +281,7 @@ func (w *fixture) snapshot(t tb, p topology.Place) snapshot {
 }
 
 // consistent checks invariant D2 across the snapshot's rows.
-func (s snapshot) consistent(t tb) {
+func (s snapshot) consistent(t testutil.TB) {
 	t.Helper()
 	has := map[topology.UserID][]topology.ChannelID{}
 	for ch, us := range s.Members {
@@ -320,7 +308,7 @@ func (s snapshot) consistent(t tb) {
 
 // replayChanges returns a user's channels according to their change list. It checks that urevs have
 // no gaps and that joins and leaves alternate.
-func (s snapshot) replayChanges(t tb, u topology.UserID) map[topology.ChannelID]bool {
+func (s snapshot) replayChanges(t testutil.TB, u topology.UserID) map[topology.ChannelID]bool {
 	t.Helper()
 	cs := s.Changes[u]
 	if s.URevs[u] != topology.URev(len(cs)) {

@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -74,24 +75,24 @@ func (w *writer) completeEntry() error {
 // out of order.
 func journalKeepsCopyEqual(t *testing.T, p pair) {
 	w := newWriter(p.primary, 1)
-	p.seed(func() { succeed(t, w.write()) })
+	p.seed(func() { testutil.Must(t, w.write()) })
 	p.wantEqual()
 	var delayed []directory.Journal
 	for range 12 {
 		for range 6 {
-			succeed(t, w.write())
+			testutil.Must(t, w.write())
 		}
 		delayed = append(delayed, p.read(p.standby.row(t).Copied))
 		j, before := delayed[w.rand.IntN(len(delayed))], p.standby.row(t).Copied
 		at, err := p.standby.Directory().ApplyJournal(bg(), p.standby.place, j)
-		succeed(t, err)
+		testutil.Must(t, err)
 		want(t, "the position", max(before.Writes, j.To.Writes), at.Writes)
 		if w.rand.IntN(2) == 0 {
 			p.catchUp()
 			p.wantEqual()
 		}
 	}
-	succeed(t, w.write())
+	testutil.Must(t, w.write())
 	skipped := p.read(p.standby.row(t).Copied).To
 	p.primary.addUsers(t, p.primary.place, "U4")
 	_, err := p.standby.Directory().ApplyJournal(bg(), p.standby.place, p.read(skipped))
@@ -103,9 +104,9 @@ func journalKeepsCopyEqual(t *testing.T, p pair) {
 	}
 	for _, query := range []string{"the", "xn0", "xn1", "xn2", "xn3", "xn4"} {
 		expected, err := p.primary.Directory().FindUsers(bg(), p.primary.place, query, allRows)
-		succeed(t, err)
+		testutil.Must(t, err)
 		found, err := p.standby.Directory().FindUsers(bg(), p.standby.place, query, allRows)
-		succeed(t, err)
+		testutil.Must(t, err)
 		want(t, "users matching "+query, expected, found)
 	}
 }
@@ -147,40 +148,40 @@ func journalCarriesDeletions(t *testing.T, p pair) {
 		t.Helper()
 		p.catchUp()
 		missing, err := to.MissingChunks(bg(), p.standby.place, directory.Chunk{}, allRows)
-		succeed(t, err)
+		testutil.Must(t, err)
 		want(t, "missing chunks", expected, missing)
 	}
-	succeed(t, source.putFile(directory.File{ID: "F1", State: directory.FileReady, Size: 9}, chunk))
+	testutil.Must(t, source.putFile(directory.File{ID: "F1", State: directory.FileReady, Size: 9}, chunk))
 	before := p.standby.row(t).Copied
 	wantMissing(chunk)
-	succeed(t, to.MarkStored(bg(), p.standby.place, 0, []directory.Chunk{chunk}))
-	succeed(t, source.putFile(directory.File{ID: "F1", State: directory.FilePosted, Size: 9}))
+	testutil.Must(t, to.MarkStored(bg(), p.standby.place, 0, []directory.Chunk{chunk}))
+	testutil.Must(t, source.putFile(directory.File{ID: "F1", State: directory.FilePosted, Size: 9}))
 	_, err := to.ApplyJournal(bg(), p.standby.place, p.read(before)) // has the chunk's row again
-	succeed(t, err)
+	testutil.Must(t, err)
 	wantMissing()
 
 	deleteAndPurge := func(ch topology.ChannelID) {
 		t.Helper()
 		e, err := from.DeleteChannel(bg(), p.primary.place, ch, 0, "U1", start)
-		succeed(t, err)
-		succeed(t, from.OutboxDone(bg(), e, 2, 0))
+		testutil.Must(t, err)
+		testutil.Must(t, from.OutboxDone(bg(), e, 2, 0))
 		purges, err := from.Purges(bg(), 0, allRows)
-		succeed(t, err)
+		testutil.Must(t, err)
 		if ch == "C1" {
 			p.catchUp()
 		}
 		_, err = from.ForgetRows(bg(), purges[0], allRows)
-		succeed(t, err)
+		testutil.Must(t, err)
 	}
 	deleteAndPurge("C1")
 	p.catchUp()
 	members, err := to.Members(bg(), p.standby.place, "C1", "", allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "members of a purged channel", 0, len(members))
 	deleteAndPurge("C2")
 	p.seed(nil) // the tables have no trace of either channel
 	purges, err := to.Purges(bg(), 0, allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	var purged []topology.ChannelID
 	for _, purge := range purges {
 		purged = append(purged, purge.Channel)
@@ -200,7 +201,7 @@ func journalGaps(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	wantGap("no journal", directory.Position{Epoch: 1, Writes: 1})
 	from, err := w.Directory().StartJournal(bg(), w.place, time.Hour)
-	succeed(t, err)
+	testutil.Must(t, err)
 	wantGap("before the journal started", directory.Position{Epoch: 1})
 	wantGap("another epoch", directory.Position{Epoch: 2, Writes: from.Writes})
 	wantGap("the future", directory.Position{Epoch: 1, Writes: from.Writes + 1})
@@ -208,7 +209,7 @@ func journalGaps(t *testing.T, w *fixture) {
 	w.move(t, order(directory.StepLend, 7))
 	w.channel(t, w.place, "C1", "U1")
 	changes, err := w.Directory().ChangedRows(bg(), w.place, directory.RowCursor{}, from.Writes+1, allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	hasOutbox := func(page directory.TablePage) bool { return page.Table == "outbox" }
 	if len(changes.Pages) == 0 || slices.ContainsFunc(changes.Pages, hasOutbox) {
 		t.Errorf("a move's changed rows are %+v; want some, but not the outbox", changes.Pages)
@@ -216,7 +217,7 @@ func journalGaps(t *testing.T, w *fixture) {
 	w.move(t, order(directory.StepReopen, 7))
 	w.assign(t, "old", withStandby(8, cellapi.StandbyDegraded))
 	j, err := w.Directory().ReadJournal(bg(), w.place, from)
-	succeed(t, err)
+	testutil.Must(t, err)
 	if len(j.Pages) != len(changes.Pages)+1 || !slices.ContainsFunc(j.Pages, hasOutbox) {
 		t.Errorf("after an aborted move, the journal has %+v; want the move's rows and the outbox", j.Pages)
 	}

@@ -9,6 +9,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -67,7 +68,7 @@ func rejectedWritesHaveNoEffect(t *testing.T, w *fixture) {
 	want(t, "after rejected writes", before, w.snapshot(t, w.place))
 }
 
-func pending(t tb, d *directory.Directory) []directory.Entry {
+func pending(t testutil.TB, d *directory.Directory) []directory.Entry {
 	t.Helper()
 	es, err := d.OutboxPending(bg(), 0, allRows)
 	if err != nil {

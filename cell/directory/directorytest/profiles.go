@@ -10,10 +10,11 @@ import (
 	"parley/cell/directory"
 	"parley/cell/dnd"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
-func wantFound(t tb, d *directory.Directory, p topology.Place, query string, limit int, want ...string) {
+func wantFound(t testutil.TB, d *directory.Directory, p topology.Place, query string, limit int, want ...string) {
 	t.Helper()
 	users, err := d.FindUsers(bg(), p, query, limit)
 	got := make([]string, len(users))

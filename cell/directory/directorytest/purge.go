@@ -9,6 +9,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -17,7 +18,7 @@ func ref(p topology.Place, ch topology.ChannelID) topology.ChannelRef {
 }
 
 // delete starts deleting channel C1.
-func (w *fixture) delete(t tb) directory.Entry {
+func (w *fixture) delete(t testutil.TB) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().DeleteChannel(bg(), w.place, "C1", 5, "U1", start)
 	if err != nil {
@@ -26,7 +27,7 @@ func (w *fixture) delete(t tb) directory.Entry {
 	return e
 }
 
-func (w *fixture) purges(t tb) []directory.Purge {
+func (w *fixture) purges(t testutil.TB) []directory.Purge {
 	t.Helper()
 	ps, err := w.Directory().Purges(bg(), 0, allRows)
 	if err != nil {

@@ -14,16 +14,10 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
-
-func succeed(t tb, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatalf("unexpected error: %v", err)
-	}
-}
 
 // withStandby returns an assignment of W1 to the cell "old", with a standby in the cell "new".
 func withStandby(version uint64, status cellapi.StandbyStatus) cellapi.AssignmentOrder {
@@ -40,33 +34,33 @@ func promotion(version uint64) cellapi.AssignmentOrder {
 	}}
 }
 
-func (w *fixture) assign(t tb, self topology.CellID, o cellapi.AssignmentOrder) directory.Workspace {
+func (w *fixture) assign(t testutil.TB, self topology.CellID, o cellapi.AssignmentOrder) directory.Workspace {
 	t.Helper()
 	out, err := w.Directory().Assign(bg(), self, []cellapi.AssignmentOrder{o})
-	succeed(t, err)
-	succeed(t, out[0].Err)
+	testutil.Must(t, err)
+	testutil.Must(t, out[0].Err)
 	want(t, "the stored row", out[0].Row, w.row(t))
 	return out[0].Row
 }
 
-func (w *fixture) row(t tb) directory.Workspace {
+func (w *fixture) row(t testutil.TB) directory.Workspace {
 	t.Helper()
 	row, err := w.Directory().Workspace(bg(), "W1")
-	succeed(t, err)
+	testutil.Must(t, err)
 	return row
 }
 
-func (w *fixture) move(t tb, o directory.Order) directory.Workspace {
+func (w *fixture) move(t testutil.TB, o directory.Order) directory.Workspace {
 	t.Helper()
 	row, err := w.Directory().Move(bg(), o)
-	succeed(t, err)
+	testutil.Must(t, err)
 	return row
 }
 
-func (w *fixture) purgesGeneration(t tb) bool {
+func (w *fixture) purgesGeneration(t testutil.TB) bool {
 	t.Helper()
 	purges, err := w.Directory().Purges(bg(), 0, allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	for _, p := range purges {
 		if p.Place == w.place && p.Channel == "" {
 			return true
@@ -85,12 +79,12 @@ type pair struct {
 func withPair(h Harness, run func(*testing.T, pair)) func(*testing.T, *fixture) {
 	return func(t *testing.T, w *fixture) {
 		in, err := h(func() time.Time { return start })
-		succeed(t, err)
-		t.Cleanup(func() { succeed(t, in.Close()) })
+		testutil.Must(t, err)
+		testutil.CloseAtEnd(t, in)
 		p := pair{t, w, &fixture{Instance: in, place: topology.Place{Workspace: "W1", Generation: 5}}}
 		w.addUsers(t, w.place, "U1", "U2", "U3")
 		for _, ch := range []topology.ChannelID{"C1", "C2"} {
-			succeed(t, w.Directory().OutboxDone(bg(), w.channel(t, w.place, ch, "U1"), 1, 0))
+			testutil.Must(t, w.Directory().OutboxDone(bg(), w.channel(t, w.place, ch, "U1"), 1, 0))
 		}
 		p.assign(withStandby(5, cellapi.StandbyDegraded))
 		run(t, p)
@@ -107,12 +101,12 @@ func (p pair) assign(o cellapi.AssignmentOrder) {
 func (p pair) read(after directory.Position) (received directory.Journal) {
 	p.t.Helper()
 	j, err := p.primary.Directory().ReadJournal(bg(), p.primary.place, after)
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	b, err := json.Marshal(j)
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	dec := json.NewDecoder(strings.NewReader(string(b)))
 	dec.UseNumber()
-	succeed(p.t, dec.Decode(&received))
+	testutil.Must(p.t, dec.Decode(&received))
 	return received
 }
 
@@ -120,31 +114,31 @@ func (p pair) read(after directory.Position) (received directory.Journal) {
 func (p pair) seed(meanwhile func()) {
 	p.t.Helper()
 	from, err := p.primary.Directory().StartJournal(bg(), p.primary.place, 0)
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	claim, err := p.standby.Directory().BeginSeed(bg(), p.standby.place)
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	for _, table := range directory.JournalTables() {
 		var after []any
 		for more := true; more; {
 			page, err := p.primary.Directory().Table(bg(), p.primary.place, table, after, 5)
-			succeed(p.t, err)
+			testutil.Must(p.t, err)
 			_, err = p.standby.Directory().PutTable(bg(), p.standby.place, claim, throughJSON(p.t, page))
-			succeed(p.t, err)
+			testutil.Must(p.t, err)
 			after, err = page.Last()
-			succeed(p.t, err)
+			testutil.Must(p.t, err)
 			if more = page.More; meanwhile != nil && len(page.Rows) > 0 {
 				meanwhile()
 			}
 		}
 	}
-	succeed(p.t, p.standby.Directory().FinishSeed(bg(), p.standby.place, claim, p.read(from)))
+	testutil.Must(p.t, p.standby.Directory().FinishSeed(bg(), p.standby.place, claim, p.read(from)))
 }
 
 func (p pair) catchUp() {
 	p.t.Helper()
 	j := p.read(p.standby.row(p.t).Copied)
 	at, err := p.standby.Directory().ApplyJournal(bg(), p.standby.place, j)
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	want(p.t, "the copy's position", j.To, at)
 }
 
@@ -156,7 +150,7 @@ func (p pair) wantEqual() {
 func (p pair) promote() {
 	p.t.Helper()
 	rows, err := p.standby.Directory().OpenPromoted(bg(), []directory.Workspace{p.standby.assign(p.t, "new", promotion(20))})
-	succeed(p.t, err)
+	testutil.Must(p.t, err)
 	if !rows[0].Serves(2) {
 		p.t.Fatalf("the promoted row is %+v", rows[0])
 	}
@@ -182,19 +176,19 @@ func assignmentBatches(t *testing.T, w *fixture) {
 	wg.Go(func() { _, other = w.Directory().Assign(bg(), "new", reversed) })
 	out, err := w.Directory().Assign(bg(), "new", orders)
 	wg.Wait()
-	succeed(t, errors.Join(err, other))
+	testutil.Must(t, errors.Join(err, other))
 	wantKind(t, "an unknown status", out[1].Err, problem.Invalid)
 	wantKind(t, "a standby in place of the primary", out[2].Err, problem.Conflict)
 	if r := out[4]; r.Err != nil || r.Row.Assigned != 6 || r.Row.Standby.Status != cellapi.StandbyJoining {
 		t.Errorf("an older order after a newer one: %+v", r)
 	}
 	rows, err := w.Directory().Replicated(bg(), "", allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "standbys", len(orders)-3, len(rows))
 	want(t, "the first standby", out[0].Row, rows[0])
 	_, err = w.Directory().Assign(bg(), "new", slices.Concat(orders, orders[:1]))
 	wantKind(t, "too many orders", err, problem.Invalid)
-	succeed(t, w.Directory().ProbeWrite(bg()))
+	testutil.Must(t, w.Directory().ProbeWrite(bg()))
 }
 
 // promotionInTwoSteps checks that a promotion refuses both the stream and requests until it opens.
@@ -204,11 +198,11 @@ func promotionInTwoSteps(t *testing.T, p pair) {
 	unpromoted := promotion(19)
 	unpromoted.Promoted = false
 	out, err := s.Directory().Assign(bg(), "new", []cellapi.AssignmentOrder{unpromoted})
-	if succeed(t, err); out[0].Err == nil || !s.row(t).IsStandby() {
+	if testutil.Must(t, err); out[0].Err == nil || !s.row(t).IsStandby() {
 		t.Fatalf("an assignment without Promoted: %+v", out[0])
 	}
 	s.assign(t, "new", promotion(20))
-	succeed(t, s.Crash())
+	testutil.Must(t, s.Crash())
 	row := s.assign(t, "new", promotion(20))
 	if !row.Promoting || row.Open() || !row.MayServe(2) {
 		t.Fatalf("after the first step and a crash, the row is %+v", row)
@@ -218,7 +212,7 @@ func promotionInTwoSteps(t *testing.T, p pair) {
 	_, err = s.Directory().AddMembers(bg(), s.place, "C1", []topology.UserID{"U2"}, "U1", start)
 	wantKind(t, "a write before the second step", err, problem.Moved)
 	copying, err := directory.ForChannels(directory.NewCache(s.Directory(), directory.CacheConfig{}).Fresh()).Copying(bg(), s.place)
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "Copying", false, copying)
 	p.promote()
 	s.assign(t, "new", withStandby(6, cellapi.StandbyReady)) // delayed
@@ -238,7 +232,7 @@ func retainedCopies(t *testing.T, w *fixture) {
 	standby := promotion(40)
 	standby.Standby = cellapi.Standby{ID: 40, Cell: "old", Generation: 40, Status: cellapi.StandbyDegraded}
 	out, err := w.Directory().Assign(bg(), "old", []cellapi.AssignmentOrder{standby})
-	succeed(t, err)
+	testutil.Must(t, err)
 	wantKind(t, "a standby in place of a retained copy", out[0].Err, problem.Conflict)
 	if row := w.row(t); !row.Retained() || row.State != directory.StateMoved || row.Place() != w.place || row.Owner != "new" || w.purgesGeneration(t) {
 		t.Fatalf("the retained row is %+v", row)
@@ -265,7 +259,7 @@ func swaps(t *testing.T, p pair) {
 	e := p.primary.add(t, p.primary.place, "C1", "U2")
 	p.primary.move(t, swap(directory.StepClosing, 9))
 	want(t, "Closed with a pending entry", topology.Move(0), p.read(p.standby.row(t).Copied).Closed)
-	succeed(t, p.primary.Directory().OutboxDone(bg(), e, 2, 0))
+	testutil.Must(t, p.primary.Directory().OutboxDone(bg(), e, 2, 0))
 	want(t, "Closed", topology.Move(9), p.read(p.standby.row(t).Copied).Closed)
 	p.catchUp()
 	p.primary.move(t, swap(directory.StepFence, 9))
@@ -296,28 +290,28 @@ func outboxIsPromoted(t *testing.T, p pair) {
 	from, to := p.primary, p.standby
 	pending := []directory.Entry{from.add(t, from.place, "C1", "U2", "U3")}
 	p.seed(nil)
-	succeed(t, from.Directory().OutboxDone(bg(), from.add(t, from.place, "C2", "U2"), 2, 0))
+	testutil.Must(t, from.Directory().OutboxDone(bg(), from.add(t, from.place, "C2", "U2"), 2, 0))
 	pending = append(pending, from.remove(t, from.place, "C1", "U2"), from.add(t, from.place, "C1", "U2"))
 	p.catchUp()
 	none, err := to.Directory().OutboxPending(bg(), 0, allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "pending entries of a standby", 0, len(none))
 	p.promote()
 	p.promote() // a retry adds nothing
 	pending = append(pending, to.remove(t, to.place, "C1", "U1"))
 	got, err := to.Directory().OutboxPending(bg(), 0, allRows)
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "pending entries", len(pending), len(got))
 	keys := map[string]bool{}
 	for i, e := range got {
 		want(t, "entry", []any{pending[i].Key(), pending[i].Kind, pending[i].Subjects}, []any{e.Key(), e.Kind, e.Subjects})
 		keys[e.Key()] = true
-		succeed(t, to.Directory().OutboxDone(bg(), e, topology.Rev(10+i), 0))
+		testutil.Must(t, to.Directory().OutboxDone(bg(), e, topology.Rev(10+i), 0))
 	}
 	want(t, "distinct keys", len(got), len(keys))
 	for u, rev := range map[topology.UserID]topology.Rev{"U3": 10, "U2": 12} {
 		m, _, err := to.Directory().Member(bg(), to.place, "C1", u)
-		succeed(t, err)
+		testutil.Must(t, err)
 		want(t, "the join of "+string(u), rev, m.JoinedRev)
 	}
 }
@@ -337,19 +331,19 @@ func transactionsWait(t *testing.T, w *fixture) {
 		return err
 	}
 	_, err := c.Assign(bg(), "old", []cellapi.AssignmentOrder{withStandby(6, cellapi.StandbyReady)})
-	succeed(t, err)
+	testutil.Must(t, err)
 	_, member, err := c.Member(bg(), w.place, "C1", "U2")
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "membership before the join", false, member)
 	var asked []directory.Confirmation
 	failure := error(problem.New(problem.Moved, "the standby was promoted"))
 	c.SetConfirmer(func(ctx context.Context, q directory.Confirmation) error {
 		asked = append(asked, q)
-		succeed(t, c.ProbeWrite(ctx))             // SQLite has one write connection
+		testutil.Must(t, c.ProbeWrite(ctx))       // SQLite has one write connection
 		_, err := c.StartJournal(ctx, w.place, 0) // locks the workspace's row
-		succeed(t, err)
+		testutil.Must(t, err)
 		_, member, err = c.Member(ctx, w.place, "C1", "U2")
-		succeed(t, err)
+		testutil.Must(t, err)
 		want(t, "the cached membership during the wait", true, member)
 		return failure
 	})
@@ -361,20 +355,20 @@ func transactionsWait(t *testing.T, w *fixture) {
 	wantKind(t, "AwaitConfirmed", c.AwaitConfirmed(bg(), w.place), problem.Unknown)
 
 	failure, asked = nil, nil
-	succeed(t, join())
+	testutil.Must(t, join())
 	wantKind(t, "a rejection based on confirmed data", duplicate(), problem.Conflict)
-	succeed(t, c.AwaitConfirmed(bg(), w.place))
+	testutil.Must(t, c.AwaitConfirmed(bg(), w.place))
 	rows, err := c.Replications(bg(), []topology.WorkspaceID{"W1", "W9"})
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "rows", 1, len(rows))
 	want(t, "requests", []directory.Confirmation{{Place: w.place, Position: rows["W1"].Position(), Standby: rows["W1"].Standby}}, asked)
 
 	failure = context.DeadlineExceeded
 	_, err = c.Assign(bg(), "old", []cellapi.AssignmentOrder{withStandby(7, cellapi.StandbyDegraded)})
-	succeed(t, err)
-	succeed(t, errors.Join(join(), c.AwaitConfirmed(bg(), w.place)))
+	testutil.Must(t, err)
+	testutil.Must(t, errors.Join(join(), c.AwaitConfirmed(bg(), w.place)))
 	_, err = c.Assign(bg(), "old", []cellapi.AssignmentOrder{promotion(20)})
-	succeed(t, err)
+	testutil.Must(t, err)
 	wantKind(t, "AwaitConfirmed in a former primary", c.AwaitConfirmed(bg(), w.place), problem.Moved)
 }
 
@@ -385,8 +379,8 @@ func backgroundWorkDoesNotWait(t *testing.T, w *fixture) {
 	w.assign(t, "old", withStandby(6, cellapi.StandbyReady))
 	asked := make(chan directory.Confirmation)
 	d.SetConfirmer(func(_ context.Context, q directory.Confirmation) error { asked <- q; return nil })
-	succeed(t, d.SignOutTools(directory.WithoutWaiting(bg()), w.place, start))
+	testutil.Must(t, d.SignOutTools(directory.WithoutWaiting(bg()), w.place, start))
 	writes, err := d.Writes(bg(), "W1")
-	succeed(t, err)
+	testutil.Must(t, err)
 	want(t, "the position that was sent", directory.Position{Epoch: 1, Writes: writes}, (<-asked).Position)
 }

@@ -16,6 +16,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/eventlog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -59,27 +60,9 @@ func Run(t *testing.T, h Harness) {
 		{"C4_WaitEndsWithContext", waitEndsWithContext},
 		{"C5_EndIsTheNewest", endIsTheNewest},
 	} {
-		t.Run(s.name, func(t *testing.T) {
-			in, err := h()
-			if err != nil {
-				t.Fatalf("open: %v", err)
-			}
-			t.Cleanup(func() {
-				if err := in.Close(); err != nil {
-					t.Errorf("close: %v", err)
-				}
-			})
-			s.run(t, in)
-		})
+		t.Run(s.name, func(t *testing.T) { s.run(t, testutil.Open(t, h)) })
 	}
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
-}
-
-// tb is the subset of testing.TB that rapid.T also implements.
-type tb interface {
-	Helper()
-	Fatalf(format string, args ...any)
-	Errorf(format string, args ...any)
 }
 
 // limit is a read limit larger than the number of events in any test.
@@ -101,14 +84,14 @@ func events(from, n int) []eventlog.Event {
 	return out
 }
 
-func add(t tb, l eventlog.Log, p topology.Shard, es []eventlog.Event) {
+func add(t testutil.TB, l eventlog.Log, p topology.Shard, es []eventlog.Event) {
 	t.Helper()
 	if err := l.Append(context.Background(), p, es); err != nil {
 		t.Fatalf("Append: %v", err)
 	}
 }
 
-func read(t tb, l eventlog.Log, p topology.Shard, after eventlog.Position, n int) ([]eventlog.Event, eventlog.Position) {
+func read(t testutil.TB, l eventlog.Log, p topology.Shard, after eventlog.Position, n int) ([]eventlog.Event, eventlog.Position) {
 	t.Helper()
 	es, last, err := l.Read(context.Background(), p, after, n)
 	if err != nil {
@@ -119,7 +102,7 @@ func read(t tb, l eventlog.Log, p topology.Shard, after eventlog.Position, n int
 
 // wantAll reads a partition in pages of n and checks that it contains want, at consecutive
 // positions starting at 1.
-func wantAll(t tb, l eventlog.Log, p topology.Shard, n int, want []eventlog.Event) {
+func wantAll(t testutil.TB, l eventlog.Log, p topology.Shard, n int, want []eventlog.Event) {
 	t.Helper()
 	var got []eventlog.Event
 	for after := eventlog.Position(0); ; {
@@ -138,14 +121,14 @@ func wantAll(t tb, l eventlog.Log, p topology.Shard, n int, want []eventlog.Even
 	}
 }
 
-func commit(t tb, l eventlog.Log, group string, p topology.Shard, pos eventlog.Position) {
+func commit(t testutil.TB, l eventlog.Log, group string, p topology.Shard, pos eventlog.Position) {
 	t.Helper()
 	if err := l.Commit(context.Background(), group, p, pos); err != nil {
 		t.Fatalf("Commit: %v", err)
 	}
 }
 
-func wantCommitted(t tb, l eventlog.Log, group string, p topology.Shard, want eventlog.Position) {
+func wantCommitted(t testutil.TB, l eventlog.Log, group string, p topology.Shard, want eventlog.Position) {
 	t.Helper()
 	got, err := l.Committed(context.Background(), group, p)
 	if err != nil {
@@ -156,7 +139,7 @@ func wantCommitted(t tb, l eventlog.Log, group string, p topology.Shard, want ev
 	}
 }
 
-func crash(t tb, in Instance) {
+func crash(t testutil.TB, in Instance) {
 	t.Helper()
 	if err := in.Crash(); err != nil {
 		t.Fatalf("crash: %v", err)

@@ -8,10 +8,11 @@ import (
 	"pgregory.net/rapid"
 
 	"parley/cell/eventlog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
-func wantEnd(t tb, l eventlog.Log, p topology.Shard, want eventlog.Position) {
+func wantEnd(t testutil.TB, l eventlog.Log, p topology.Shard, want eventlog.Position) {
 	t.Helper()
 	got, err := l.End(context.Background(), p)
 	if err != nil {
@@ -41,15 +42,7 @@ func endIsTheNewest(t *testing.T, in Instance) {
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
-		in, err := h()
-		if err != nil {
-			rt.Fatalf("open: %v", err)
-		}
-		defer func() {
-			if err := in.Close(); err != nil {
-				rt.Errorf("close: %v", err)
-			}
-		}()
+		in := testutil.Open(rt, h)
 		m := &machine{
 			in: in, events: map[topology.Shard][]eventlog.Event{},
 			committed: map[groupPartition]eventlog.Position{}, durable: map[topology.Shard]int{},

@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -44,7 +45,7 @@ func amendedLog() []change.Change {
 	return cs
 }
 
-func mustGetAt(t tb, s history.Store, at history.Position) history.Message {
+func mustGetAt(t testutil.TB, s history.Store, at history.Position) history.Message {
 	t.Helper()
 	m, err := history.GetAt(context.Background(), s, general(), at)
 	if err != nil {
@@ -53,7 +54,7 @@ func mustGetAt(t tb, s history.Store, at history.Position) history.Message {
 	return m
 }
 
-func wantIndex(t tb, s history.Store, index history.Index, after uint64, limit int, want ...history.IndexEntry) {
+func wantIndex(t testutil.TB, s history.Store, index history.Index, after uint64, limit int, want ...history.IndexEntry) {
 	t.Helper()
 	if got, err := s.Index(context.Background(), general(), index, after, limit); err != nil || !slices.Equal(got, want) {
 		t.Errorf("index %d after %d: %v, %v; want %v", index, after, got, err, want)

@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/history"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -60,30 +61,9 @@ func Run(t *testing.T, h Harness) {
 		{"C10_C11_ExpiryErasesTextAndKeepsItsBound", expiry},
 		{"NoLeakBetweenPartitions", partitionsAreIsolated},
 	} {
-		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })
+		t.Run(s.name, func(t *testing.T) { s.run(t, testutil.Open(t, h)) })
 	}
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
-}
-
-func open(t *testing.T, h Harness) Instance { //nolint:ireturn // each driver has its own Instance type
-	t.Helper()
-	in, err := h()
-	if err != nil {
-		t.Fatalf("open: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := in.Close(); err != nil {
-			t.Errorf("close: %v", err)
-		}
-	})
-	return in
-}
-
-// tb is the subset of testing.TB that rapid.T also implements.
-type tb interface {
-	Helper()
-	Fatalf(format string, args ...any)
-	Errorf(format string, args ...any)
 }
 
 func ref(ws topology.WorkspaceID, g topology.Generation, ch topology.ChannelID) topology.ChannelRef {
@@ -95,14 +75,14 @@ func general() topology.ChannelRef {
 	return ref("W01ARZ3NDEKTSV4RRFFQ69G5FAV", 1, "C01ARZ3NDEKTSV4RRFFQ69G5FAV")
 }
 
-func apply(t tb, s history.Store, bs ...history.Batch) {
+func apply(t testutil.TB, s history.Store, bs ...history.Batch) {
 	t.Helper()
 	if err := s.Apply(context.Background(), bs); err != nil {
 		t.Fatalf("Apply: %v", err)
 	}
 }
 
-func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Checkpoint {
+func checkpoint(t testutil.TB, s history.Store, ch topology.ChannelRef) history.Checkpoint {
 	t.Helper()
 	m, err := s.Mark(context.Background(), ch)
 	if err != nil {
@@ -111,14 +91,14 @@ func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Checkpoin
 	return m
 }
 
-func wantMark(t tb, s history.Store, ch topology.ChannelRef, want history.Checkpoint) {
+func wantMark(t testutil.TB, s history.Store, ch topology.ChannelRef, want history.Checkpoint) {
 	t.Helper()
 	if d := cmp.Diff(want, checkpoint(t, s, ch)); d != "" {
 		t.Fatalf("checkpoint (-want +got):\n%s", d)
 	}
 }
 
-func wantPage(t tb, s history.Store, ch topology.ChannelRef, q history.PageQuery, v view) {
+func wantPage(t testutil.TB, s history.Store, ch topology.ChannelRef, q history.PageQuery, v view) {
 	t.Helper()
 	got, err := s.Page(context.Background(), ch, q)
 	if err != nil {
@@ -129,7 +109,7 @@ func wantPage(t tb, s history.Store, ch topology.ChannelRef, q history.PageQuery
 	}
 }
 
-func wantThread(t tb, s history.Store, ch topology.ChannelRef, root, after topology.Seq, limit int, v view) {
+func wantThread(t testutil.TB, s history.Store, ch topology.ChannelRef, root, after topology.Seq, limit int, v view) {
 	t.Helper()
 	got, err := s.Thread(context.Background(), ch, root, after, limit)
 	if err != nil {
@@ -140,7 +120,7 @@ func wantThread(t tb, s history.Store, ch topology.ChannelRef, root, after topol
 	}
 }
 
-func wantGet(t tb, s history.Store, ch topology.ChannelRef, seq topology.Seq, v view) {
+func wantGet(t testutil.TB, s history.Store, ch topology.ChannelRef, seq topology.Seq, v view) {
 	t.Helper()
 	got, err := s.Get(context.Background(), ch, seq)
 	if seq == 0 || int(seq) > len(v.messages) {
@@ -157,7 +137,7 @@ func wantGet(t tb, s history.Store, ch topology.ChannelRef, seq topology.Seq, v 
 	}
 }
 
-func wantDeduped(t tb, s history.Store, ch topology.ChannelRef, k dedupeKey, now time.Time, want history.Deduped, found bool) {
+func wantDeduped(t testutil.TB, s history.Store, ch topology.ChannelRef, k dedupeKey, now time.Time, want history.Deduped, found bool) {
 	t.Helper()
 	got, ok, err := s.Deduped(context.Background(), ch, k.author, k.key, now)
 	if err != nil {
@@ -173,7 +153,7 @@ func wantDeduped(t tb, s history.Store, ch topology.ChannelRef, k dedupeKey, now
 
 // wantRows checks that the store has the model's messages and replies. It allows additional newer
 // ones, which a crash may leave behind.
-func wantRows(t tb, s history.Store, ch topology.ChannelRef, v view) {
+func wantRows(t testutil.TB, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
 	bodies := cmpopts.IgnoreFields(history.Message{}, "ReplyCount", "LastReplyTS") // these may include newer replies
 	got, err := s.Page(context.Background(), ch, history.PageQuery{Forward: true, Limit: len(v.messages)})
@@ -189,7 +169,7 @@ func wantRows(t tb, s history.Store, ch topology.ChannelRef, v view) {
 }
 
 // wantView compares all of a channel's stored data, except Checkpoint.Emitted, with the model.
-func wantView(t tb, s history.Store, ch topology.ChannelRef, v view) {
+func wantView(t testutil.TB, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
 	got := checkpoint(t, s, ch)
 	got.Emitted = 0

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"parley/cell/history"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -18,15 +19,7 @@ import (
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
-		in, err := h()
-		if err != nil {
-			rt.Fatalf("open: %v", err)
-		}
-		defer func() {
-			if err := in.Close(); err != nil {
-				rt.Errorf("close: %v", err)
-			}
-		}()
+		in := testutil.Open(rt, h)
 		m := &machine{in: in}
 		for i := range 3 {
 			m.channels = append(m.channels, &modelChannel{

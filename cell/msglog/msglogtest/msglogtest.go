@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/msglog"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -63,23 +64,9 @@ func Run(t *testing.T, h Harness) {
 		{"JoinedAppends", multiShardAppends},
 		{"EndedContext", canceledContext},
 	} {
-		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })
+		t.Run(s.name, func(t *testing.T) { s.run(t, testutil.Open(t, h)) })
 	}
 	t.Run("Protocol", func(t *testing.T) { runProtocol(t, h) })
-}
-
-func open(t *testing.T, h Harness) Instance { //nolint:ireturn // each driver has its own Instance type
-	t.Helper()
-	in, err := h()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := in.Close(); err != nil {
-			t.Errorf("Close: %v", err)
-		}
-	})
-	return in
 }
 
 // callTimeout limits store calls, so that a hung call fails only its own test and not the whole

@@ -41,15 +41,8 @@ func changes(n int) []change.Change {
 // Log runs the conformance suite against a driver of msglog.Store.
 func Log(t *testing.T, h msglogtest.Harness) {
 	t.Helper()
-	open := func(t *testing.T) msglogtest.Instance {
-		t.Helper()
-		in, err := h()
-		testutil.Must(t, err)
-		t.Cleanup(func() { testutil.Must(t, in.Close()) })
-		return in
-	}
 	t.Run("1 deletion is durable, 2 other logs remain, 3 and are listed", func(t *testing.T) {
-		in := open(t)
+		in := testutil.Open(t, h)
 		// Use a fencing token so high that the rows' write timestamps exceed any wall-clock time.
 		token := topology.Token(1)
 		for ; token < 2000; token++ {
@@ -80,7 +73,7 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		}
 	})
 	t.Run("1 a stale owner's write does not restore the log", func(t *testing.T) {
-		in := open(t)
+		in := testutil.Open(t, h)
 		s, ref := in.Store(), neighbours()[0]
 		_, err := s.Raise(callContext(t), "old", []msglog.Claim{{Shard: shard, From: 0}})
 		testutil.Must(t, err)
@@ -115,9 +108,7 @@ func appendLog(t *testing.T, s msglog.Store, token topology.Token, ref topology.
 func History(t *testing.T, h historytest.Harness) {
 	t.Helper()
 	t.Run("1 deletion is durable, 2 other history remains, 3 and is listed", func(t *testing.T) {
-		in, err := h()
-		testutil.Must(t, err)
-		t.Cleanup(func() { testutil.Must(t, in.Close()) })
+		in := testutil.Open(t, h)
 		refs, cs := neighbours(), append(changes(4998), change.Change{Rev: 4999, Kind: change.Pinned}, change.Change{Rev: 5000, Kind: change.MessageDeleted})
 		cs[4998].Target, cs[4999].Target = cs[2].AsTarget(), cs[3].AsTarget()
 		for _, ref := range refs {

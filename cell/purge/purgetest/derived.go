@@ -19,9 +19,7 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	t.Helper()
 	filled := func(t *testing.T) (readstatetest.Instance, []topology.ChannelRef) {
 		t.Helper()
-		in, err := h()
-		testutil.Must(t, err)
-		t.Cleanup(func() { testutil.Must(t, in.Close()) })
+		in := testutil.Open(t, h)
 		refs := neighbours()
 		for _, ref := range refs {
 			for _, u := range []topology.UserID{"ann", "anna", change.MentionAll} {

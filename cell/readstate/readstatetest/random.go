@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/readstate"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -16,15 +17,7 @@ import (
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
-		in, err := h()
-		if err != nil {
-			rt.Fatalf("open: %v", err)
-		}
-		defer func() {
-			if err := in.Close(); err != nil {
-				rt.Errorf("close: %v", err)
-			}
-		}()
+		in := testutil.Open(rt, h)
 		m := &machine{in: in, marks: map[readstate.User]marks{}, mentions: map[readstate.Mention]bool{}}
 		rt.Repeat(map[string]func(*rapid.T){
 			"":        m.check,

@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/readstate"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -59,27 +60,9 @@ func Run(t *testing.T, h Harness) {
 		{"C6_RecordRanges", recordRanges},
 		{"C6_RecordOwnersAreIsolated", recordOwnersAreIsolated},
 	} {
-		t.Run(s.name, func(t *testing.T) {
-			in, err := h()
-			if err != nil {
-				t.Fatalf("open: %v", err)
-			}
-			t.Cleanup(func() {
-				if err := in.Close(); err != nil {
-					t.Errorf("close: %v", err)
-				}
-			})
-			s.run(t, in)
-		})
+		t.Run(s.name, func(t *testing.T) { s.run(t, testutil.Open(t, h)) })
 	}
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
-}
-
-// tb is the subset of testing.TB that rapid.T also implements.
-type tb interface {
-	Helper()
-	Fatalf(format string, args ...any)
-	Errorf(format string, args ...any)
 }
 
 type (
@@ -114,7 +97,7 @@ func withRev(m readstate.Position, rev topology.Rev) readstate.Position {
 
 func above(seq topology.Seq) readstate.From { return readstate.From{Seq: seq} }
 
-func put(t tb, s readstate.Store, u readstate.User, ch topology.ChannelID, m, want readstate.Position) {
+func put(t testutil.TB, s readstate.Store, u readstate.User, ch topology.ChannelID, m, want readstate.Position) {
 	t.Helper()
 	got, err := s.Put(context.Background(), u, ch, m)
 	if err != nil {
@@ -125,7 +108,7 @@ func put(t tb, s readstate.Store, u readstate.User, ch topology.ChannelID, m, wa
 	}
 }
 
-func wantMarks(t tb, s readstate.Store, u readstate.User, want marks) {
+func wantMarks(t testutil.TB, s readstate.Store, u readstate.User, want marks) {
 	t.Helper()
 	got, err := s.Marks(context.Background(), u)
 	if err != nil {
@@ -136,7 +119,7 @@ func wantMarks(t tb, s readstate.Store, u readstate.User, want marks) {
 	}
 }
 
-func mention(t tb, s readstate.Store, ms ...readstate.Mention) {
+func mention(t testutil.TB, s readstate.Store, ms ...readstate.Mention) {
 	t.Helper()
 	if err := s.AddMentions(context.Background(), ms); err != nil {
 		t.Fatalf("AddMentions: %v", err)
@@ -144,7 +127,7 @@ func mention(t tb, s readstate.Store, ms ...readstate.Mention) {
 }
 
 // wantMentions checks the mention counts. A channel missing from the result counts as 0.
-func wantMentions(t tb, s readstate.Store, u readstate.User, from froms, want counts) {
+func wantMentions(t testutil.TB, s readstate.Store, u readstate.User, from froms, want counts) {
 	t.Helper()
 	got, err := s.Mentions(context.Background(), u, from)
 	if err != nil {
@@ -162,7 +145,7 @@ func wantMentions(t tb, s readstate.Store, u readstate.User, from froms, want co
 	}
 }
 
-func crash(t tb, in Instance) {
+func crash(t testutil.TB, in Instance) {
 	t.Helper()
 	if err := in.Crash(); err != nil {
 		t.Fatalf("crash: %v", err)

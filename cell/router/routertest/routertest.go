@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"parley/cell/router"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -50,14 +51,8 @@ func Run(t *testing.T, h Harness) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			in, err := h(64)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() {
-				if err := in.Close(); err != nil {
-					t.Error(err)
-				}
-			})
+			testutil.Must(t, err)
+			testutil.CloseAtEnd(t, in)
 			s.run(t, in)
 		})
 	}

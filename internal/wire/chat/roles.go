@@ -34,9 +34,6 @@ func RoleOf(owner, admin, guest bool) Role {
 // Role returns the user's role. A bot is a member.
 func (u User) Role() Role { return RoleOf(u.Owner, u.Admin, u.Guest) }
 
-// GuestChannelsMax is the maximum number of channels that one request assigns to a guest.
-const GuestChannelsMax = 100
-
 // RoleRequest is the body of PUT /api/v1/admin/users/{user_id}/role, which returns the User.
 type RoleRequest struct {
 	Role       Role                 `json:"role" enum:"owner,admin,member,guest"`
