@@ -3,6 +3,7 @@ package channelnet_test
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
