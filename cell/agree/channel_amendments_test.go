@@ -8,6 +8,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -25,12 +26,6 @@ func TestCompare_VerifiesAmendments(t *testing.T) {
 		"unredacted edit": {unredacted: 8, in: agree.InLog},
 	} {
 		t.Run(name, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			s, ctx, reply, message := stores(t), t.Context(), changes()[2].AsTarget(), changes()[3].AsTarget()
 			cs := []change.Change{
 				{Rev: 5, Kind: change.Edited, Author: "bob", Target: reply, Text: "new"},
@@ -40,15 +35,15 @@ func TestCompare_VerifiesAmendments(t *testing.T) {
 				{Rev: 9, Kind: change.MessageDeleted, Author: "ann", Target: message},
 			}
 			holds, err := msglog.NewLog(s.Log, "cs").Take(ctx, []topology.Shard{ref.Shard()})
-			must(err)
-			must(holds[0].Commit(ctx, []msglog.Batch{{Channel: ref, Changes: cs}}))
-			must(holds[0].Redact(ctx, ref, without([]topology.Rev{4, 8}, func(r topology.Rev) bool { return r == tc.unredacted })))
+			testutil.Must(t, err)
+			testutil.Must(t, holds[0].Commit(ctx, []msglog.Batch{{Channel: ref, Changes: cs}}))
+			testutil.Must(t, holds[0].Redact(ctx, ref, without([]topology.Rev{4, 8}, func(r topology.Rev) bool { return r == tc.unredacted })))
 			if tc.lost != 0 {
 				cs[tc.lost-5] = change.Change{Rev: tc.lost, Kind: change.Forgotten}
 			}
-			must(s.History.Apply(ctx, []history.Batch{{Channel: ref, Changes: cs}}))
+			testutil.Must(t, s.History.Apply(ctx, []history.Batch{{Channel: ref, Changes: cs}}))
 			r, err := agree.Compare(ctx, s, nil)
-			must(err)
+			testutil.Must(t, err)
 			for _, store := range []string{agree.InLog, agree.InHistory} { // no worker has updated the other stores
 				if slices.ContainsFunc(r.Differences, func(d agree.Difference) bool { return d.Store == store }) != (store == tc.in) {
 					t.Errorf("wrong result for %s: %+v", store, r.Differences)

@@ -9,6 +9,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -25,26 +26,20 @@ func TestCompare_VerifiesExpiry(t *testing.T) {
 		"lost bound":      {func(c *change.Change, _ *history.Erasure) { c.Kind = change.Forgotten }, agree.InHistory},
 	} {
 		t.Run(name, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			s, ctx := stores(t), t.Context()
 			p, err := history.PlanExpiry(ctx, s.History, ref, history.ExpiryQuery{Before: changes()[2].TS, UpTo: 4, Limit: 10})
-			must(err)
+			testutil.Must(t, err)
 			p.Change.Rev = 5
 			b := history.Batch{Channel: ref, Changes: []change.Change{p.Change}}
 			holds, err := msglog.NewLog(s.Log, "cs").Take(ctx, []topology.Shard{ref.Shard()})
-			must(err)
+			testutil.Must(t, err)
 			e, err := history.PlanErasure(ctx, s.History, b)
-			must(errors.Join(err, holds[0].Commit(ctx, []msglog.Batch{{Channel: ref, Changes: b.Changes}})))
+			testutil.Must(t, errors.Join(err, holds[0].Commit(ctx, []msglog.Batch{{Channel: ref, Changes: b.Changes}})))
 			tc.fault(&b.Changes[0], &e)
 			b.Tombstones = e.Tombstones
-			must(errors.Join(holds[0].Redact(ctx, ref, e.Revs), s.History.Apply(ctx, []history.Batch{b})))
+			testutil.Must(t, errors.Join(holds[0].Redact(ctx, ref, e.Revs), s.History.Apply(ctx, []history.Batch{b})))
 			r, err := agree.Compare(ctx, s, nil)
-			must(err)
+			testutil.Must(t, err)
 			for _, store := range []string{agree.InLog, agree.InHistory, agree.InReadState} { // no worker has updated the other stores
 				if slices.ContainsFunc(r.Differences, func(d agree.Difference) bool { return d.Store == store }) != (store == tc.in) {
 					t.Errorf("wrong result for %s: %+v", store, r.Differences)

@@ -19,20 +19,16 @@ import (
 // migration.
 func TestCassandra_MigratesVersion1(t *testing.T) {
 	cfg, ctx := config(t), t.Context()
-	check := func(err error) {
-		t.Helper()
-		testutil.Must(t, err)
-	}
 	dropAtEnd(t, cfg)
 	s, err := cassandra.Dial(ctx, cfg)
-	check(err)
+	testutil.Must(t, err)
 	defer s.Close()
 	exec := func(cql string, args ...any) {
-		check(s.Query(strings.ReplaceAll(cql, "KS", cfg.Keyspace), args...).WithContext(ctx).Exec())
+		testutil.Must(t, s.Query(strings.ReplaceAll(cql, "KS", cfg.Keyspace), args...).WithContext(ctx).Exec())
 	}
 	exec(fmt.Sprintf("CREATE KEYSPACE KS WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': %d}", cfg.Replication))
 	file, err := os.ReadFile("migrations/0001_tables.cql")
-	check(err)
+	testutil.Must(t, err)
 	for _, cql := range cassandra.Statements(string(file)) {
 		exec(strings.Replace(cql, "EXISTS ", "EXISTS KS.", 1))
 	}
@@ -45,10 +41,10 @@ func TestCassandra_MigratesVersion1(t *testing.T) {
 		ref.Workspace, ref.Generation, ref.Channel, binary.AppendVarint([]byte{1, 1}, old.TS))
 
 	db, err := cassandra.Open(ctx, cfg, "cell", nil, nil)
-	check(err)
-	defer func() { check(db.Close()) }()
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, db.Close()) }()
 	pin := change.Change{Rev: 2, Kind: change.Pinned, Author: "ann", Target: old.AsTarget()}
-	check(db.History().Apply(ctx, []history.Batch{{Channel: ref, Changes: []change.Change{pin}}}))
+	testutil.Must(t, db.History().Apply(ctx, []history.Batch{{Channel: ref, Changes: []change.Change{pin}}}))
 	if m, err := db.History().Get(ctx, ref, 1); err != nil || m.Text != "old" || m.PinnedBy != "ann" {
 		t.Errorf("after the migration: %+v, %v", m, err)
 	}

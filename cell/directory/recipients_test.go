@@ -25,14 +25,10 @@ func TestRecipients_SQLite(t *testing.T) {
 func testRecipients(t *testing.T, d *directory.Directory) {
 	t.Helper()
 	ctx, now := t.Context(), time.Now()
-	must := func(err error) {
-		t.Helper()
-		testutil.Must(t, err)
-	}
-	defer func() { must(d.Close()) }()
+	defer func() { testutil.Must(t, d.Close()) }()
 	same := func(what string, want, got any, err error) {
 		t.Helper()
-		must(err)
+		testutil.Must(t, err)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s:\n%s", what, diff)
 		}
@@ -47,13 +43,13 @@ func testRecipients(t *testing.T, d *directory.Directory) {
 	}
 	var created directory.Channel
 	for _, place := range []topology.Place{other, p} {
-		must(d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}))
+		testutil.Must(t, d.PutWorkspace(ctx, directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}))
 		_, err := d.PutUsers(ctx, place, users)
-		must(err)
+		testutil.Must(t, err)
 		_, _, err = d.CreateChannel(ctx, place, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U000"}, ids)
-		must(err)
+		testutil.Must(t, err)
 		created, _, err = d.CreateChannel(ctx, place, directory.Channel{ID: "C1", Name: "one", CreatedBy: "U000"}, ids[:100])
-		must(err)
+		testutil.Must(t, err)
 	}
 
 	members, err := d.Memberships(ctx, topology.ChannelRef{Place: p, Channel: "C1"}, ids)
@@ -62,17 +58,17 @@ func testRecipients(t *testing.T, d *directory.Directory) {
 	same("channel", created.ID, found, err)
 
 	for _, address := range []string{"a@example.com", "New@Example.com"} {
-		must(d.SetEmailAddress(ctx, p, "U149", address))
+		testutil.Must(t, d.SetEmailAddress(ctx, p, "U149", address))
 	}
 	addresses, err := d.EmailAddresses(ctx, p, ids)
 	same("addresses", map[topology.UserID]string{"U149": "new@example.com"}, addresses, err)
 
 	for _, id := range []string{"ended", "active"} {
-		must(d.PutLink(ctx, p, id, directory.Link{Person: "U000", Until: now.Add(time.Hour).UnixMicro()}))
+		testutil.Must(t, d.PutLink(ctx, p, id, directory.Link{Person: "U000", Until: now.Add(time.Hour).UnixMicro()}))
 		_, err := d.BeginSignIn(ctx, p, id, id, directory.SignIn{ID: id}, now)
-		must(err)
+		testutil.Must(t, err)
 	}
-	must(d.EndSignIn(ctx, p, "U000", "ended", now))
+	testutil.Must(t, d.EndSignIn(ctx, p, "U000", "ended", now))
 	active, err := d.ActiveSignIns(ctx, p, []string{"ended", "active", "unknown"}, now)
 	same("sign-ins", map[string]bool{"ended": false, "active": true}, active, err)
 	active, err = d.ActiveSignIns(ctx, p, []string{"active"}, now.Add(2*directory.SignInLife))
@@ -86,11 +82,11 @@ func testRecipients(t *testing.T, d *directory.Directory) {
 		}
 		return nil
 	}
-	must(d.EditSettings(ctx, p, keys, appendX))
-	must(d.EditSettings(ctx, p, keys, appendX))
+	testutil.Must(t, d.EditSettings(ctx, p, keys, appendX))
+	testutil.Must(t, d.EditSettings(ctx, p, keys, appendX))
 	got, err := d.Settings(ctx, p, "C1", names)
 	same("settings", settings{keys[0]: "xx", keys[1]: "xx"}, got, err)
-	must(d.EditSettings(ctx, p, keys[1:2], func(values settings) error { clear(values); return nil }))
+	testutil.Must(t, d.EditSettings(ctx, p, keys[1:2], func(values settings) error { clear(values); return nil }))
 	got, err = d.SettingsWithPrefix(ctx, p, "user/")
 	same("settings by prefix", settings{keys[0]: "xx", keys[2]: "xx"}, got, err)
 
@@ -101,7 +97,7 @@ func testRecipients(t *testing.T, d *directory.Directory) {
 	}, statuses, err)
 
 	_, err = d.Move(ctx, directory.Order{Workspace: "W1", Move: 1, Step: directory.StepClosing, Epoch: 1, Owner: "eu-2"})
-	must(err)
+	testutil.Must(t, err)
 	for _, err := range []error{d.EditSettings(ctx, p, keys, appendX), d.SetEmailAddress(ctx, p, "U149", "")} {
 		if !problem.Is(err, problem.Moved) {
 			t.Errorf("a write to a closed directory returned %v", err)

@@ -12,6 +12,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/msglog"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -30,19 +31,13 @@ func testErasure(t *testing.T, dir, name string) {
 	t.Helper()
 	// The texts repeat no four bytes, so compression leaves them intact.
 	const posted, edited, kept = "q7Zp2Lx9Vw4Rt8Yb", "H3mK6dJ1sF5gN0cU", "eA9iO2uT7yW4hB6n"
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	filesWith := func(text string) (names []string) {
 		synctest.Wait()
 		files, err := os.ReadDir(dir)
-		must(err)
+		testutil.Must(t, err)
 		for _, f := range files {
 			b, err := os.ReadFile(filepath.Join(dir, f.Name()))
-			must(err)
+			testutil.Must(t, err)
 			if bytes.Contains(b, []byte(text)) {
 				names = append(names, f.Name())
 			}
@@ -51,25 +46,25 @@ func testErasure(t *testing.T, dir, name string) {
 	}
 	ctx, ch := t.Context(), topology.ChannelRef{Place: topology.Place{Workspace: "W", Generation: 1}, Channel: "C"}
 	db, err := Open(Config{Dir: dir})
-	must(err)
-	defer func() { must(db.Close()) }()
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, db.Close()) }()
 	holds, err := msglog.NewLog(db.Log(), "cs").Take(ctx, []topology.Shard{ch.Shard()})
-	must(err)
+	testutil.Must(t, err)
 	write := func(cs ...change.Change) {
-		must(holds[0].Commit(ctx, []msglog.Batch{{Channel: ch, Changes: cs}}))
+		testutil.Must(t, holds[0].Commit(ctx, []msglog.Batch{{Channel: ch, Changes: cs}}))
 		e, err := history.PlanErasure(ctx, db.History(), history.Batch{Channel: ch, Changes: cs})
-		must(err)
-		must(holds[0].Redact(ctx, ch, e.Revs))
-		must(db.History().Apply(ctx, []history.Batch{{Channel: ch, Changes: cs, Tombstones: e.Tombstones}}))
+		testutil.Must(t, err)
+		testutil.Must(t, holds[0].Redact(ctx, ch, e.Revs))
+		testutil.Must(t, db.History().Apply(ctx, []history.Batch{{Channel: ch, Changes: cs, Tombstones: e.Tombstones}}))
 	}
 	m := change.Change{Rev: 2, Kind: change.Message, Seq: 2, ID: change.NewID(1, 1, 2, 0), Text: posted}
 	padding := strings.Repeat(".", 50_000) // later writes to a reused WAL do not reach past it
 	write(change.Change{Rev: 1, Kind: change.Message, Seq: 1, Text: kept + padding}, m, change.Change{Rev: 3, Kind: change.Edited, Target: m.AsTarget(), Text: edited})
 	switch name {
 	case "flushed":
-		must(db.pebble.Flush())
+		testutil.Must(t, db.pebble.Flush())
 	case "compacted", "restarted", "expired":
-		must(db.pebble.Compact(ctx, []byte{0}, []byte{255}, false))
+		testutil.Must(t, db.pebble.Compact(ctx, []byte{0}, []byte{255}, false))
 	}
 	removal := change.Change{Rev: 4, Kind: change.MessageDeleted, Target: m.AsTarget()}
 	if name == "expired" {
@@ -78,9 +73,9 @@ func testErasure(t *testing.T, dir, name string) {
 	write(removal)
 	delay := eraseDelay
 	if name == "restarted" {
-		must(db.Close())
+		testutil.Must(t, db.Close())
 		db, err = Open(Config{Dir: dir})
-		must(err)
+		testutil.Must(t, err)
 		delay = eraseDelayOnOpen
 	}
 	if filesWith(posted) == nil || filesWith(edited) == nil {
@@ -93,8 +88,8 @@ func testErasure(t *testing.T, dir, name string) {
 	if pending, err := db.eraser.pending(); err != nil || len(pending) > 0 || filesWith(kept) == nil {
 		t.Errorf("%d erasures are pending (%v), and the other message is in %v", len(pending), err, filesWith(kept))
 	}
-	must(db.logStore.ForgetChannel(ctx, ch))
-	must(db.history.ForgetChannel(ctx, ch))
+	testutil.Must(t, db.logStore.ForgetChannel(ctx, ch))
+	testutil.Must(t, db.history.ForgetChannel(ctx, ch))
 	<-time.After(eraseDelay + time.Second)
 	if names := filesWith(kept); names != nil {
 		t.Errorf("the text of the purged channel is still in %v", names)

@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -106,34 +107,28 @@ type everything struct {
 
 func read(t *testing.T, s history.Store, ch topology.ChannelRef, cs []change.Change, now time.Time) everything {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	var e everything
 	var err error
 	e.Up, err = s.Page(t.Context(), ch, history.PageQuery{Forward: true, Limit: 100})
-	must(err)
+	testutil.Must(t, err)
 	e.Down, err = s.Page(t.Context(), ch, history.PageQuery{Limit: 100})
-	must(err)
+	testutil.Must(t, err)
 	for _, m := range e.Up {
 		m, err = s.Get(t.Context(), ch, m.Seq)
-		must(err)
+		testutil.Must(t, err)
 		e.Gets = append(e.Gets, m)
 	}
 	e.First, err = s.Thread(t.Context(), ch, 1, 0, 100)
-	must(err)
+	testutil.Must(t, err)
 	e.Second, err = s.Thread(t.Context(), ch, 2, 0, 100)
-	must(err)
+	testutil.Must(t, err)
 	for _, c := range cs {
 		d, _, err := s.Deduped(t.Context(), ch, c.Author, c.ClientMsgID, now)
-		must(err)
+		testutil.Must(t, err)
 		e.Keys = append(e.Keys, d)
 	}
 	e.Mark, err = s.Mark(t.Context(), ch)
-	must(err)
+	testutil.Must(t, err)
 	e.Mark.Emitted = 0
 	return e
 }

@@ -7,6 +7,7 @@ import (
 
 	"parley/controlplane/state"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/migration"
 )
 
@@ -70,26 +71,20 @@ func TestUpdates_KeepOmittedFields(t *testing.T) {
 func TestUpdateWorkspace_RenameReachesTheCell(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("Acme")}))
+	testutil.Must(t, apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("Acme")}))
 	if ws := s.Creating("a"); len(ws) != 1 || ws[0].Name != "Acme" || ws[0].State != state.WorkspaceActive {
 		t.Fatalf("pending updates for cell a: %v", ws)
 	}
-	must(apply(state.Activate, state.ActivateBody{ID: w1, Epoch: 1}))
+	testutil.Must(t, apply(state.Activate, state.ActivateBody{ID: w1, Epoch: 1}))
 	if ws := s.Creating("a"); len(ws) != 0 {
 		t.Fatalf("cell a still has pending updates: %v", ws)
 	}
-	must(apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
+	testutil.Must(t, apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
 	m, _ := s.MoveOf(w1)
-	must(apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("Acme & Co")}))
-	must(apply(state.Activate, state.ActivateBody{ID: w1, Epoch: 1}))
+	testutil.Must(t, apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("Acme & Co")}))
+	testutil.Must(t, apply(state.Activate, state.ActivateBody{ID: w1, Epoch: 1}))
 	for _, to := range []migration.Phase{migration.Switching, migration.Committed} {
-		must(apply(state.AdvanceMove, migration.Advance{Workspace: w1, Number: m.Number, To: to}))
+		testutil.Must(t, apply(state.AdvanceMove, migration.Advance{Workspace: w1, Number: m.Number, To: to}))
 	}
 	if ws := s.Creating("c"); len(ws) != 1 || ws[0].Name != "Acme & Co" {
 		t.Errorf("pending updates for cell c: %v", ws)

@@ -15,29 +15,25 @@ func TestRenewedAuthority_KeepsTrustInBothDirections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const year = 365 * 24 * time.Hour
 		dir, id := t.TempDir(), pki.Identity{Role: pki.RoleControl, Name: "control-1"}
-		check := func(err error) {
-			t.Helper()
-			testutil.Must(t, err)
-		}
 		ca, err := pki.OpenRenewedAuthority(dir)
-		check(err)
+		testutil.Must(t, err)
 		old, err := ca.IssueFor(id, nil, 8*year)
-		check(err)
+		testutil.Must(t, err)
 
 		<-time.After(6 * year)
 		_, err = pki.OpenRenewedAuthority(dir)
-		check(err)
+		testutil.Must(t, err)
 		ca, err = pki.OpenAuthority(dir)
-		check(err)
+		testutil.Must(t, err)
 		next, err := ca.Extend(old, year)
-		check(err)
+		testutil.Must(t, err)
 		if own, issuer := next.Ends(); time.Until(own) != year || time.Until(issuer) != 10*year || next.Identity() != id {
 			t.Errorf("%v expires in %v, and its CA in %v", next.Identity(), time.Until(own), time.Until(issuer))
 		}
 		for _, pair := range [][2]*pki.Bundle{{old, next}, {next, old}} {
 			signer, signature, err := pair[0].Sign([]byte("statement"))
-			check(err)
-			check(pair[1].Signed([]byte("statement"), signer, signature, pki.RoleControl))
+			testutil.Must(t, err)
+			testutil.Must(t, pair[1].Signed([]byte("statement"), signer, signature, pki.RoleControl))
 		}
 	})
 }

@@ -16,14 +16,10 @@ import (
 // checkPresenceAfterMove checks that a subscription, a profile and do not disturb survive a move.
 func checkPresenceAfterMove(t *testing.T, d *dev) {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		testutil.Must(t, err)
-	}
 	ws := d.info.Workspaces[1]
 	subject, observer := d.as(t, 1, 0, 0), d.as(t, 1, 1, len(d.info.Edges)-1)
 	connected, err := subject.Dial(step(t), false)
-	must(err)
+	testutil.Must(t, err)
 	defer func() { _ = connected.Close() }()
 	go func() { // reading answers the edge's pings
 		for err := error(nil); err == nil; {
@@ -31,7 +27,7 @@ func checkPresenceAfterMove(t *testing.T, d *dev) {
 		}
 	}()
 	socket, err := observer.Dial(step(t), false)
-	must(err)
+	testutil.Must(t, err)
 	defer func() { _ = socket.Close() }()
 	await := func(status string) {
 		t.Helper()
@@ -42,25 +38,25 @@ func checkPresenceAfterMove(t *testing.T, d *dev) {
 				t.Fatalf("waiting for status %s: %v", status, err)
 			}
 			var batch chat.PresenceBatchEvent
-			if must(json.Unmarshal(raw, &batch)); slices.ContainsFunc(batch.Users, func(u chat.UserPresence) bool { return u.Status == status }) {
+			if testutil.Must(t, json.Unmarshal(raw, &batch)); slices.ContainsFunc(batch.Users, func(u chat.UserPresence) bool { return u.Status == status }) {
 				return
 			}
 		}
 	}
 	_, err = subject.UpdateProfile(step(t), chat.ProfileRequest{DisplayName: new("Quentin Quill"), Title: new("Editor")})
-	must(err)
-	must(subject.SetAway(step(t), true))
-	must(socket.SubscribePresence(ws.Users[0].ID))
+	testutil.Must(t, err)
+	testutil.Must(t, subject.SetAway(step(t), true))
+	testutil.Must(t, socket.SubscribePresence(ws.Users[0].ID))
 	await("away")
 	_, err = subject.SetDND(step(t), chat.DNDRequest{SnoozeUntilTS: new(chat.Timestamp(time.Now().Add(time.Hour).UnixMicro()))})
-	must(err)
+	testutil.Must(t, err)
 	await("dnd")
 
 	target := map[string]string{"eu-1": "eu-2", "eu-2": "eu-1", "us-1": "us-2", "us-2": "us-1"}[ws.Cell]
 	d.must(t, nil, "workspace", "move", ws.Slug, "--to", target)
 	await("dnd")
 	_, err = subject.SetDND(step(t), chat.DNDRequest{})
-	must(err)
+	testutil.Must(t, err)
 	await("away")
 	if found, err := observer.FindUsers(step(t), "quil", 10); err != nil || len(found) != 1 || found[0].Title != "Editor" {
 		t.Errorf("FindUsers after the move = %+v, %v", found, err)
@@ -70,7 +66,7 @@ func checkPresenceAfterMove(t *testing.T, d *dev) {
 	}
 	eventually(t, "away", func() string {
 		page, err := observer.Presence(step(t), "")
-		must(err)
+		testutil.Must(t, err)
 		for _, u := range page.Users {
 			if u.UserID == ws.Users[0].ID {
 				return u.Status

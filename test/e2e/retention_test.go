@@ -79,26 +79,22 @@ func checkRetention(t *testing.T, d *dev) {
 // importAged imports a channel with messages that are 100, 50 and 5 days old, each with one file.
 func importAged(t *testing.T, admin *client.Client, author topology.UserID, name string) (topology.ChannelID, []topology.FileID) {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		testutil.Must(t, err)
-	}
 	ch, err := admin.AdminCreateChannel(step(t), chat.AdminChannelRequest{Name: name, ImportDigest: strings.Repeat("a", 64)})
-	must(err)
+	testutil.Must(t, err)
 	var batch chat.ImportRequest
 	var files []topology.FileID
 	for _, age := range []int{100, 50, 5} {
 		text := fmt.Sprint("aged ", age)
 		f, err := admin.UploadStream(step(t), "notes.txt", strings.NewReader(text), int64(len(text)))
-		must(err)
+		testutil.Must(t, err)
 		files = append(files, f.ID)
 		batch.Messages = append(batch.Messages, chat.ImportMessage{
 			UserID: author, TS: chat.Timestamp(time.Now().AddDate(0, 0, -age).UnixMicro()), Text: text, FileIDs: []topology.FileID{f.ID},
 		})
 	}
 	_, err = admin.Import(step(t), ch.ID, batch)
-	must(err)
+	testutil.Must(t, err)
 	_, err = admin.FinishImport(step(t), ch.ID)
-	must(err)
+	testutil.Must(t, err)
 	return ch.ID, files
 }

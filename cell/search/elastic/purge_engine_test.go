@@ -10,6 +10,7 @@ import (
 	"parley/cell/purge/purgetest"
 	"parley/cell/search"
 	"parley/cell/search/searchtest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -55,22 +56,16 @@ func TestExpunge(t *testing.T) {
 	t.Parallel()
 	c := config(t)
 	db := open(t, c)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	check(db.Expunge(t.Context())) // there is no index yet
+	testutil.Must(t, db.Expunge(t.Context())) // there is no index yet
 	docs := make([]search.Doc, 200)
 	for i := range docs {
 		docs[i] = doc(i + 1)
 	}
 	docs[0].Text = "hunter2"
-	check(db.Put(t.Context(), docs))
+	testutil.Must(t, db.Put(t.Context(), docs))
 	admin(t, "POST", "/"+c.Prefix+"/_refresh", "")
 	docs[0].Text, docs[0].Gone, docs[0].Version = "", true, docs[0].Version+1
-	check(db.Put(t.Context(), docs[:1]))
+	testutil.Must(t, db.Put(t.Context(), docs[:1]))
 	stored := func() bool { // the term suggester reads the dictionary, including the terms of deleted documents
 		admin(t, "POST", "/"+c.Prefix+"/_refresh", "")
 		status, body := admin(t, "POST", "/"+c.Prefix+"/_search?request_cache=false", `{"suggest":{"s":{"text":"hunter3","term":{"field":"words"}}}}`)
@@ -83,6 +78,6 @@ func TestExpunge(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the deleted term is still in the index")
 		}
-		check(db.Expunge(t.Context()))
+		testutil.Must(t, db.Expunge(t.Context()))
 	}
 }

@@ -10,23 +10,18 @@ import (
 
 	"parley/cell/search"
 	"parley/cell/search/embedded"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
 func TestExpunge_RemovesOldTermsFromFiles(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	cfg := embedded.Config{Dir: t.TempDir()}
 	onDisk := func(term string) bool {
 		files, err := filepath.Glob(filepath.Join(cfg.Dir, "*", "*", "*", "*"))
-		check(err)
+		testutil.Must(t, err)
 		return slices.ContainsFunc(files, func(name string) bool {
 			b, err := os.ReadFile(name)
-			check(err)
+			testutil.Must(t, err)
 			return bytes.Contains(b, []byte(term))
 		})
 	}
@@ -39,19 +34,19 @@ func TestExpunge_RemovesOldTermsFromFiles(t *testing.T) {
 	deleted.Version, deleted.Gone, edited.Version = 2, true, 2
 	docs[0].Text, docs[1].Text = "hunter2", "swordfish"
 	db, err := embedded.Open(cfg)
-	check(err)
-	check(db.Put(t.Context(), docs))
-	check(db.Put(t.Context(), []search.Doc{deleted, edited}))
-	check(db.Close())
+	testutil.Must(t, err)
+	testutil.Must(t, db.Put(t.Context(), docs))
+	testutil.Must(t, db.Put(t.Context(), []search.Doc{deleted, edited}))
+	testutil.Must(t, db.Close())
 	if !onDisk("hunter2") || !onDisk("swordfish") {
 		t.Fatal("the terms were already gone before Expunge")
 	}
 
 	db, err = embedded.Open(cfg)
-	check(err)
-	defer func() { check(db.Close()) }()
-	check(db.Expunge(t.Context()))
-	check(db.Put(t.Context(), docs[:2])) // a replay
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, db.Close()) }()
+	testutil.Must(t, db.Expunge(t.Context()))
+	testutil.Must(t, db.Put(t.Context(), docs[:2])) // a replay
 	if onDisk("hunter2") || onDisk("swordfish") {
 		t.Error("old terms are still in the index files")
 	}
