@@ -51,10 +51,15 @@ check-package: ## Install the package on a clean Debian and run every role (need
 
 ##@ Test (docs/contributing/testing.md)
 
+# The simulation runs one scenario at a time and the end-to-end tests often wait, so the two run together.
 .PHONY: test
 test: ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
-	$(MAKE) unit sim SHORT=1
-	$(MAKE) walk
+	$(MAKE) unit SHORT=1
+	$(MAKE) -j2 sim-short walk
+
+.PHONY: sim-short
+sim-short:
+	$(MAKE) sim SHORT=1
 
 .PHONY: ci test-all
 ci test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
