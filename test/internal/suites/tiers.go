@@ -1,6 +1,9 @@
 package main
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // suite is one call of make.
 type suite struct {
@@ -25,21 +28,25 @@ type packages struct {
 }
 
 // ciSuites returns the suites of .ci/run. enginePackages are the packages with tests on real engines.
+//
+// A suite that runs the binary takes the packages that it tests as inputs. With the whole binary
+// as an input, every change would rerun it.
 func ciSuites(enginePackages []string) []suite {
-	binaries := packages{patterns: []string{"./cmd/parley", "go.etcd.io/etcd/server/v3"}}
+	code := func(patterns ...string) packages { return packages{patterns: patterns} }
 	tests := func(tags, pattern string) packages {
 		return packages{tags: tags, patterns: []string{pattern}, tests: true}
 	}
-	var drivers []part
+	runsBinary := func(pkg string) bool { return strings.HasPrefix(pkg, "./test/") }
+	drivers := code(slices.DeleteFunc(slices.Clone(enginePackages), runsBinary)...)
+	var conformance []part
 	for _, pkg := range enginePackages {
 		p := part{pkg: pkg, packages: []packages{tests("engines", pkg)}, files: []string{"tools/engines"}}
-		if strings.HasPrefix(pkg, "./test/") { // these run whole cells
-			p.packages = append(p.packages, binaries)
+		if runsBinary(pkg) {
+			p.packages, p.files = append(p.packages, drivers), append(p.files, "app/engineset")
 		}
-		drivers = append(drivers, p)
+		conformance = append(conformance, p)
 	}
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
-	drill := packages{tags: "failpoints", patterns: binaries.patterns}
 	return []suite{
 		{args: "test"},
 		{args: "lint lint-web check-web"},
@@ -49,15 +56,18 @@ func ciSuites(enginePackages []string) []suite {
 		{args: "test-adoption"},
 		{args: "test-web SHORT=1"},
 		{"terraform", []part{{
-			packages: []packages{tests("e2e", "./test/terraform"), provider, binaries},
+			packages: []packages{tests("e2e", "./test/terraform"), provider, code("./controlplane")},
 			files:    []string{"terraform"},
 		}}},
 		{"kubernetes RUN=TestChart|TestImage", []part{{
-			packages: []packages{tests("e2e", "./test/kubernetes"), binaries},
+			packages: []packages{tests("e2e", "./test/kubernetes"), code("./app/kubernetes")},
 			files:    []string{"deploy", "Dockerfile", "tools/kubernetes.sh"},
 		}}},
-		{"conformance-engines", drivers},
-		{"e2e-engines-short DRILLS=move", []part{{packages: []packages{drill}, files: []string{"tools/engines"}}}},
+		{"conformance-engines", conformance},
+		{"e2e-engines-short DRILLS=move", []part{{
+			packages: []packages{drivers, code("./migration")},
+			files:    []string{"tools/engines", "app/engineset", "chaos/drill"},
+		}}},
 	}
 }
 
