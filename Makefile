@@ -80,7 +80,7 @@ if-starts      = {{if eq . "os/exec" "parley/internal/process" "parley/internal/
 list-packages  = $(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...)))
 uncached       = $(filter-out $(STARTS_ITSELF),$(call list-packages,{{range .TestImports}}$(if-starts){{end}}{{range .XTestImports}}$(if-starts){{end}}))
 cached         = $(filter-out $(uncached),$(call list-packages,{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}))
-test-packages  = $(if $(2),$(1) $(UNIT_FLAGS) -p 4 -parallel 8 -timeout 30m $(2))
+test-packages  = $(if $(2),$(1) $(or $(UNIT_FLAGS),-parallel 8) -p 4 -timeout 30m $(2))
 
 .PHONY: unit
 unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random cases; PKG=./edge)
@@ -88,7 +88,8 @@ unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random ca
 	@$(call test-packages,$(TEST),$(uncached))
 
 # SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
-# tests several times slower and checks none of our code.
+# tests several times slower and checks none of our code. Instrumented tests are CPU-bound, so they
+# keep the default of -parallel.
 RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false')
 
 .PHONY: test-race

@@ -69,16 +69,19 @@ type step struct {
 func (s step) run(t *testing.T) ran {
 	t.Helper()
 	r := parley(t, strings.Fields(s.args)...)
+	matches := func() bool {
+		return r.code == s.code && regexp.MustCompile(s.output).MatchString(r.out) && regexp.MustCompile(s.said).MatchString(r.errs)
+	}
 	// On a busy machine, the control plane can briefly lose its leader, and a health check can time out.
 	checksHealth := strings.HasPrefix(s.args, "status") || strings.HasPrefix(s.args, "raft list-peers")
 	transient := func() bool {
-		return r.code != s.code && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure)
+		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure)
 	}
 	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond)
 		r = parley(t, strings.Fields(s.args)...)
 	}
-	if r.code != s.code || !regexp.MustCompile(s.output).MatchString(r.out) || !regexp.MustCompile(s.said).MatchString(r.errs) {
+	if !matches() {
 		t.Errorf("parley %s: exit %d, want %d\nout: %s\nwant: %s\nerr: %s\nwant: %s", s.args, r.code, s.code, r.out, s.output, r.errs, s.said)
 	}
 	return r

@@ -1,3 +1,5 @@
+//go:build !race
+
 package backup
 
 import (
@@ -15,7 +17,7 @@ import (
 )
 
 // TestMemoryIsBounded writes and verifies 2.36 million messages. It is not parallel, because it
-// measures the heap.
+// measures the heap. The race detector would make it take minutes.
 func TestMemoryIsBounded(t *testing.T) {
 	const channels, perChannel, heapMax = 2360, 1000, 96 << 20
 	var peak uint64
