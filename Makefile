@@ -61,11 +61,13 @@ test: ## Run the unit and conformance tests, the short simulation and the end-to
 sim-short:
 	$(MAKE) sim SHORT=1
 
+# While the earlier suites wait, ci compiles the race tests at the lowest priority.
 .PHONY: ci test-all
 ci test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
 ci test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
 ci: test-tools ## Run make test and the other suites of .ci/run, skipping those whose inputs have not changed (UNCACHED=1: skip none)
-	@$(GO) run ./test/internal/suites ci
+	@CGO_ENABLED=1 nice -n 19 $(GO) list -export -test $(RACE) ./... >/dev/null 2>&1 & \
+		trap "kill $$! 2>/dev/null || :" EXIT; $(GO) run ./test/internal/suites ci
 test-all: test-tools ## Run every suite at full length without cached results; resumes an unfinished run (UNCACHED=1: start again)
 	@$(GO) run ./test/internal/suites all
 

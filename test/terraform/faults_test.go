@@ -40,7 +40,8 @@ resource "parley_workspace" "all" {
 
 // TestFaults checks that errors identify their source and that the next apply continues where a
 // failed one stopped.
-func TestFaults(t *testing.T) {
+func TestFaults(t *testing.T) { //nolint:tparallel // the subtests change one cluster in order
+	t.Parallel()
 	c := build(t)
 	c.startCell(t, "eu", "eu-1")
 	m := c.newModule(t)

@@ -23,6 +23,7 @@ func (c *cluster) thirdCell(t *testing.T) string {
 // destroys the first and changes the workspace's home region. No message may be lost, no socket may
 // close, and the plan must be empty afterwards. Finally it destroys everything.
 func TestClusterLifecycle(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	for _, at := range [][2]string{{"eu", "eu-1"}, {"us", "us-1"}} {
 		c.startCell(t, at[0], at[1])

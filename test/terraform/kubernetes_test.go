@@ -58,6 +58,7 @@ output "manifests" { value = join("---\n", [module.control.manifests, module.ap.
 // TestKubernetes checks that the modules can be planned and that each role accepts its generated
 // config. It starts no pods.
 func TestKubernetes(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	modules, err := filepath.Abs("../../terraform/modules")
 	testutil.Must(t, err)

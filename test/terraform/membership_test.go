@@ -18,6 +18,7 @@ import (
 // TestControlPlaneMembership resizes the control plane from 1 node to 3, 5 and 3 while users chat,
 // repairs a node that has lost its data, and resumes the cluster after a destroy.
 func TestControlPlaneMembership(t *testing.T) {
+	t.Parallel()
 	c := emptyCluster(t)
 	ports := map[string]string{}
 	for i := 1; i <= 5; i++ {

@@ -93,6 +93,7 @@ func (c *cluster) deployControlPlane(t *testing.T, settings string) *module {
 // cell each, and then a third cell. It destroys the first cell while users chat, and finally
 // destroys everything.
 func TestModules(t *testing.T) {
+	t.Parallel()
 	c := emptyCluster(t)
 	base := c.deployControlPlane(t, "  sites  = { control-1 = \"witness\" }\n  failover_after = \"30s\"\n  manual_failover = false")
 	places := c.regionModule(t, "eu") + c.regionModule(t, "us") + c.cellModule(t, "eu", "eu-1") + c.cellModule(t, "us", "us-1")

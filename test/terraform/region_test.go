@@ -16,6 +16,7 @@ import (
 // TestRegionEtcdMembers grows a region's etcd from one member to three and shrinks it again while
 // users chat. The first member, the edge and the cell must not restart.
 func TestRegionEtcdMembers(t *testing.T) {
+	t.Parallel()
 	c := emptyCluster(t)
 	c.startControl(t)
 	places := c.regionModule(t, "eu") + c.cellModule(t, "eu", "eu-1")

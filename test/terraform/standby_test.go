@@ -46,6 +46,7 @@ func (m *module) expectOutput(t *testing.T, name, want string) {
 // TestStandby creates a workspace with a standby and kills its cell. Terraform must leave the
 // workspace in the promoted cell, also when it applies another change, and move it only on request.
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	c.startCell(t, "eu", "eu-1")
 	c.startCell(t, "us", "us-1")

@@ -50,11 +50,11 @@ func ciSuites(enginePackages []string) []suite {
 	return []suite{
 		{args: "test"},
 		{args: "lint lint-web check-web"},
-		{args: "test-race SHORT=1"},
 		{args: "e2e-smoke"},
 		{args: "test-operations"},
 		{args: "test-adoption"},
 		{args: "test-web SHORT=1"},
+		{args: "test-race SHORT=1"}, // late, because make ci compiles it in the background
 		{"terraform", []part{{
 			packages: []packages{tests("e2e", "./test/terraform"), provider, code("./controlplane")},
 			files:    []string{"terraform"},
