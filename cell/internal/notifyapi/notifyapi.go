@@ -54,7 +54,8 @@ func Register(r *route.Router, s *notify.Service) {
 		channel  = "/api/v1/channels/{channel_id}/notifications"
 		policy   = "/api/v1/admin/notifications"
 		email    = "/api/v1/admin/users/{user_id}/email"
-		devices  = "/api/v1/devices"
+		// The caller registers devices for push notifications here.
+		devices = "/api/v1/devices"
 	)
 	route.Add(r, route.Guests, http.MethodGet, settings, "get-notification-settings", "Get the caller's notification settings", http.StatusOK, 0, h.getNotificationSettings)
 	route.Add(r, route.Guests, http.MethodPatch, settings, "set-notification-settings", "Change the caller's notification settings", http.StatusOK, chat.BodyBytesMax, h.setNotificationSettings)
