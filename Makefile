@@ -15,7 +15,7 @@ TEST        = $(GO_TEST) -count=1
 CACHED_TEST = $(GO_TEST) $(if $(UNCACHED),-count=1)
 
 # Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. -trimpath lets
-# all clones share compiled packages and test results. All targets share these settings so that they
+# all clones share compiled packages. All targets share these settings so that they
 # share the build cache.
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
