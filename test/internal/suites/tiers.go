@@ -71,12 +71,13 @@ func ciSuites(enginePackages []string) []suite {
 	}
 }
 
-// allSuites returns the suites of make test-all.
+// allSuites returns the suites of make test-all. Those that CI shortens or omits come first, because
+// they are the most likely to fail.
 func allSuites() []suite {
 	var all []suite
 	for _, args := range []string{
-		"test", "lint lint-web check-web", "test-race", "sim", "e2e-short", "e2e-upgrade", "test-operations", "test-adoption", "test-web",
-		"terraform", "kubernetes", "conformance-engines", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short",
+		"e2e-short", "e2e-upgrade", "sim", "kubernetes", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short", "test-web",
+		"test-race", "test", "lint lint-web check-web", "test-operations", "test-adoption", "terraform", "conformance-engines",
 	} {
 		all = append(all, suite{args: args})
 	}
