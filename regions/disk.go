@@ -135,30 +135,12 @@ func writeCache(path string, h header, rs *routes) error {
 	return replaceFile(path, func(w io.Writer) error { return encodeCache(w, h, rs) })
 }
 
-// replaceFile atomically and durably replaces the file at path with the output of write.
-func replaceFile(path string, write func(io.Writer) error) (err error) {
+// replaceFile replaces the file at path with the output of write, and creates its directory if necessary.
+func replaceFile(path string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
-		}
-	}()
-	if err := write(f); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), disk.SyncDir(filepath.Dir(path)))
+	return disk.ReplaceWith(path, 0o600, write)
 }
 
 func encodeCache(f io.Writer, h header, rs *routes) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/bench/workload"
+	"parley/internal/disk"
 	"parley/internal/problem"
 )
 
@@ -61,10 +62,7 @@ func (r *results) save(file string) error {
 	}
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = writeOutput(file+".tmp", b, nil)
-	}
-	if err == nil {
-		err = os.Rename(file+".tmp", file)
+		err = disk.Replace(file, b, 0o644)
 	}
 	return err
 }

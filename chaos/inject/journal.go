@@ -14,6 +14,7 @@ import (
 
 	"parley/chaos/canary"
 	"parley/chaos/scenario"
+	"parley/internal/disk"
 	"parley/internal/problem"
 )
 
@@ -137,15 +138,8 @@ func (j *Journal) write() error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(j.Dir(), journalFile+"-") // private, because a process's environment may hold secrets
-	if err == nil {
-		_, err = f.Write(b)
-		if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-			err = errors.Join(os.Rename(f.Name(), filepath.Join(j.Dir(), journalFile)), j.dir.Sync())
-		}
-		_ = os.Remove(f.Name()) // exists only after a failure
-	}
-	if err != nil {
+	// The file is private, because a process's environment may hold secrets.
+	if err := disk.Replace(filepath.Join(j.Dir(), journalFile), b, 0o600); err != nil {
 		return fmt.Errorf("write the drill's journal: %w", err)
 	}
 	return nil
