@@ -46,6 +46,7 @@ func waitForRow(t *testing.T, db *sql.DB, query string) {
 // The migration reads each user a bounded number of times, with or without planner statistics. One
 // scan of the table per batch would be at least 50 reads per user.
 func TestPostgres_MigrationIsLinear(t *testing.T) {
+	t.Parallel()
 	const users, maxReadsPerUser = 100_000, 30
 	for _, c := range []struct {
 		version    int64

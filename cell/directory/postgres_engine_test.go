@@ -72,9 +72,9 @@ type scratch struct {
 	drop  func() error
 }
 
-func newScratch(u *url.URL) (s scratch, err error) {
+func newScratch(u *url.URL, template string) (s scratch, err error) {
 	name := "parley_test_" + strings.ToLower(rand.Text())
-	if err := run(u, "CREATE DATABASE "+name+" TEMPLATE template0 ENCODING 'UTF8' LOCALE_PROVIDER icu ICU_LOCALE 'en' LOCALE 'C.UTF-8'"); err != nil {
+	if err := run(u, "CREATE DATABASE "+name+" TEMPLATE "+template+" ENCODING 'UTF8' LOCALE_PROVIDER icu ICU_LOCALE 'en' LOCALE 'C.UTF-8'"); err != nil {
 		return s, err
 	}
 	of := *u
@@ -117,7 +117,7 @@ func newScratch(u *url.URL) (s scratch, err error) {
 // database creates a scratch database and drops it when the test ends.
 func database(tb testing.TB) scratch {
 	tb.Helper()
-	s, err := newScratch(server(tb))
+	s, err := newScratch(server(tb), "template0")
 	testutil.Must(tb, err)
 	tb.Cleanup(func() {
 		if err := s.drop(); err != nil {
@@ -174,10 +174,14 @@ func TestPostgres(t *testing.T) {
 	if err := flag.Set("rapid.checks", "25"); err != nil { // each step of the model goes over a network
 		t.Fatal(err)
 	}
+	t.Parallel()
+	template := database(t) // copying a migrated database is faster than migrating each one
+	testutil.Must(t, template.open(t).Close())
 	for name, processes := range map[string]int{"one process": 1, "three processes": 3} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			directorytest.Run(t, func(now func() time.Time) (directorytest.Instance, error) {
-				s, err := newScratch(u)
+				s, err := newScratch(u, template.admin.Path)
 				if err != nil {
 					return nil, err
 				}

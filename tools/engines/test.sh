@@ -15,9 +15,9 @@ engines=tools/engines/engines
 list=''
 if [[ ${1:-} == --list ]]; then list=yes; shift; fi
 set=${1:-}
-tags=engines
+tags=engines parallel_packages=2
 case $set in
-  suite) select=(grep -vE 'ThreeNodes|SecureEngines') ;;
+  suite) select=(grep -vE 'ThreeNodes|SecureEngines') parallel_packages=4 ;; # these tests mostly wait
   secure) select=(grep SecureEngines) tags=engines,e2e ;;
   suite3) select=(grep ThreeNodes) ;;
   *) echo "usage: $0 [--list] suite|suite3|secure [GO TEST FLAG...]" >&2; exit 2 ;;
@@ -78,5 +78,5 @@ install_pooler() (
     variables=$("$engines" env "$set")
     eval "$variables"
   fi
-  go test -tags "$tags" -vet=off -count=1 -timeout 30m -run "^($tests)\$" "$@" "${packages[@]}"
+  go test -tags "$tags" -vet=off -count=1 -p "$parallel_packages" -timeout 30m -run "^($tests)\$" "$@" "${packages[@]}"
 } 2>&1 | tee "$log"

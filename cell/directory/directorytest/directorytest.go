@@ -129,10 +129,10 @@ func Run(t *testing.T, h Harness) {
 		{"Restore_Aborts", restoreAborts},
 		{"Restore_Finishes", restoreFinishes},
 		{"C19_C23_C24_RolesMove", rolesMove},
+		{"Model", runModel},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })
 	}
-	t.Run("Model", func(t *testing.T) { runModel(t, newFixture(t, h)) })
 }
 
 // start is the initial time of the tests' fake clock.
