@@ -51,11 +51,11 @@ check-package: ## Install the package on a clean Debian and run every role (need
 
 ##@ Test (docs/contributing/testing.md)
 
-# The simulation runs one scenario at a time and the end-to-end tests often wait, so the two run together.
+# The simulation uses one core and the other tests often wait, so they run together. The build comes
+# first, because concurrent go commands would each compile the dependencies.
 .PHONY: test
-test: ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
-	$(MAKE) unit SHORT=1
-	$(MAKE) -j2 sim-short walk
+test: build ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
+	$(MAKE) -j3 -o build test-short sim-short walk
 
 .PHONY: sim-short
 sim-short:
@@ -325,6 +325,10 @@ lint: ## Lint the Go code
 	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog # these have files that the failpoints tag excludes
 	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
 	cd examples/dicebot && $(GO) tool -modfile=../../tools/go.mod golangci-lint run ./...
+
+.PHONY: linters
+linters:
+	$(MAKE) -j1 lint lint-web check-web
 
 .PHONY: format
 format: ## Format the Go code

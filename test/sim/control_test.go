@@ -358,6 +358,7 @@ func TestControl_StaysLinearizableUnderFaults(t *testing.T) {
 // TestControl_StaleReadsAreDetected checks that the same workload detects stale data when reads skip
 // the leadership check.
 func TestControl_StaleReadsAreDetected(t *testing.T) {
+	skipMutantsIfShort(t)
 	const tries = 5
 	for seed := range uint64(tries) {
 		if err := govern(t, seed, 10*time.Minute, true); err != nil {

@@ -49,8 +49,7 @@ func ciSuites(enginePackages []string) []suite {
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
 	return []suite{
 		{args: "test"},
-		{args: "lint lint-web check-web"},
-		{args: "e2e-smoke"},
+		{args: "-j2 -O e2e-smoke linters"}, // the drills mostly wait
 		{args: "test-operations"},
 		{args: "test-adoption"},
 		{args: "test-web SHORT=1"},
@@ -77,7 +76,7 @@ func allSuites() []suite {
 	var all []suite
 	for _, args := range []string{
 		"e2e-short", "e2e-upgrade", "sim", "kubernetes", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short", "test-web",
-		"test-race", "test", "lint lint-web check-web", "test-operations", "test-adoption", "terraform", "conformance-engines",
+		"test-race", "test", "linters", "test-operations", "test-adoption", "terraform", "conformance-engines",
 	} {
 		all = append(all, suite{args: args})
 	}
