@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"go.uber.org/goleak"
 
 	"parley/controlplane/controltest"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -18,9 +17,10 @@ import (
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // caller is a client for one node. Its helper methods fail the test on an error.
 type caller struct {

@@ -5,16 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"parley/app/chatui"
 	"parley/client"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 func TestPlain(t *testing.T) {
 	t.Parallel()

@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.uber.org/goleak"
 
 	"parley/app/cli"
 	"parley/app/devcluster"
 	"parley/controlplane/controltest"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	// Client connections close with the servers, shortly after the last test.
-	goleak.VerifyTestMain(m)
+	testutil.VerifyNoLeaks(m)
 }
 
 // ran is the result of running a command.

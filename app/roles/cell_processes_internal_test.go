@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/directory"
 	"parley/cell/search/embedded"
 	"parley/internal/celltest"
@@ -25,7 +23,7 @@ import (
 	"parley/regions"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 const startMax = time.Minute
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pquerna/otp/totp"
-	"go.uber.org/goleak"
 
 	"parley/cell/accounts"
 	"parley/cell/directory"
@@ -26,7 +25,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 const (
 	password      = "seven maples by the harbour"

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/api"
 	"parley/cell/channel"
 	"parley/cell/directory"
@@ -35,7 +33,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 const patience = time.Minute
 

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/backup"
 	"parley/cell/blob"
 	"parley/cell/channel"
@@ -28,7 +26,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // faultyStore counts the requests to a store, and lets a test intercept them.
 type faultyStore struct {

@@ -16,8 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/cassandra"
 	"parley/cell/history"
 	"parley/cell/history/historytest"
@@ -35,8 +33,8 @@ func TestMain(m *testing.M) {
 	}
 	// After it is closed, a gocql session keeps waiting for up to ten seconds for schema agreement
 	// or for a restarted node.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/gocql/gocql.(*Conn).awaitSchemaAgreement"),
-		goleak.IgnoreAnyFunction("github.com/gocql/gocql.(*Session).handleNodeUp"))
+	testutil.VerifyNoLeaks(m, "github.com/gocql/gocql.(*Conn).awaitSchemaAgreement",
+		"github.com/gocql/gocql.(*Session).handleNodeUp")
 }
 
 // config returns the test cluster's config with a keyspace that does not exist yet.

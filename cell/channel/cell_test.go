@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/eventlog"
@@ -20,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // waitMax is the timeout for expected events.
 const waitMax = time.Minute

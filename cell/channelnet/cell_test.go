@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/channelnet"
@@ -23,7 +21,7 @@ import (
 	"parley/regions"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 const (
 	waitMax = 30 * time.Second

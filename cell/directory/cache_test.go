@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/directory"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
@@ -18,7 +16,7 @@ import (
 
 // TestMain ignores a goroutine that Toxiproxy leaks when a fault is removed.
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run"))
+	testutil.VerifyNoLeaks(m, "github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run")
 }
 
 // handClock is a manually advanced clock.

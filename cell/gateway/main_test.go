@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
@@ -24,7 +22,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // patience is the timeout for waits in tests.
 const patience = time.Minute

@@ -14,13 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/goleak"
 
 	"parley/cell/eventlog"
 	"parley/cell/eventlog/eventlogtest"
 	"parley/cell/kafka"
 	"parley/cell/readstate"
 	"parley/cell/readstate/journaltest"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
-	goleak.VerifyTestMain(m)
+	testutil.VerifyNoLeaks(m)
 }
 
 // addresses returns the broker addresses of the test cluster.

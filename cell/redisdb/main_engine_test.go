@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"go.uber.org/goleak"
 
 	"parley/cell/readstate"
+	"parley/internal/testutil"
 )
 
 // TestMain runs fewer model checks than for in-memory stores, because each step is a network call.
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("rapid.checks", "25"); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	testutil.VerifyNoLeaks(m)
 }
 
 // servers lists the Redis modes that the suites run against.

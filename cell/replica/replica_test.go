@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"go.uber.org/goleak"
 
 	"parley/cell/change"
 	"parley/cell/channel"
@@ -35,7 +34,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // cell is a test cell that can be the source or the target of a move.
 type cell struct {

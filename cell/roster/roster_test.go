@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"go.uber.org/goleak"
 
 	"parley/cell/change"
 	"parley/cell/channel"
@@ -26,7 +25,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 

@@ -4,13 +4,12 @@ import (
 	"strconv"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/router"
 	"parley/cell/router/routertest"
+	"parley/internal/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 type local struct {
 	*router.Local

@@ -10,7 +10,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/goleak"
 
 	"parley/cell/change"
 	"parley/cell/eventlog"
@@ -21,7 +20,7 @@ import (
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 func openEvents(t *testing.T) eventlog.Log {
 	t.Helper()

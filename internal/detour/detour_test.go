@@ -16,13 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/internal/detour"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 func TestMap_Validate(t *testing.T) {
 	good := detour.Map{"10.0.3.1:9042": "127.0.0.1:19042", "db.example:5432": "bastion.example:15432", "[2001:db8::1]:9092": "[::1]:19092"}

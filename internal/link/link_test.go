@@ -11,15 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/internal/link"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 const patience = 10 * time.Second
 

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"parley/internal/freeport"
 )
 
@@ -32,6 +34,17 @@ func Must(tb TB, err error) {
 	if err != nil {
 		tb.Fatalf("%v", err)
 	}
+}
+
+// VerifyNoLeaks runs a package's tests, and fails if they leave goroutines behind other than those in
+// the ignored functions. The runtime's own goroutines become visible while they run a cleanup or a
+// finalizer, such as the one that unmaps a search segment, and are not leaks.
+func VerifyNoLeaks(m *testing.M, ignored ...string) {
+	var options []goleak.Option
+	for _, function := range append(ignored, "runtime.runCleanups", "runtime.runFinalizers") {
+		options = append(options, goleak.IgnoreAnyFunction(function))
+	}
+	goleak.VerifyTestMain(m, options...)
 }
 
 // FreeAddr returns an address on 127.0.0.1 that is free for TCP and UDP, and that no other test gets.

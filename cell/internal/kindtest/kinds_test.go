@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"go.uber.org/goleak"
 
 	"parley/cell/agree"
 	"parley/cell/change"
@@ -28,7 +27,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 // secret is part of all message text that a case writes.
 const secret = "swordfish"

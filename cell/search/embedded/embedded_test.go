@@ -6,17 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"parley/cell/purge/purgetest"
 	"parley/cell/search"
 	"parley/cell/search/embedded"
 	"parley/cell/search/searchtest"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
 func TestIndex(t *testing.T) {
 	t.Parallel()
