@@ -53,6 +53,7 @@ func TestPostgres_MigrationIsLinear(t *testing.T) {
 		statistics string
 	}{{2, `ALTER TABLE users SET (autovacuum_enabled = off)`}, {7, `ANALYZE`}} {
 		t.Run(fmt.Sprint("schema ", c.version), func(t *testing.T) {
+			t.Parallel()
 			s, db := oldDatabase(t, c.version, users, c.statistics)
 			testutil.Must(t, s.open(t).Close())
 			// A session publishes its counters when it ends.

@@ -171,9 +171,7 @@ func (o *onServer) Crash() error {
 
 func TestPostgres(t *testing.T) {
 	u := server(t)
-	if err := flag.Set("rapid.checks", "25"); err != nil { // each step of the model goes over a network
-		t.Fatal(err)
-	}
+	testutil.Must(t, flag.Set("rapid.checks", "25")) // each step of the model goes over a network
 	t.Parallel()
 	template := database(t) // copying a migrated database is faster than migrating each one
 	testutil.Must(t, template.open(t).Close())
