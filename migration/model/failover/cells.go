@@ -15,7 +15,7 @@ func (m *model) accepts(c *cell, from, id uint8) bool {
 func (m *model) apply(s *state, i uint8, id uint32) bool {
 	c := &s.Cell[i]
 	r, was, role := m.records[id], m.records[c.Record], c.Role
-	if r.Version <= was.Version && m.flaw != lateOrders {
+	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) {
 		return false
 	}
 	for j := range s.Batch {
@@ -87,7 +87,10 @@ func (m *model) pass(s *state, i uint8) bool {
 	c := &s.Cell[i]
 	r, now := m.records[c.Record], m.records[s.Raft]
 	p := &s.Cell[r.Primary]
-	if c.Role != standby || !p.serves() || m.records[p.Record].StandbyID != r.StandbyID {
+	if c.Role != standby || !p.serves() || s.stopped(r.Primary) || m.records[p.Record].StandbyID != r.StandbyID {
+		return false
+	}
+	if m.flaw != bareJournal && !m.witness(s, m.checkpoint(s, r.Primary)) {
 		return false
 	}
 	c.Log, c.Dir, c.Seeded = c.Log.extend(p.Log.prefix(p.Shown)), c.Dir.extend(p.Dir), true
@@ -101,7 +104,7 @@ func (m *model) pass(s *state, i uint8) bool {
 // step of its own, so it also stands for the response to a retry.
 func (m *model) addRequests(i uint8) {
 	on := func(needs int, label string, do func(*state, *cell) bool) {
-		m.add(needs, name(i)+" "+label, func(s *state) bool { return s.Cell[i].serves() && do(s, &s.Cell[i]) })
+		m.add(needs, name(i)+" "+label, func(s *state) bool { return s.Cell[i].serves() && !s.stopped(i) && do(s, &s.Cell[i]) })
 	}
 	for x, needs := range [...]int{0, twoPosts, revokes, revokes, grants} {
 		change := uint8(post + x)
@@ -171,14 +174,17 @@ func (m *model) addStream(i uint8) {
 	on := func(stage uint8, label string, do func(*state, *cell, *batch) bool) {
 		m.add(0, fmt.Sprintf(label, name(i)), func(s *state) bool { return s.Batch[i].Stage == stage && do(s, &s.Cell[i], &s.Batch[i]) })
 	}
-	on(idle, "%s sends a batch", func(_ *state, c *cell, b *batch) bool {
+	on(idle, "%s sends a batch", func(s *state, c *cell, b *batch) bool {
 		r := m.records[c.Record]
-		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, To: r.Standby, StandbyID: r.StandbyID}
-		return c.serves() && m.waits(c) && (c.Released < c.Log.len() || c.DirDone < c.Dir.len())
+		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, To: r.Standby, StandbyID: r.StandbyID, Lineage: m.checkpoint(s, i)}
+		return c.serves() && !s.stopped(i) && m.waits(c) && (c.Released < c.Log.len() || c.DirDone < c.Dir.len())
 	})
 	on(sent, "%s's batch is admitted", func(s *state, _ *cell, b *batch) bool {
 		b.Stage = admitted
 		to := &s.Cell[b.To]
+		if !m.witness(s, b.Lineage) {
+			return false
+		}
 		return m.accepts(to, i, b.StandbyID) || m.flaw == anySender && to.Role == standby || m.flaw == keepsAccepting && to.Role == primary
 	})
 	on(admitted, "%s's batch is committed", func(s *state, _ *cell, b *batch) bool {
@@ -190,7 +196,7 @@ func (m *model) addStream(i uint8) {
 		return true
 	})
 	on(confirmed, "%s gets the confirmation", func(_ *state, c *cell, b *batch) bool {
-		ok := c.serves() && (b.StandbyID == m.records[c.Record].StandbyID || m.flaw == oldConfirmation)
+		ok := c.serves() && !b.Orphan && (b.StandbyID == m.records[c.Record].StandbyID || m.flaw == oldConfirmation)
 		c.Released, c.DirDone = max(c.Released, b.Log.len()), max(c.DirDone, b.Dir.len())
 		*b = batch{}
 		return ok

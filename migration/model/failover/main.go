@@ -27,6 +27,7 @@ const (
 	forces
 	moves
 	resumes
+	rollbacks
 )
 
 type scenario struct {
@@ -60,6 +61,12 @@ const (
 	moveUndrained   flaw = "move commits ahead of standby"
 	swapWipes       flaw = "swap empties the source"
 	inheritReady    flaw = "new standby inherits ready"
+	oldCheckpoint   flaw = "batch has an earlier checkpoint"
+	anyCheckpoint   flaw = "standby admits any checkpoint"
+	bareJournal     flaw = "journal has no checkpoint"
+	keepsPrimary    flaw = "rollback ignores a ready standby"
+	dropStandby     flaw = "rollback drops the standby"
+	sameTimeline    flaw = "rollback keeps timeline"
 )
 
 const stateLimit = 3_000_000
@@ -73,9 +80,12 @@ func main() {
 		moving    = scenario{"moves", 5, moves | degrades}
 		movingDir = scenario{"moves with directory writes", 3, moves | grants | resumes}
 		failback  = scenario{"failback", 5, moves | attaches}
+		reverted  = scenario{"rollback", 3, twoPosts | degrades | rollbacks}
+		idle      = scenario{"rollback of the directory", 2, revokes | grants | rollbacks}
+		cursors   = scenario{"clients of a rollback", 2, twoPosts | degrades | resumes | rollbacks}
 	)
 	ok := true
-	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback} {
+	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors} {
 		r := search(sc, "")
 		bfs.Print(sc.name, "holds", r)
 		ok = ok && r.Bad == "" && !r.Cut
@@ -105,6 +115,12 @@ func main() {
 		{moveUndrained, movingDir},
 		{swapWipes, moving},
 		{inheritReady, replace},
+		{oldCheckpoint, idle},
+		{anyCheckpoint, idle},
+		{bareJournal, idle},
+		{keepsPrimary, reverted},
+		{dropStandby, reverted},
+		{sameTimeline, cursors},
 	} {
 		r := search(v.in, v.flaw)
 		bfs.Print(string(v.flaw), "broken", r)
@@ -148,6 +164,7 @@ func (m *model) intern(r record) uint32 {
 func search(sc scenario, f flaw) bfs.Result {
 	m := &model{scenario: sc, flaw: f, records: []*record{nil}, ids: map[record]uint32{}}
 	m.addControlPlane()
+	m.addRollback()
 	for i := range uint8(cells) {
 		m.addOrders(i)
 		m.addRequests(i)

@@ -86,6 +86,8 @@ const (
 type batch struct {
 	Log, Dir             log
 	Stage, To, StandbyID uint8
+	Lineage              uint8 // of its checkpoint
+	Orphan               bool  // its sender was rolled back, and ignores the confirmation
 }
 
 type cell struct {
@@ -108,6 +110,7 @@ type state struct {
 	ViewTimeline  uint8
 	Acked         uint8 // a bit for each acknowledged change
 	Gap           bool
+	rollback
 }
 
 func (m *model) invariant(s state) string {
@@ -116,7 +119,7 @@ func (m *model) invariant(s state) string {
 			return bad
 		}
 	}
-	if s.Gap {
+	if s.Gap && !s.hidden() { // a hidden rollback ends with a reset
 		return "the client's history differs, and it got no reset"
 	}
 	return ""
@@ -126,6 +129,9 @@ func (m *model) checkDurability(s *state) string {
 	r := m.records[s.Raft]
 	for x := uint8(post); x <= grant; x++ {
 		if s.Acked>>x&1 == 0 || s.Cell[r.Primary].holds(x) || r.Discarded {
+			continue
+		}
+		if s.hidden() && r.Primary == 0 && s.Cell[r.Standby].holds(x) {
 			continue
 		}
 		if !r.Forced {
@@ -171,6 +177,16 @@ func (m *model) checkStandby(s *state) string {
 	r := m.records[s.Raft]
 	if r.Standby == nobody {
 		return ""
+	}
+	if s.Lineage == forked && !s.Handled && r.Primary == 0 { // the standby may be ahead
+		for x := uint8(post); x <= grant; x++ {
+			if r.Status == ready && s.Acked>>x&1 == 1 && !s.Cell[r.Standby].holds(x) {
+				return describe(x) + " was acknowledged, and the ready standby lacks it"
+			}
+		}
+		if s.Witnessed != forked {
+			return ""
+		}
 	}
 	p, sb := &s.Cell[r.Primary], &s.Cell[r.Standby]
 	if sb.Role == standby && m.records[sb.Record].StandbyID == r.StandbyID && p.Log.prefix(sb.Log.len()) != sb.Log {
