@@ -130,7 +130,11 @@ func createRole(ctx context.Context, c *clientv3.Client, h Holder) error {
 			return err
 		}
 	}
-	return nil
+	if h.Cell == "" {
+		return nil
+	}
+	own := checkpointsPrefix + string(h.Cell) + "/"
+	return ignoreExists(c.RoleGrantPermission(ctx, h.CommonName, own, clientv3.GetPrefixRangeEnd(own), clientv3.PermissionType(clientv3.PermReadWrite)))
 }
 
 // ownKeys returns the keys under which a process registers. A trailing slash denotes a prefix.

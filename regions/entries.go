@@ -3,6 +3,7 @@ package regions
 import (
 	"time"
 
+	"parley/internal/checkpoint"
 	"parley/internal/token"
 	"parley/internal/topology"
 )
@@ -49,6 +50,8 @@ type Cell struct {
 	Store StoreID `json:"store,omitempty"`
 	// Retired lists the stores of lost cells that were removed under this name.
 	Retired []StoreID `json:"retired,omitempty"`
+	// Rollback is the ID of the latest rollback of the cell's store that the control plane has handled.
+	Rollback int64 `json:"rollback,omitempty"`
 }
 
 // CellRemoved is the State of a lost cell that an operator has removed. Its record stays published
@@ -78,6 +81,8 @@ type Load struct {
 	// StoreFault is the reason why the process refuses to serve from its store. In a cell's summed
 	// report, it is set only if all processes refuse.
 	StoreFault string `json:"store_fault,omitempty"`
+	// Rollback is set if the fault is that the store was rolled back.
+	Rollback checkpoint.Rollback `json:"rollback,omitzero"`
 	// Refusing lists the processes that have a store fault, in a cell's summed report.
 	Refusing []string `json:"-"`
 }

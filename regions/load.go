@@ -45,7 +45,7 @@ func addLoad(sum, p Load) Load {
 	sum.Whole = sum.Whole && p.Whole
 	// One misconfigured process must not make a serving cell appear lost.
 	if p.StoreFault == "" && (sum.StoreFault != "" || sum.Store == "") {
-		sum.Store, sum.StoreFault = p.Store, ""
+		sum.Store, sum.StoreFault, sum.Rollback = p.Store, "", p.Rollback
 	}
 	if p.At.After(sum.At) {
 		sum.At = p.At

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"parley/cell/cassandra"
+	"parley/internal/checkpoint"
+	"parley/internal/checkpoint/checkpointtest"
 	"parley/internal/testutil"
 )
 
-// Processes that start together agree on one store ID, which is not a fence and is lost with the
-// keyspace's data.
+// Processes that start together agree on one store ID, which is lost with the keyspace's data. Neither
+// it nor a checkpoint is a fence.
 func TestCassandra_StoreID(t *testing.T) {
 	cfg := keyspace(t)
 	db := openTest(t, cfg)
@@ -42,6 +44,7 @@ func TestCassandra_StoreID(t *testing.T) {
 		t.Fatalf("the processes got IDs %v", ids)
 	}
 	expect("after the first start", ids[0])
+	checkpointtest.Run(t, db.Log().(checkpoint.Store))
 	if fences, err := db.Log().Fences(t.Context()); len(fences) > 0 || err != nil {
 		t.Errorf("fences %v, %v", fences, err)
 	}

@@ -34,3 +34,5 @@ func TestPostgres_StoreID(t *testing.T) {
 		t.Errorf("a wiped database has ID %d, %v", id, err)
 	}
 }
+
+func TestPostgres_Checkpoints(t *testing.T) { checkCheckpoints(t, database(t).open(t)) }

@@ -23,4 +23,8 @@ const (
 	MoveAheadOfCopy   = "mutant.move-ahead-of-copy" // a move keeps a standby ready that lacks the closed directory
 	SwapEmptiesSource = "mutant.swap-empties"       // the source of a move to the standby deletes its data
 	InheritReady      = "mutant.inherit-ready"      // a new standby takes the status of the one that it replaces
+	OldCheckpoint     = "mutant.old-checkpoint"     // a primary sends changes with a checkpoint that predates them
+	AnyCheckpoint     = "mutant.any-checkpoint"     // a standby admits any checkpoint
+	BareJournal       = "mutant.bare-journal"       // a primary serves its journal without a checkpoint
+	KeepsPrimary      = "mutant.keeps-primary"      // a cell that was rolled back stays the primary despite a ready standby
 )
