@@ -73,7 +73,7 @@ func (a restoreAPI) propose(ctx context.Context, in *controlv1.BeginWorkspaceRes
 	if r, err = a.newRestore(ctx, in); err != nil {
 		return r, nil, err
 	}
-	if err := a.checkEntrySupport(ctx, state.BeginWorkspaceRestore); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.BeginWorkspaceRestore); err != nil {
 		return r, nil, err
 	}
 	if r.Cell, err = a.chooseCell(ctx, r, in); err != nil {

@@ -43,7 +43,7 @@ func (a *api) Failover(ctx context.Context, r *connect.Request[controlv1.Failove
 	if err != nil {
 		return nil, err
 	}
-	if err := a.checkEntrySupport(ctx, state.Failover); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.Failover); err != nil {
 		return nil, err
 	}
 	a.skipUnavailable(ctx, items)
@@ -176,7 +176,7 @@ func (a *api) skipUnready(ctx context.Context, items []*failoverItem, force bool
 				switch item.lossFrom = got.AsOf; {
 				case !known && err != nil:
 					item.skip = fmt.Sprintf("its standby in cell %s is %s and cannot be inspected: %s", cell, item.standby.Status, problem.Show(err))
-				case !got.Seeded || got.Diverged || item.standby.Diverged:
+				case !got.Seeded || got.Diverged && !got.Ahead || item.standby.Diverged:
 					item.skip = fmt.Sprintf("its standby in cell %s has no complete copy yet; wait for it, or restore from a backup if the primary is lost", cell)
 				case !force:
 					item.skip = describeBehind(item.standby, got.AsOf)

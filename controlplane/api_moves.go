@@ -49,7 +49,7 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 		begin = state.AheadMove
 	}
 	for _, t := range moveEntryTypes(pace) {
-		if err := a.checkEntrySupport(ctx, t); err != nil {
+		if err := a.n.checkEntrySupport(ctx, t); err != nil {
 			return nil, err
 		}
 	}
@@ -313,7 +313,7 @@ func (a *api) tune(ctx context.Context, mutation *controlv1.Mutation, t migratio
 			}
 		}
 	}
-	if err := a.checkEntrySupport(ctx, need); err != nil {
+	if err := a.n.checkEntrySupport(ctx, need); err != nil {
 		return m, nil, err
 	}
 	if done, err = a.mutate(ctx, mutation, state.TuneMove, t); err != nil {

@@ -71,7 +71,7 @@ func (a *api) CreateOperatorToken(ctx context.Context, r *connect.Request[contro
 			t.Scopes = append(t.Scopes, state.Scope(s))
 		}
 	}
-	if err := a.checkEntrySupport(ctx, state.LimitToken); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.LimitToken); err != nil {
 		return nil, err
 	}
 	done, err := a.create(ctx, r.Msg.GetMutation(), state.LimitToken, t)

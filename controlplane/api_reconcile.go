@@ -38,7 +38,7 @@ func (a *api) Reconcile(ctx context.Context, r *connect.Request[controlv1.Reconc
 		out.Done = &controlv1.Done{}
 		out.Reconciliation, err = a.previewReconciliation(ctx, lost)
 	default:
-		if err := a.checkEntrySupport(ctx, entry); err != nil {
+		if err := a.n.checkEntrySupport(ctx, entry); err != nil {
 			return nil, err
 		}
 		if out.Done, err = a.mutate(ctx, m, entry, body); err == nil {

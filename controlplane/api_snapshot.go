@@ -69,7 +69,7 @@ func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[co
 	if err := a.admit(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.checkEntrySupport(ctx, state.Reconcile); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.Reconcile); err != nil {
 		return nil, err
 	}
 	var report *controlv1.RestoreReport

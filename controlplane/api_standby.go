@@ -49,7 +49,7 @@ type standbyPlan struct {
 // avoid. It keeps the current standby if that satisfies the policy.
 func (a *api) planStandby(ctx context.Context, w state.Workspace, policy state.StandbyPolicy, avoid []string) (p standbyPlan, err error) {
 	p.change = state.StandbyChange{ID: w.ID, Policy: policy}
-	if err := cmp.Or(a.checkReconciled(), a.checkEntrySupport(ctx, state.SetStandby)); err != nil || policy.Mode == state.StandbyNone {
+	if err := cmp.Or(a.checkReconciled(), a.n.checkEntrySupport(ctx, state.SetStandby)); err != nil || policy.Mode == state.StandbyNone {
 		return p, err
 	}
 	if policy.Mode == state.StandbyNamed {

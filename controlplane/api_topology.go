@@ -217,7 +217,7 @@ func (a *api) CreateCell(ctx context.Context, r *connect.Request[controlv1.Creat
 	entryType := state.CreateCell
 	if row.Protected || len(row.Labels) > 0 {
 		entryType = state.DefineCell
-		if err := a.checkEntrySupport(ctx, entryType); err != nil {
+		if err := a.n.checkEntrySupport(ctx, entryType); err != nil {
 			return nil, err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // update is like mutate for an entry type that older builds do not support.
 func (a *api) update(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
-	if err := a.checkEntrySupport(ctx, t); err != nil {
+	if err := a.n.checkEntrySupport(ctx, t); err != nil {
 		return nil, err
 	}
 	return a.mutate(ctx, m, t, body)

@@ -110,7 +110,7 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	entryType := state.CreateWorkspace
 	if row.Protected {
 		entryType = state.GuardWorkspace
-		if err := a.checkEntrySupport(ctx, entryType); err != nil {
+		if err := a.n.checkEntrySupport(ctx, entryType); err != nil {
 			return nil, err
 		}
 	}
@@ -289,7 +289,7 @@ func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if err != nil {
 		return nil, err
 	}
-	if err := a.checkEntrySupport(ctx, state.DeleteWorkspace); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.DeleteWorkspace); err != nil {
 		return nil, err
 	}
 	m := r.Msg.GetMutation()

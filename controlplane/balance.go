@@ -97,7 +97,7 @@ func (a *api) recentMoves(p state.Policy, now time.Time) (recent, running int, h
 func (a *api) startPlannedMove(ctx context.Context, m *controlv1.PlannedMove, p state.Policy) error {
 	pace := migration.Pace{PauseMax: p.PauseMax}
 	for _, t := range moveEntryTypes(pace) {
-		if err := a.checkEntrySupport(ctx, t); err != nil {
+		if err := a.n.checkEntrySupport(ctx, t); err != nil {
 			return err
 		}
 	}

@@ -24,9 +24,9 @@ func (a *api) handleEntrySupport(w http.ResponseWriter, r *http.Request) {
 // Such a node would stop at the entry, which could cost the quorum during a rolling upgrade.
 // Unreachable nodes are ignored if a majority supports t: one that returns with an old build stops
 // with an error and does not affect the others.
-func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
-	members := a.n.members()
-	confirmed, err := a.n.supporters(ctx, members, t)
+func (n *Node) checkEntrySupport(ctx context.Context, t state.Type) error {
+	members := n.members()
+	confirmed, err := n.supporters(ctx, members, t)
 	if err == nil && len(confirmed.voters()) < members.quorum() {
 		return problem.New(problem.Unavailable, "too few nodes confirmed that they support this change; try again")
 	}

@@ -18,7 +18,8 @@ type metrics struct {
 	moves     *prometheus.CounterVec   // moves completed by this node, by outcome
 	restores  *prometheus.CounterVec   // restores ended by this node, by outcome
 	pauses    prometheus.Histogram     // seconds
-	failovers *prometheus.CounterVec   // workspaces, by kind
+	rollbacks prometheus.Counter
+	failovers *prometheus.CounterVec // workspaces, by kind
 }
 
 func newMetrics() *metrics {
@@ -38,6 +39,9 @@ func newMetrics() *metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 12),
 		}),
 		failovers: newFailoverCounter(),
+		rollbacks: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "parley_control_rollbacks_total", Help: "Times that this node, as the leader, handled a cell or a primary whose data had gone back in time.",
+		}),
 	}
 	for _, outcome := range []migration.Phase{migration.Moved, migration.Stayed} {
 		m.moves.WithLabelValues(string(outcome)) // start at zero so that the first move shows as an increase
@@ -67,7 +71,7 @@ func (n *Node) register(r *prometheus.Registry) error {
 	}
 	var errs []error
 	for _, c := range []prometheus.Collector{
-		n.metrics.proposals, n.metrics.moves, n.metrics.restores, n.metrics.pauses, n.metrics.failovers,
+		n.metrics.proposals, n.metrics.moves, n.metrics.restores, n.metrics.pauses, n.metrics.failovers, n.metrics.rollbacks,
 		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
 		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
 		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),

@@ -2,9 +2,11 @@ package controlplane
 
 import (
 	"context"
+	"maps"
 
 	"parley/controlplane/failover"
 	"parley/controlplane/state"
+	"parley/internal/checkpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -79,13 +81,46 @@ func (w *standbyEnv) Read(do func(s *state.State)) (changed <-chan struct{}) {
 }
 
 // Propose implements failover.World. It audits the entries that change a workspace's protection.
-func (w *standbyEnv) Propose(_ context.Context, t state.Type, body any) error {
+func (w *standbyEnv) Propose(ctx context.Context, t state.Type, body any) error {
+	isRollback := t == state.CellRolledBack || t == state.StandbyAhead
+	if isRollback {
+		if err := w.n.checkEntrySupport(ctx, t); err != nil {
+			return err
+		}
+	}
 	var who callerInfo
 	if t != state.CellTold && t != state.StandbyJoining {
 		who.actor = "control plane"
 	}
 	_, _, err := w.n.propose(t, who, body)
+	if err == nil && isRollback {
+		w.n.metrics.rollbacks.Inc()
+	}
 	return err
+}
+
+// Rollbacks implements failover.RollbackWorld.
+func (w *standbyEnv) Rollbacks() map[string]checkpoint.Rollback {
+	pending := map[string]checkpoint.Rollback{}
+	for id, load := range w.loads() {
+		if load.Rollback.ID != 0 {
+			pending[string(id)] = load.Rollback
+		}
+	}
+	w.n.fsm.read(func(s *state.State) { // a report may be older than the entry
+		maps.DeleteFunc(pending, func(cell string, r checkpoint.Rollback) bool { return s.Cells[cell].Rollback == r.ID })
+	})
+	return pending
+}
+
+// Inventory implements failover.RollbackWorld.
+func (w *standbyEnv) Inventory(ctx context.Context, cell string) ([]cellapi.Holding, error) {
+	web, err := w.cellClient()
+	if err != nil {
+		return nil, err
+	}
+	_, gateways, _, _ := w.liveEndpoints()
+	return listHoldings(ctx, web, gateways[topology.CellID(cell)], cellapi.PathInventory)
 }
 
 // Quarantine implements failover.World.

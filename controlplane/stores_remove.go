@@ -34,7 +34,7 @@ func (a *api) RemoveLostCell(ctx context.Context, r *connect.Request[controlv1.R
 	if err != nil {
 		return nil, err
 	}
-	if err := a.checkEntrySupport(ctx, state.RemoveLostCell); err != nil {
+	if err := a.n.checkEntrySupport(ctx, state.RemoveLostCell); err != nil {
 		return nil, err
 	}
 	reason, err := a.whyLost(ctx, c)

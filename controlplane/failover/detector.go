@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"parley/controlplane/state"
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/wire/cellapi"
@@ -35,6 +36,7 @@ type Health struct {
 	Error        string
 
 	quarantined bool
+	rolledBack  bool
 	wasUp       bool // at least once under this leader
 }
 
@@ -151,14 +153,14 @@ func (d *Driver) poll(ctx context.Context, cell string) Health {
 	limited, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	report, err := d.world.Report(limited, cell)
-	quarantine := d.world.Quarantine(cell)
+	quarantine, rollback := d.world.Quarantine(cell), d.rollbacks()[cell]
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	h := d.health[cell]
 	if ctx.Err() != nil {
 		return h
 	}
-	if h.quarantined = quarantine != ""; err == nil {
+	if h.quarantined, h.rolledBack = quarantine != "", rollback.ID != 0; err == nil {
 		h.Report, h.At, h.Error = report, time.Now(), cmp.Or(quarantine, report.Unwritable)
 	} else {
 		h.Error = cmp.Or(quarantine, problem.Show(err))
@@ -198,6 +200,7 @@ func (d *Driver) degrade(ctx context.Context, primary string, h Health) {
 		}
 		overdue = overdueSteps(s, primary, h.Report.Overdue)
 	})
+	d.resolveAhead(ctx, primary, h.Report.Overdue)
 	d.proposeDegraded(ctx, primary, overdue, "it did not confirm a change in time")
 	for _, cell := range slices.Sorted(maps.Keys(unreachable)) {
 		d.proposeDegraded(ctx, primary, unreachable[cell], fmt.Sprintf("heartbeats from cell %s to cell %s failed", primary, cell))
@@ -208,7 +211,7 @@ func overdueSteps(s *state.State, primary string, overdue []cellapi.OverdueStand
 	for _, o := range overdue {
 		id := string(o.Workspace)
 		b := s.Replication[id].Standby
-		if s.Workspaces[id].Cell == primary && b.ID == uint64(o.Standby) && (b.Waits() || o.Diverged && !b.Diverged) {
+		if !o.Ahead && s.Workspaces[id].Cell == primary && b.ID == uint64(o.Standby) && (b.Waits() || o.Diverged && !b.Diverged) {
 			steps = append(steps, state.Step{ID: id, Standby: b.ID, Diverged: o.Diverged})
 		}
 	}
@@ -224,9 +227,10 @@ func (d *Driver) proposeDegraded(ctx context.Context, primary string, all []stat
 }
 
 // hasFailed reports whether both the leader and a standby's cell have seen a primary cell fail for long
-// enough. A quarantined cell reports its own failure, so that needs no second opinion.
+// enough. A quarantined cell reports its own failure, so that needs no second opinion. One that was
+// rolled back cannot recover by waiting.
 func hasFailed(primary Health, seenByStandby cellapi.PartnerLag, after time.Duration, now time.Time) bool {
-	if primary.quarantined && primary.failedFor(after, now) {
+	if primary.quarantined && primary.failedFor(after, now) || primary.rolledBack && !failpoint.Mutant(failpoint.KeepsPrimary) {
 		return true
 	}
 	own := after

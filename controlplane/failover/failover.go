@@ -79,6 +79,7 @@ func NewDriver(w World, cfg Config, log *slog.Logger) *Driver {
 func (d *Driver) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { d.runDetector(ctx) })
+	tasks.Go(func() { d.runRollbacks(ctx) })
 	d.runPlanner(ctx)
 	tasks.Wait()
 }

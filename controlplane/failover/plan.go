@@ -180,6 +180,10 @@ func (p *planner) diverged() bool {
 func (p *planner) attach() {
 	v := p.v
 	switch {
+	case p.k.Current(v.Replication).Ahead:
+		if !v.Standby.Ready() && p.healthy(v.PrimaryUp) && p.due(p.k.Proposals[state.StandbyAhead]) {
+			p.do = append(p.do, Action{Entry: state.StandbyAhead, Step: state.Step{ID: v.ID, Version: v.Version, Standby: v.Standby.ID}, Why: whyAhead})
+		}
 	case v.Policy.Mode == state.StandbyNone || !v.CanAttach || v.Opening():
 	case v.Standby.Cell == "":
 		p.propose(state.AttachStandby, v.Policy.Cell, "")

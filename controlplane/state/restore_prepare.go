@@ -122,7 +122,7 @@ func (s *State) keepDeletions(now *State) (findings []Finding) {
 func (s *State) keepWorkspaces(now *State) (findings []Finding) {
 	for _, c := range Sorted(now.Cells, "", len(now.Cells)) {
 		if old, ok := s.Cells[c.ID]; ok {
-			old.Store = c.Store
+			old.Store, old.Rollback = c.Store, c.Rollback
 			s.Cells[c.ID] = old
 		} else if now.placed[c.ID] > 0 {
 			s.Cells[c.ID] = c

@@ -34,6 +34,7 @@ func standbyAppliers() map[Type]applier {
 		SetStandby: withBody(setStandby), Failover: withBody(failover), ForceFailover: withBody(forceFailover), DiscardCopy: withBody(discardCopy),
 		AttachStandby: withSteps(attachStep), CellTold: withSteps(toldStep),
 		StandbyJoining: withSteps(joiningStep), StandbyReady: withSteps(readyStep), StandbyDegraded: withSteps(degradedStep),
+		StandbyAhead: withSteps(aheadStep), CellRolledBack: withBody(cellRolledBack),
 	}
 }
 
@@ -64,7 +65,7 @@ type (
 	Step struct {
 		ID       string `json:"id"`
 		Version  uint64 `json:"version,omitempty"`  // the assignment that the step was planned for
-		Standby  uint64 `json:"standby,omitempty"`  // StandbyDegraded checks this ID instead of Version
+		Standby  uint64 `json:"standby,omitempty"`  // StandbyDegraded and StandbyAhead check this ID instead of Version
 		Cell     string `json:"cell,omitempty"`     // for AttachStandby and CellTold
 		Diverged bool   `json:"diverged,omitempty"` // for StandbyDegraded
 		Empty    bool   `json:"empty,omitempty"`    // for CellTold: the cell has no copy

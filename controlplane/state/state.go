@@ -47,6 +47,7 @@ type Cell struct {
 	Labels    map[string]string `json:"labels,omitempty"`
 	Protected bool              `json:"protected,omitempty"` // deletion protection
 	Store     string            `json:"store,omitempty"`     // ID of the cell's data store; empty until the cell reports it
+	Rollback  int64             `json:"rollback,omitempty"`  // ID of the store's latest rollback that has been handled
 }
 
 // RetiredCell lists the stores of the lost cells that were removed under one name. They must never

@@ -108,8 +108,10 @@ type AssignmentState struct {
 	Passed uint64        `json:"passed,omitempty"` // the latest AssignmentOrder.Pass that has completed
 	Closed topology.Move `json:"closed,omitempty"` // that pass copied the directory as closed by this move
 	// Diverged means that the copy conflicts with the primary's data and must be seeded again.
-	Diverged bool          `json:"diverged,omitempty"`
-	Copy     *CopyProgress `json:"copy,omitempty"` // nil while no copy passes run
+	Diverged bool `json:"diverged,omitempty"`
+	// Ahead means that the conflict is a change that the primary lacks, so the copy must be kept.
+	Ahead bool          `json:"ahead,omitempty"`
+	Copy  *CopyProgress `json:"copy,omitempty"` // nil while no copy passes run
 }
 
 // ReplicationReport is a cell's view of its own stores and of its partner cells.
@@ -136,4 +138,5 @@ type OverdueStandby struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Standby   topology.StandbyID   `json:"standby"`
 	Diverged  bool                 `json:"diverged,omitempty"` // as in AssignmentState
+	Ahead     bool                 `json:"ahead,omitempty"`
 }

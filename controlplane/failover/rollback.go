@@ -1,0 +1,100 @@
+package failover
+
+import (
+	"context"
+	"slices"
+
+	"parley/controlplane/state"
+	"parley/internal/checkpoint"
+	"parley/internal/sleep"
+	"parley/internal/wire/cellapi"
+)
+
+// RollbackWorld is a World whose cells report that their stores were rolled back.
+type RollbackWorld interface {
+	// Rollbacks returns the pending rollback of each cell that is quarantined for one.
+	Rollbacks() map[string]checkpoint.Rollback
+	// Inventory returns the workspace rows of such a cell.
+	Inventory(ctx context.Context, cell string) ([]cellapi.Holding, error)
+}
+
+// rollbacks returns the rollbacks that the cells report.
+func (d *Driver) rollbacks() map[string]checkpoint.Rollback {
+	if w, ok := d.world.(RollbackWorld); ok {
+		return w.Rollbacks()
+	}
+	return nil
+}
+
+// runRollbacks handles the cells' rollbacks until ctx is done.
+func (d *Driver) runRollbacks(ctx context.Context) {
+	w, ok := d.world.(RollbackWorld)
+	for ok && sleep.For(ctx, pollInterval) == nil {
+		for cell, r := range w.Rollbacks() {
+			d.handleRollback(ctx, w, cell, r)
+		}
+	}
+}
+
+// handleRollback degrades the standbys in a cell, and records its rollback once the detector or an
+// operator has promoted the ready standbys of its own workspaces.
+func (d *Driver) handleRollback(ctx context.Context, w RollbackWorld, cell string, r checkpoint.Rollback) {
+	var standbys []state.Step
+	due := false
+	d.world.Read(func(s *state.State) {
+		if c, ok := s.Cells[cell]; !ok || c.Rollback == r.ID || s.Reconciling() {
+			return
+		}
+		for _, ws := range s.StandbysIn(cell) {
+			if b := s.Replication[ws.ID].Standby; b.Waits() {
+				standbys = append(standbys, state.Step{ID: ws.ID, Standby: b.ID})
+			}
+		}
+		due = len(s.AwaitFailover(cell)) == 0
+	})
+	for steps := range slices.Chunk(standbys, maxSteps) {
+		d.propose(ctx, state.StandbyDegraded, state.StepsBody{Steps: steps, Why: "its cell was rolled back"})
+	}
+	if !due {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, assignTimeout)
+	defer cancel()
+	rows, err := w.Inventory(limited, cell)
+	if err != nil {
+		d.log.Debug("cannot list the workspaces of a cell that was rolled back; retrying", "cell", cell, "err", err)
+		return
+	}
+	body := state.RollbackBody{Cell: cell, ID: r.ID, From: r.From}
+	for _, h := range rows {
+		if h.Generation != 0 && h.State != cellapi.StateDeleted {
+			partial := h.State == cellapi.StateCopy && !h.Seeded
+			body.Copies = append(body.Copies, state.HeldCopy{Workspace: string(h.Workspace), Generation: uint64(h.Generation), Partial: partial})
+		}
+	}
+	if d.propose(ctx, state.CellRolledBack, body) {
+		d.log.Warn("handled the rollback of a cell; its workspaces without a ready standby have lost changes and are locked for review", "cell", cell)
+	}
+}
+
+// resolveAhead ends the replication to standbys that have a change which their primary lacks. With
+// manual failover, a ready one keeps its primary from acknowledging until an operator promotes it.
+func (d *Driver) resolveAhead(ctx context.Context, primary string, overdue []cellapi.OverdueStandby) {
+	var all []state.Step
+	d.world.Read(func(s *state.State) {
+		for _, o := range overdue {
+			id := string(o.Workspace)
+			b := s.Replication[id].Standby
+			if o.Ahead && s.Workspaces[id].Cell == primary && b.ID == uint64(o.Standby) && (!d.cfg.Manual || !b.Ready()) {
+				all = append(all, state.Step{ID: id, Standby: b.ID})
+			}
+		}
+	})
+	for steps := range slices.Chunk(all, maxSteps) {
+		if d.propose(ctx, state.StandbyAhead, state.StepsBody{Steps: steps, Why: whyAhead}) {
+			d.log.Warn("standbys had changes that their primary lacks; both copies are kept", "primary", primary, "workspaces", len(steps))
+		}
+	}
+}
+
+const whyAhead = "the standby has changes that the primary lacks"
