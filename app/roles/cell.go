@@ -31,6 +31,7 @@ import (
 	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/internal/admin"
+	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
 	"parley/internal/lifecycle"
@@ -144,6 +145,10 @@ type cell struct {
 	lastFound regions.StoreID // latest result of readStoreID; used only by the store check
 	unpaired  bool            // the directory has channels whose messages are not in this message log
 
+	previousRun topology.Incarnation
+	checkpoints *checkpoint.Writer // nil while a rollback is pending
+	rollback    checkpoint.Rollback
+
 	*stores
 	cached    *directory.Cache
 	servers   *channel.Cluster
@@ -176,7 +181,7 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error 
 	ready = sync.OnceFunc(ready)
 	for {
 		err := runCell(ctx, ready, c, log)
-		if !errors.Is(err, errReopenStores) {
+		if !errors.Is(err, errReopenStores) && !errors.Is(err, checkpoint.ErrReopen) {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -185,8 +190,8 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error 
 	}
 }
 
-// runCell opens the cell's stores and serves from them. It returns errReopenStores if it must be
-// called again.
+// runCell opens the cell's stores and serves from them. It returns errReopenStores or
+// checkpoint.ErrReopen if it must be called again.
 func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
 	w := &cell{
 		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
@@ -241,6 +246,9 @@ func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 // prepare loads the keys and certificates of the process, and checks its etcd endpoints.
 func (w *cell) prepare(ctx context.Context) (err error) {
 	c := w.Cell
+	if w.previousRun, err = lastIncarnation(c.Dir); err != nil {
+		return err
+	}
 	if w.run, err = incarnation(c.Dir, time.Now()); err != nil {
 		return err
 	}
@@ -262,7 +270,7 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
-	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCheckpoints, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}

@@ -24,8 +24,11 @@ const storeFaultMessage = "the workspace is unavailable because of a storage fai
 // for example, deletes the files of posts that are not in the message log.
 func (w *cell) quarantine(ctx context.Context, ready func(), fault *storeFault) error {
 	remedy := "stop it and put the right data back, or see: parley cell remove-lost --help"
-	if fault.retired {
+	switch {
+	case fault.retired:
 		remedy = "stop it, and start it with empty stores to use the name again"
+	case fault.rollback.ID != 0:
+		remedy = "workspaces without one will be locked; see: parley workspace review --help"
 	}
 	message := fmt.Sprintf("cell %s cannot serve: %s; %s", w.ID, fault.reason, remedy)
 	w.log.Error("the cell cannot serve from its store", "reason", fault.reason, "remedy", remedy, "store", string(w.storeID), "dir", w.Dir)
@@ -47,6 +50,9 @@ func (w *cell) quarantine(ctx context.Context, ready func(), fault *storeFault) 
 // wireRefusal sets up gateways that refuse all requests, and the report of the fault.
 func (w *cell) wireRefusal(fault *storeFault, message string) error {
 	handler := api.Refuser(w.ID, w.cached, storeFaultMessage, message)
+	if fault.rollback.ID != 0 {
+		handler = api.WithInventory(handler, w.cached)
+	}
 	for _, g := range w.Gateways {
 		run, err := incarnation(w.Dir, time.Now())
 		if err != nil {
@@ -78,7 +84,7 @@ func (w *cell) reportFault(ctx context.Context, fault *storeFault) {
 	t := time.NewTicker(loadHeartbeatTicks * loadInterval)
 	defer t.Stop()
 	for {
-		r := regions.Load{Cell: w.ID, At: time.Now(), Whole: true, StoreFault: fault.reason}
+		r := regions.Load{Cell: w.ID, At: time.Now(), Whole: true, StoreFault: fault.reason, Rollback: fault.rollback}
 		if !fault.partial {
 			r.Store = w.storeID
 		}

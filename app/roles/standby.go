@@ -3,11 +3,13 @@ package roles
 import (
 	"context"
 	"net/http"
+	"path/filepath"
 	"time"
 
 	"parley/cell/recovery"
 	"parley/cell/replica"
 	"parley/cell/standby"
+	"parley/internal/checkpoint"
 	"parley/internal/lifecycle"
 	"parley/internal/link"
 	"parley/internal/pki"
@@ -22,6 +24,7 @@ func (w *cell) wireSender() error {
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	w.sender = standby.NewSender(standby.SenderDeps{
 		Directory: w.cached, Web: requests, Gateways: w.gatewayAddrs, Bus: w.bus, Log: w.log, Metrics: w.metrics.newRegistry("standby sender"),
+		Checkpoints: w.checkpoints,
 	})
 	w.cached.SetConfirmer(w.sender.ConfirmDirectory)
 	w.add(lifecycle.Part{Name: "standby sender", Run: func(ctx context.Context, ready func()) error {
@@ -55,8 +58,13 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 	if !ok {
 		return nil, problem.New(problem.Internal, "the message store %T does not support write probes", w.messages)
 	}
+	witness := &checkpoint.Witness{}
+	w.add(lifecycle.Part{Name: "partner checkpoints", Run: func(ctx context.Context, ready func()) error {
+		witness.Persist(ctx, ready, filepath.Join(w.Dir, "partner-checkpoints.json"), w.log)
+		return nil
+	}})
 	m := standby.NewManager(standby.Deps{
-		Cell: w.ID, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
+		Cell: w.ID, Witness: witness, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
 		AfterLoss: func(ctx context.Context, a cellapi.Assignment) error {
 			return recovery.AfterLoss(ctx, recovery.Deps{Directory: w.cached, Channels: w.servers, Marks: target.Marks, Now: time.Now}, a)
 		},

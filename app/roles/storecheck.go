@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/internal/checkpoint"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -27,9 +29,10 @@ type identified interface {
 
 // storeFault is the reason why a process must not serve from the stores that it has opened.
 type storeFault struct {
-	reason  string
-	partial bool // the store has lost a part, so the control plane must not record it
-	retired bool // the store belongs to a removed cell
+	reason   string
+	partial  bool // the store has lost a part, so the control plane must not record it
+	retired  bool // the store belongs to a removed cell
+	rollback checkpoint.Rollback
 }
 
 // Error implements error.
@@ -64,8 +67,10 @@ func (w *cell) identifyStore(ctx context.Context) error {
 	}
 	w.storeID = regions.NewStoreID(directoryID, logID)
 	paired, err := w.pairLog(ctx, logID)
-	w.unpaired = !paired
-	return err
+	if w.unpaired = !paired; err != nil {
+		return err
+	}
+	return w.openCheckpoints(ctx)
 }
 
 func ensureID(ctx context.Context, db identified) (int64, error) {
@@ -106,7 +111,7 @@ func (w *cell) wireStoreCheck() error {
 
 func (w *cell) exportStoreFault(faulty bool) {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "parley_cell_store_fault", Help: "1 if the process refuses to serve because its store is empty, incomplete or not the cell's, otherwise 0.",
+		Name: "parley_cell_store_fault", Help: "1 if the process refuses to serve because its store is empty, incomplete, rolled back or not the cell's, otherwise 0.",
 	})
 	if faulty {
 		g.Set(1)
@@ -130,7 +135,8 @@ func (w *cell) watchStore(ctx context.Context, ready func(), current *storeFault
 		switch {
 		case current == nil && fault != nil:
 			return fault
-		case current != nil && (fault == nil || *fault != *current), found != w.storeID && found != "":
+		case current != nil && (fault == nil || *fault != *current), found != w.storeID && found != "",
+			current != nil && current.rollback.ID != 0 && w.endRollback(ctx):
 			w.log.Info("the state of the store has changed; reopening it")
 			return errReopenStores
 		case first:
@@ -175,7 +181,7 @@ func (w *cell) checkStore(found regions.StoreID) *storeFault {
 	case w.unpaired:
 		return &storeFault{partial: true, reason: "its message log is empty or is not the one that its directory was used with"}
 	default:
-		return fault
+		return cmp.Or(fault, w.rollbackFault())
 	}
 }
 

@@ -4,12 +4,23 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"parley/cell/directory"
 	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
+
+// WithInventory adds cellapi.PathInventory to the Refuser of a cell that was rolled back. The control
+// plane needs it to decide which workspaces the cell can still open.
+func WithInventory(refuser http.Handler, dir *directory.Cache) http.Handler {
+	a := &API{directory: dir, roles: dir}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+cellapi.PathInventory, a.listInventory)
+	mux.Handle("/", refuser)
+	return mux
+}
 
 // listInventory serves cellapi.PathInventory. It reads the database, not the cache, because the
 // control plane decides ownership from the result.

@@ -28,8 +28,8 @@ func NewFollower(t Target, row directory.Workspace) *Follower {
 // must not compare its tables again, because it would be inconsistent meanwhile.
 var errJournalLost = errors.New("the primary's journal no longer covers the standby's position")
 
-// IsDiverged reports whether an error of a Follower or Puller means that the standby must be
-// replaced.
+// IsDiverged reports whether an error of a Follower or Puller means that the standby can no longer
+// follow its primary.
 func IsDiverged(err error) bool { return channel.IsDiverged(err) || errors.Is(err, errJournalLost) }
 
 // Progress returns the totals of all passes so far.

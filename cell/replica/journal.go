@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/internal/checkpoint"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
 )
@@ -21,6 +22,23 @@ import (
 // tablesChunkBytes is the size after which a chunk of cellapi.CopyTables takes no further page. The
 // directory of a small workspace fits in one chunk.
 const tablesChunkBytes = 128 << 10
+
+// journalHandler adds the cell's checkpoint to a standby's responses, so that the standby neither
+// follows nor seeds from a primary that was rolled back.
+func (s *Source) journalHandler(handle func(context.Context, grant, *http.Request) ([]byte, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, err := s.serve(r, func(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
+			body, err := handle(ctx, row, r)
+			if err != nil || row.reader != standbyReader || s.JournalClaim == nil {
+				return body, err
+			}
+			claim, err := s.JournalClaim(ctx, row.Standby.Cell)
+			w.Header().Set(checkpoint.Header, claim)
+			return body, err
+		})
+		writeBody(w, body, err)
+	}
+}
 
 func (s *Source) startJournal(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
 	keep, err := time.ParseDuration(r.URL.Query().Get("keep"))

@@ -59,6 +59,8 @@ type Source struct {
 	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
 	Apart     bool // the log store is remote
+	// JournalClaim, if set, returns the checkpoint header of a journal response to a standby's cell.
+	JournalClaim func(context.Context, topology.CellID) (string, error)
 
 	historyReaders readerCache
 	localOnce      sync.Once
@@ -71,6 +73,8 @@ func (s *Source) Register(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyChanged), s.streamHandler(s.streamChanged))
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyBlob), s.blob)
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyTables), s.streamHandler(s.streamTables))
+	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.startJournal))
+	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.readJournal))
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
 	for part, handler := range map[string]func(ctx context.Context, row grant, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
@@ -82,8 +86,6 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"POST " + cellapi.PathCopy("{id}", cellapi.CopyDigests):    s.digests,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyChangedRows): s.changedRows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords):     s.records,
-		"POST " + cellapi.PathCopy("{id}", cellapi.CopyJournal):    s.startJournal,
-		"GET " + cellapi.PathCopy("{id}", cellapi.CopyJournal):     s.readJournal,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"parley/internal/backoff"
+	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -45,7 +46,6 @@ type attempt struct {
 // batcher combines the items of all workspaces into requests to one partner cell.
 type batcher struct {
 	*partner
-	s *Sender
 
 	mu        sync.Mutex
 	queue     []*attempt // bounded by the callers that wait
@@ -89,6 +89,9 @@ func (b *batcher) dispatch(limit int) {
 // send delivers a result to every attempt of the batch.
 func (b *batcher) send(batch []*attempt, timeout time.Duration) {
 	batch, err := b.stamp(batch)
+	if err == nil {
+		err = b.writeCheckpoint(batch)
+	}
 	if err == nil && len(batch) > 0 {
 		err = b.exchange(batch, timeout)
 	}
@@ -129,6 +132,18 @@ func (b *batcher) stamp(batch []*attempt) ([]*attempt, error) {
 		}
 		return stale
 	}), nil
+}
+
+// writeCheckpoint writes the checkpoint that the batch is sent with. Read state needs none, because
+// copies merge it.
+func (b *batcher) writeCheckpoint(batch []*attempt) error {
+	has := func(k kind) bool { return slices.ContainsFunc(batch, func(a *attempt) bool { return a.kind == k }) }
+	if b.s.deps.Checkpoints == nil || !has(kindDirectory) && !has(kindChanges) || failpoint.Mutant(failpoint.OldCheckpoint) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(b.s.ctx, positionTimeout)
+	defer cancel()
+	return b.s.deps.Checkpoints.Write(ctx, has(kindDirectory))
 }
 
 // exchange sends one request. It delivers each result as it arrives and sets that attempt to nil.

@@ -62,6 +62,7 @@ const (
 	confirmed outcome = 0
 	failed    outcome = 1 // a retry may succeed
 	diverged  outcome = 2 // the standby must be replaced
+	ahead     outcome = 3 // the standby has a change that the primary lacks
 )
 
 // result is the standby's response to an item.

@@ -48,6 +48,7 @@ type standbyCopy struct {
 	closed   topology.Move
 	asOf     int64
 	diverged bool
+	ahead    bool
 	err      error // of the latest pass
 }
 
@@ -64,12 +65,19 @@ func (m *Manager) copyOf(row directory.Workspace) *standbyCopy {
 	}
 	primary := m.deps.Sender.batcher(row.Owner).partner
 	c := &standbyCopy{key: keyOf(row), row: row, primary: primary, changed: make(chan struct{})}
-	c.puller = replica.NewPuller(m.deps.Target, primary.web, row, primary.addrs)
+	c.puller = replica.NewPuller(m.targetFor(row), witnessed{m.deps.Sender.deps.Web, m.deps.Witness, row.Owner}, row, primary.addrs)
 	if was == nil || was.key.epoch <= row.Epoch && was.key.id <= row.Standby.ID { // a delayed request may have an older row
 		m.dropCopy(row.ID)
 		m.copies[row.ID] = c
 	}
 	return c
+}
+
+// targetFor returns the stores and the bulk transport of a standby.
+func (m *Manager) targetFor(row directory.Workspace) replica.Target {
+	t := m.deps.Target
+	t.Web = witnessed{t.Web, m.deps.Witness, row.Owner}
+	return t
 }
 
 // dropCopy stops and forgets a standby's passes. The caller must hold mu.
@@ -155,7 +163,7 @@ func (c *standbyCopy) report(ctx context.Context, s *step, state *cellapi.Assign
 		c.passed = s.order.Pass
 	}
 	state.Seeded = state.Seeded || completed
-	state.Passed, state.Closed, state.AsOf, state.Diverged = c.passed, c.closed, c.asOf, c.diverged
+	state.Passed, state.Closed, state.AsOf, state.Diverged, state.Ahead = c.passed, c.closed, c.asOf, c.diverged, c.ahead
 	if c.stop == nil && c.err == nil && s.row.Standby.Status == cellapi.StandbyReady {
 		return
 	}

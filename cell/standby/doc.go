@@ -16,4 +16,5 @@
 //	   promotion has begun.
 //	S3 A standby has the directory as of a change before it commits the change to a log.
 //	S4 A cell reports an assignment as applied only after the barrier that it needs has run.
+//	S5 A standby stores nothing from a primary that lacks a checkpoint which it has seen.
 package standby

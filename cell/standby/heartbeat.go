@@ -74,7 +74,7 @@ func (m *Manager) watchPartners(ctx context.Context) {
 	changed := &changedRows{added: make(chan struct{}, 1)}
 	defer m.dir.OnChange(changed.add)()
 	changed.add(directory.Invalidation{All: true})
-	partnerOf := map[topology.WorkspaceID]topology.CellID{}
+	partners := map[topology.WorkspaceID]topology.CellID{}
 	for delay := partnersDelay; ; {
 		select {
 		case <-changed.added:
@@ -84,30 +84,37 @@ func (m *Manager) watchPartners(ctx context.Context) {
 		if sleep.For(ctx, delay) != nil {
 			return
 		}
-		if err := m.loadPartners(ctx, changed, partnerOf); err != nil { // keep the partners through a directory outage
+		if err := m.loadPartners(ctx, changed, partners); err != nil { // keep the partners through a directory outage
 			changed.add(directory.Invalidation{All: true})
 			delay = time.Second
 			continue
 		}
 		delay = partnersDelay
-		m.setPartners(slices.Compact(slices.Sorted(maps.Values(partnerOf))))
+		m.setPartners(slices.Compact(slices.Sorted(maps.Values(partners))))
 	}
 }
 
-func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partnerOf map[topology.WorkspaceID]topology.CellID) error {
+// partnerOf returns the other cell of a row that is a standby or has one, or "".
+func partnerOf(row directory.Workspace) topology.CellID {
+	switch {
+	case row.IsStandby():
+		return row.Owner
+	case isPrimary(row, row.Place()):
+		return row.Standby.Cell
+	default:
+		return ""
+	}
+}
+
+func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partners map[topology.WorkspaceID]topology.CellID) error {
 	update := func(row directory.Workspace) {
-		switch {
-		case row.IsStandby():
-			partnerOf[row.ID] = row.Owner
-		case row.Standby.ID != 0 && isPrimary(row, row.Place()):
-			partnerOf[row.ID] = row.Standby.Cell
-		default:
-			delete(partnerOf, row.ID)
+		if partners[row.ID] = partnerOf(row); partners[row.ID] == "" {
+			delete(partners, row.ID)
 		}
 	}
 	all, ids := changed.take()
 	if all {
-		clear(partnerOf)
+		clear(partners)
 		return eachReplicated(ctx, m.dir, update)
 	}
 	slices.Sort(ids)

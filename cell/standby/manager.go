@@ -13,6 +13,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/replica"
 	"parley/cell/router"
+	"parley/internal/checkpoint"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -40,8 +41,10 @@ type Deps struct {
 	AfterLoss func(ctx context.Context, a cellapi.Assignment) error
 	// DrainOutbox applies the pending membership changes of workspaces that have been promoted.
 	DrainOutbox func(ctx context.Context, places []topology.Place) error
-	Log         *slog.Logger
-	Metrics     prometheus.Registerer // may be nil
+	// Witness remembers the checkpoints of partner cells. By default they are lost when the process stops.
+	Witness *checkpoint.Witness
+	Log     *slog.Logger
+	Metrics prometheus.Registerer // may be nil
 }
 
 // Manager serves the control plane's assignments and the requests of partner cells.
@@ -65,6 +68,9 @@ type Manager struct {
 
 // NewManager returns a Manager.
 func NewManager(d Deps) *Manager {
+	if d.Witness == nil {
+		d.Witness = &checkpoint.Witness{}
+	}
 	return &Manager{
 		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
 		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
@@ -105,8 +111,9 @@ func errStopping() error {
 func (m *Manager) Register(mux *http.ServeMux) {
 	mux.HandleFunc("PUT "+cellapi.PathAssignments, serveJSON(m.serveAssignments, pki.RoleControl))
 	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(func(*http.Request) (cellapi.ReplicationReport, error) { return m.Report(), nil }, pki.RoleControl))
-	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(*http.Request) (cellapi.Heartbeat, error) {
-		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, nil
+	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(r *http.Request) (cellapi.Heartbeat, error) {
+		peer, _ := replica.PeerOf(r) // serveJSON has checked it
+		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, m.admit(r, peer.Cell)
 	}, pki.RoleGateway))
 	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)
 }

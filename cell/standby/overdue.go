@@ -117,9 +117,10 @@ func overdueOf(waits []wait) map[topology.WorkspaceID]cellapi.OverdueStandby {
 	out := map[topology.WorkspaceID]cellapi.OverdueStandby{}
 	for i := range waits {
 		w := &waits[i]
-		if isDiverged := w.failure.outcome == diverged; isDiverged || time.Since(w.began) >= overdueAfter {
+		isAhead := w.failure.outcome == ahead
+		if isDiverged := isAhead || w.failure.outcome == diverged; isDiverged || time.Since(w.began) >= overdueAfter {
 			id := w.place.Workspace
-			out[id] = cellapi.OverdueStandby{Workspace: id, Standby: w.attempt.standby, Diverged: isDiverged || out[id].Diverged}
+			out[id] = cellapi.OverdueStandby{Workspace: id, Standby: w.attempt.standby, Diverged: isDiverged || out[id].Diverged, Ahead: isAhead || out[id].Ahead}
 		}
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -11,17 +12,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
+	"parley/internal/checkpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 // partner is a cell that holds a standby or a primary of one of this cell's workspaces.
 type partner struct {
-	cell     topology.CellID
-	web      http.RoundTripper
-	gateways func(topology.CellID) []string
-	current  atomic.Uint32 // selects the gateway to use; incremented when that one fails
-	lag      atomic.Int64  // moving average of the time until a response, in ns
+	cell    topology.CellID
+	s       *Sender
+	reports singleflight.Group // by gateway address
+	current atomic.Uint32      // selects the gateway to use; incremented when that one fails
+	lag     atomic.Int64       // moving average of the time until a response, in ns
 
 	mu           sync.Mutex
 	failingSince time.Time // start of the first heartbeat that failed after the last success; zero if none
@@ -32,7 +36,7 @@ type partner struct {
 func (p *partner) addrs() []string { return p.addrsAt(p.current.Load()) }
 
 func (p *partner) addrsAt(current uint32) []string {
-	all := p.gateways(p.cell)
+	all := p.s.deps.Gateways(p.cell)
 	if len(all) == 0 {
 		return nil
 	}
@@ -40,34 +44,68 @@ func (p *partner) addrsAt(current uint32) []string {
 	return slices.Concat(all[first:], all[:first])
 }
 
-// call sends a request to the current gateway and passes the body of a successful response to read.
-// After a failure, later calls use the next gateway.
-func (p *partner) call(ctx context.Context, method, path string, body []byte, read func(io.Reader) error) (err error) {
+// onGateway calls do with the address of the current gateway. After a failure, later calls use the
+// next one.
+func (p *partner) onGateway(do func(addr string) error) error {
 	current := p.current.Load()
 	addrs := p.addrsAt(current)
 	if len(addrs) == 0 {
 		return problem.New(problem.Unavailable, "no gateway of cell %s is known", p.cell)
 	}
-	defer func() {
-		if err != nil {
-			p.current.CompareAndSwap(current, current+1) // concurrent failures advance it once
+	err := do(addrs[0])
+	if err != nil {
+		p.current.CompareAndSwap(current, current+1) // concurrent failures advance it once
+	}
+	return err
+}
+
+// call sends a request with the latest checkpoint, and passes the body of a successful response to read.
+func (p *partner) call(ctx context.Context, method, path string, body []byte, read func(io.Reader) error) error {
+	own, witness := p.s.deps.Checkpoints, p.witnessName()
+	return p.onGateway(func(addr string) (err error) {
+		if own == nil {
+			return p.request(ctx, addr, method, path, body, "", read)
 		}
-	}()
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+addrs[0]+path, bytes.NewReader(body))
+		for range 2 { // a new session ends most refusals
+			if err = p.ensureSession(ctx, addr); err != nil {
+				return err
+			}
+			claim := own.Claim(witness, addr)
+			if err = p.request(ctx, addr, method, path, body, claim.String(), read); err == nil {
+				own.Admitted(witness, claim)
+				return nil
+			}
+			// No further checkpoint is sent until a report shows which ones have arrived.
+			if own.SetSession(witness, addr, claim.Session, false); !errors.Is(err, errClaimRefused) {
+				break
+			}
+		}
+		return err
+	})
+}
+
+func (p *partner) request(ctx context.Context, addr, method, path string, body []byte, claim string, read func(io.Reader) error) error {
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+addr+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	res, err := p.web.RoundTrip(req)
+	if claim != "" {
+		req.Header.Set(checkpoint.Header, claim)
+	}
+	res, err := p.s.deps.Web.RoundTrip(req)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "gateway %s of cell %s did not respond", addrs[0], p.cell)
+		return problem.Wrap(err, problem.Unavailable, "gateway %s of cell %s did not respond", addr, p.cell)
 	}
 	defer func() { _ = res.Body.Close() }() // it was only read
-	if res.StatusCode == http.StatusOK {
+	switch res.StatusCode {
+	case http.StatusOK:
 		return read(res.Body)
+	case http.StatusConflict:
+		return problem.Wrap(errClaimRefused, problem.Unavailable, "gateway %s of cell %s refused this cell's checkpoint", addr, p.cell)
 	}
 	var d problem.Document
 	_ = json.NewDecoder(io.LimitReader(res.Body, 4*maxMessageBytes)).Decode(&d) // the status suffices otherwise
-	return problem.New(problem.Unavailable, "gateway %s of cell %s returned %s: %s", addrs[0], p.cell, res.Status, d.Detail)
+	return problem.New(problem.Unavailable, "gateway %s of cell %s returned %s: %s", addr, p.cell, res.Status, d.Detail)
 }
 
 // observe adds a response time to the moving average. A concurrent sample may be lost.

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"parley/cell/channel"
 	"parley/cell/replica"
 	"parley/internal/problem"
 )
@@ -40,7 +41,7 @@ func (m *Manager) startPasses(c *standbyCopy) {
 		return
 	}
 	if c.follower == nil {
-		c.follower = replica.NewFollower(m.deps.Target, c.row)
+		c.follower = replica.NewFollower(m.targetFor(c.row), c.row)
 	}
 	ctx, stop := context.WithCancel(m.ctx)
 	c.stop = stop
@@ -115,6 +116,7 @@ func (m *Manager) endPass(ctx context.Context, c *standbyCopy, err error) (more 
 		}
 	}
 	c.err, c.diverged, c.usedAt = err, c.diverged || replica.IsDiverged(err), time.Now()
+	c.ahead = c.ahead || channel.IsDiverged(err)
 	if more = err == nil && c.done < c.wanted; !more {
 		c.stop = nil
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/replica"
 	"parley/internal/failpoint"
@@ -32,6 +33,13 @@ func (m *Manager) serveConfirmations(w http.ResponseWriter, r *http.Request) {
 	var items []item
 	if err == nil {
 		items, err = readItems(w, r)
+	}
+	if err == nil && len(items) == 0 {
+		serveJSON(func(r *http.Request) (report, error) { return m.reportFor(r, peer.Cell) }, peer.Role)(w, r)
+		return
+	}
+	if err == nil {
+		err = m.admit(r, peer.Cell)
 	}
 	if err != nil {
 		problem.Write(w, err)
@@ -60,6 +68,8 @@ func resultOf(index int, err error) result {
 	switch {
 	case err == nil:
 		return result{index: index, outcome: confirmed}
+	case channel.IsDiverged(err):
+		return result{index, ahead, err.Error()}
 	case replica.IsDiverged(err):
 		return result{index, diverged, err.Error()}
 	default:
@@ -141,7 +151,7 @@ func (c *standbyCopy) storeChanges(ctx context.Context, it item) error {
 	if err = c.puller.Adopt(ctx, ch, cs); replica.IsDiverged(err) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.diverged = true
+		c.diverged, c.ahead = true, c.ahead || channel.IsDiverged(err)
 	}
 	return err
 }

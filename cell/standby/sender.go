@@ -14,6 +14,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/router"
 	"parley/internal/backoff"
+	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -25,9 +26,11 @@ type SenderDeps struct {
 	Web       http.RoundTripper // transport to other cells' gateways; it should carry no bulk transfers
 	// Gateways returns the API addresses of a cell's gateways in a stable order, without I/O.
 	Gateways func(topology.CellID) []string
-	Bus      router.Bus
-	Log      *slog.Logger
-	Metrics  prometheus.Registerer // may be nil
+	// Checkpoints, if set, lets partner cells detect that this cell was rolled back.
+	Checkpoints *checkpoint.Writer
+	Bus         router.Bus
+	Log         *slog.Logger
+	Metrics     prometheus.Registerer // may be nil
 }
 
 // Sender replicates one process's changes to the standbys. Pass it as channel.Deps.Standby, and its
@@ -55,12 +58,16 @@ func NewSender(d SenderDeps) *Sender {
 	return s
 }
 
-// Run watches the confirmations that take long, until ctx is done. Later waits fail.
+// Run watches the confirmations that take long, until ctx is done. Later waits fail. It is not ready
+// until the partner cells have had a chance to reveal a rollback, and returns checkpoint.ErrReopen if one does.
 func (s *Sender) Run(ctx context.Context, ready func()) error {
 	defer s.stop()
 	bus := s.deps.Bus.Attach(&s.slow)
 	defer bus.Close()
 	bus.Follow(overdueTopic)
+	if err := s.checkPartners(ctx); err != nil {
+		return err
+	}
 	ready()
 	s.watchSlowWaits(ctx)
 	return nil
@@ -71,7 +78,7 @@ func (s *Sender) batcher(cell topology.CellID) *batcher {
 	defer s.mu.Unlock()
 	b := s.batchers[cell]
 	if b == nil {
-		b = &batcher{partner: &partner{cell: cell, web: s.deps.Web, gateways: s.deps.Gateways}, s: s}
+		b = &batcher{partner: &partner{cell: cell, s: s}}
 		s.batchers[cell] = b
 	}
 	return b

@@ -1,0 +1,121 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"parley/internal/checkpoint"
+	"parley/internal/failpoint"
+	"parley/internal/lifecycle"
+	"parley/internal/problem"
+	"parley/regions"
+)
+
+const (
+	etcdWitness = "etcd"
+	// etcdWitnessTimeout limits how long etcd can delay the start or the stop of a process.
+	etcdWitnessTimeout = time.Second
+)
+
+// openCheckpoints begins a run of checkpoints, or reads the rollback that is pending.
+func (w *cell) openCheckpoints(ctx context.Context) (err error) {
+	log, ok := w.messages.(checkpoint.Store)
+	if !ok {
+		return problem.New(problem.Internal, "the message store %T does not support checkpoints", w.messages)
+	}
+	cfg := checkpoint.Config{
+		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log,
+		PreviousStart: time.UnixMilli(int64(w.previousRun)), //nolint:gosec // it is a time
+		Intact:        func(ctx context.Context) bool { return w.readStoreID(ctx, "") == w.storeID },
+	}
+	for _, onEngine := range []bool{w.Stores.postgres(), w.Stores.cassandra()} {
+		if onEngine || w.shared != nil {
+			cfg.Engines++
+		}
+	}
+	w.checkpoints, w.rollback, err = checkpoint.Open(ctx, cfg)
+	return err
+}
+
+// wireCheckpoints adds the rollback check. It follows the store check, so it sees only the cell's own stores.
+func (w *cell) wireCheckpoints() error {
+	w.add(lifecycle.Part{Name: "checkpoints", Run: w.runCheckpoints})
+	return nil
+}
+
+func (w *cell) runCheckpoints(ctx context.Context, ready func()) error {
+	limited, cancel := context.WithTimeout(ctx, storeCheckTimeout)
+	defer cancel()
+	if err := w.checkpoints.CompareStores(limited); err != nil {
+		return err
+	}
+	warned := false
+	publish := func(ctx context.Context) {
+		if err := w.publishCheckpoint(ctx); problem.Is(err, problem.Denied) && !warned {
+			warned = true
+			w.log.Warn("only partner cells can detect a rollback of this cell", "err", err)
+		}
+	}
+	if publish(ctx); w.checkpoints.Err() != nil {
+		return w.checkpoints.Err()
+	}
+	ready()
+	if err := w.checkpoints.Run(ctx, publish); err != nil || failpoint.Crashed(ctx) {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), etcdWitnessTimeout)
+	defer cancel()
+	w.checkpoints.Tick(ctx) // covers the changes since the previous one
+	publish(ctx)
+	return nil
+}
+
+// publishCheckpoint verifies the checkpoints in etcd, and then replaces this process's own.
+func (w *cell) publishCheckpoint(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, etcdWitnessTimeout)
+	defer cancel()
+	seen, err := w.registry.Checkpoints(limited, w.ID, w.storeID)
+	if err != nil {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(ctx, storeCheckInterval)
+	defer cancel()
+	if err := w.checkpoints.Verify(ctx, etcdWitness, seen); err != nil {
+		return err
+	}
+	claim := w.checkpoints.Claim(etcdWitness, "")
+	if len(claim.Sent) == 0 {
+		return nil
+	}
+	return w.registry.PutCheckpoint(limited, w.ID, w.storeID, w.name(), checkpoint.Checkpoint{Run: claim.Run, Seq: claim.Sent[len(claim.Sent)-1]})
+}
+
+// rollbackFault returns the fault of a store whose rollback is pending, or nil.
+func (w *cell) rollbackFault() *storeFault {
+	if w.rollback.ID == 0 {
+		return nil
+	}
+	when := "an earlier time"
+	if w.rollback.From != 0 {
+		when = time.UnixMicro(w.rollback.From).UTC().Format(time.RFC3339)
+	}
+	return &storeFault{rollback: w.rollback, reason: "its stores were rolled back to " + when + ", and it serves again once its ready standbys have been promoted"}
+}
+
+// endRollback accepts the pending rollback if the control plane has handled it, and reports whether
+// another one or none is pending now.
+func (w *cell) endRollback(ctx context.Context) (ended bool) {
+	ctx, cancel := context.WithTimeout(ctx, storeCheckTimeout)
+	defer cancel()
+	var err error
+	if slices.ContainsFunc(w.registry.Cells(), func(c regions.Cell) bool { return c.ID == w.ID && c.Rollback == w.rollback.ID }) {
+		err = w.directory.AcceptRollback(ctx, w.rollback.ID)
+	}
+	pending, readErr := checkpoint.Pending(ctx, w.directory)
+	if err = errors.Join(err, readErr); err != nil {
+		w.log.Warn("failed to end the rollback; retrying", "err", err)
+	}
+	return err == nil && pending != w.rollback
+}

@@ -1,0 +1,198 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"parley/cell/directory"
+	"parley/internal/checkpoint"
+	"parley/internal/failpoint"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// Partner cells are each other's witnesses; see package checkpoint. Confirmation requests, heartbeats
+// and journal responses carry a claim. A witness refuses a request with status 409 until the sender has
+// verified its report, which is the response to a confirmation request without items.
+
+const (
+	reportTimeout  = 3 * time.Second
+	maxReportBytes = 32 << 20
+	// startTimeout is how long a starting process waits for the reports of its partners.
+	startTimeout = heartbeatTimeout
+)
+
+// errClaimRefused marks the response of a witness that has not admitted a claim.
+var errClaimRefused = errors.New("the checkpoint was refused")
+
+// report is the witness's report with the directory positions of its standbys. They show a rollback
+// even if the witness has lost its checkpoints, and are omitted if the session has not changed.
+type report struct {
+	checkpoint.Report
+	Standbys []standbyPosition `json:"standbys,omitempty"`
+}
+
+type standbyPosition struct {
+	Workspace topology.WorkspaceID `json:"workspace"`
+	ID        topology.StandbyID   `json:"id"`
+	Copied    directory.Position   `json:"copied"`
+}
+
+func (p *partner) witnessName() string { return "cell " + string(p.cell) }
+
+// checkPartners verifies the reports of the partners that respond in time.
+func (s *Sender) checkPartners(ctx context.Context) error {
+	if s.deps.Checkpoints == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var checks sync.WaitGroup
+	asked := map[topology.CellID]bool{"": true}
+	_ = eachReplicated(ctx, s.deps.Directory, func(row directory.Workspace) { // heartbeats check the rest
+		if cell := partnerOf(row); !asked[cell] {
+			asked[cell] = true
+			p := s.batcher(cell).partner
+			for _, addr := range p.addrs() {
+				checks.Go(func() { _ = p.ensureSession(ctx, addr) }) // Err has the result
+			}
+		}
+	})
+	checks.Wait()
+	return s.deps.Checkpoints.Err()
+}
+
+// ensureSession verifies the report of one of the partner's gateways, unless its session is valid.
+func (p *partner) ensureSession(ctx context.Context, addr string) error {
+	if _, valid := p.s.deps.Checkpoints.Session(p.witnessName(), addr); valid {
+		return nil
+	}
+	select {
+	case r := <-p.reports.DoChan(addr, func() (any, error) { return nil, p.verifyReport(addr) }):
+		return r.Err
+	case <-ctx.Done():
+		return problem.Wrap(ctx.Err(), problem.Unavailable, "gateway %s of cell %s did not respond", addr, p.cell)
+	}
+}
+
+func (p *partner) verifyReport(addr string) error {
+	ctx, cancel := context.WithTimeout(p.s.ctx, reportTimeout)
+	defer cancel()
+	own := p.s.deps.Checkpoints
+	query, _ := own.Session(p.witnessName(), addr)
+	var r report
+	err := p.request(ctx, addr, http.MethodPost, cellapi.PathConfirmations, encodeItems(nil), query.String(), func(body io.Reader) error {
+		if err := json.NewDecoder(io.LimitReader(body, maxReportBytes)).Decode(&r); !errors.Is(err, io.EOF) { // earlier releases send nothing
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := own.Verify(ctx, p.witnessName(), r.Checkpoints); err != nil {
+		return err
+	}
+	if err := p.verifyPositions(ctx, r.Standbys); err != nil {
+		return err
+	}
+	own.SetSession(p.witnessName(), addr, r.Session, true)
+	return nil
+}
+
+// verifyPositions declares a rollback if a standby has directory writes that its primary lacks.
+func (p *partner) verifyPositions(ctx context.Context, standbys []standbyPosition) error {
+	ids := make([]topology.WorkspaceID, len(standbys))
+	for i, b := range standbys {
+		ids[i] = b.Workspace
+	}
+	rows, err := p.s.deps.Directory.Replications(ctx, ids)
+	for _, b := range standbys {
+		row := rows[b.Workspace]
+		same := isPrimary(row.Workspace, row.Place()) && row.Standby.Cell == p.cell && row.Standby.ID == b.ID && row.Epoch == b.Copied.Epoch
+		if same && row.Writes < b.Copied.Writes {
+			return p.s.deps.Checkpoints.Declare(ctx, fmt.Sprintf("the standby of workspace %s in cell %s has directory changes that this cell lacks", row.Slug, p.cell))
+		}
+	}
+	return err
+}
+
+// JournalClaim returns the value of checkpoint.Header for a response that gives a standby's cell the
+// journal. Call it after reading the journal.
+func (s *Sender) JournalClaim(ctx context.Context, cell topology.CellID) (string, error) {
+	own := s.deps.Checkpoints
+	if own == nil || failpoint.Mutant(failpoint.BareJournal) {
+		return "", nil
+	}
+	p := s.batcher(cell).partner
+	if err := p.onGateway(func(addr string) error { return p.ensureSession(ctx, addr) }); err != nil {
+		return "", problem.Wrap(err, problem.Unavailable, "the primary cannot compare its checkpoints with the standby's: %s", problem.Show(err))
+	}
+	if err := own.Write(ctx, true); err != nil {
+		return "", err
+	}
+	return own.Claim(p.witnessName(), "").String(), nil
+}
+
+// admit checks the claim of a request, which earlier releases do not send.
+func (m *Manager) admit(r *http.Request, from topology.CellID) error {
+	text := r.Header.Get(checkpoint.Header)
+	if text == "" {
+		return nil
+	}
+	c, err := checkpoint.ParseClaim(text)
+	if err == nil && !m.deps.Witness.Admit(from, c) {
+		err = problem.New(problem.Conflict, "cell %s must compare its checkpoints with those of cell %s first", from, m.deps.Cell)
+	}
+	return err
+}
+
+// reportFor returns the report that a request asks for.
+func (m *Manager) reportFor(r *http.Request, from topology.CellID) (report, error) {
+	c, err := checkpoint.ParseClaim(r.Header.Get(checkpoint.Header))
+	if err != nil {
+		return report{}, err
+	}
+	out := report{Report: m.deps.Witness.Report(from, c)}
+	if out.Session == c.Session {
+		return out, nil
+	}
+	err = eachReplicated(r.Context(), m.dir, func(row directory.Workspace) {
+		if row.IsStandby() && row.Owner == from {
+			out.Standbys = append(out.Standbys, standbyPosition{row.ID, row.Standby.ID, row.Copied})
+		}
+	})
+	return out, err
+}
+
+// witnessed is a standby's transport to its primary. It fails unless the witness admits the claim in
+// a response.
+type witnessed struct {
+	next    http.RoundTripper
+	witness *checkpoint.Witness
+	primary topology.CellID
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t witnessed) RoundTrip(req *http.Request) (*http.Response, error) {
+	admit := t.witness.Expect(t.primary)
+	res, err := t.next.RoundTrip(req)
+	if err != nil || res.Header.Get(checkpoint.Header) == "" {
+		return res, err
+	}
+	c, err := checkpoint.ParseClaim(res.Header.Get(checkpoint.Header))
+	if err == nil && !admit(c) {
+		err = problem.New(problem.Unavailable, "the checkpoints of cell %s have not been compared with the standby's; try again", t.primary)
+	}
+	if err != nil {
+		return nil, errors.Join(err, res.Body.Close())
+	}
+	return res, nil
+}
