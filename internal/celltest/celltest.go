@@ -7,7 +7,10 @@ package celltest
 import (
 	"cmp"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,8 +40,10 @@ type Config struct {
 
 // Cell is a cell's stores and the in-memory state of one of its processes.
 type Cell struct {
-	tb  testing.TB
-	cfg Config
+	tb     testing.TB
+	cfg    Config
+	pebble pebbledb.Config
+	sqlite string // the directory's file
 
 	Log  *slog.Logger
 	DB   *pebbledb.DB // message log, history, event log and read state
@@ -58,24 +63,55 @@ func New(tb testing.TB, cfg Config) *Cell {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, testutil.Logger()), DB: OpenStore(tb, cfg.Now)}
+	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, testutil.Logger()), pebble: storeConfig(tb, cfg.Now)}
 	if cfg.FakeDirectory == nil {
-		rows, err := directory.Open(tb.Context(), migrated.File(tb, tb.TempDir()), cfg.Now, c.Log)
-		testutil.Must(tb, err)
-		testutil.CloseAtEnd(tb, rows)
+		c.sqlite = migrated.File(tb, tb.TempDir())
+	}
+	return c.open()
+}
+
+func (c *Cell) open() *Cell {
+	c.tb.Helper()
+	c.DB = openStore(c.tb, c.pebble)
+	if c.sqlite != "" {
+		rows, err := directory.Open(c.tb.Context(), c.sqlite, c.cfg.Now, c.Log)
+		c.Must(err)
+		testutil.CloseAtEnd(c.tb, rows)
 		c.Rows = rows
 	}
 	return c.NewProcess()
+}
+
+// Snapshot returns a cell with a copy of the stores' files, as a disk snapshot has them. It must be
+// called in a synctest bubble, which keeps the files from changing.
+func (c *Cell) Snapshot() *Cell {
+	c.tb.Helper()
+	s := &Cell{tb: c.tb, cfg: c.cfg, Log: c.Log, pebble: storeConfig(c.tb, c.cfg.Now), sqlite: filepath.Join(c.tb.TempDir(), "copy", filepath.Base(c.sqlite))}
+	synctest.Wait()
+	_, err := vfs.Clone(c.pebble.FS, s.pebble.FS, c.pebble.Dir, s.pebble.Dir)
+	c.Must(err)
+	c.Must(os.CopyFS(filepath.Dir(s.sqlite), os.DirFS(filepath.Dir(c.sqlite))))
+	return s.open()
 }
 
 // OpenStore opens an empty Pebble database. A test keeps it in memory, where a sync costs nothing,
 // and a benchmark on disk.
 func OpenStore(tb testing.TB, now func() time.Time) *pebbledb.DB {
 	tb.Helper()
+	return openStore(tb, storeConfig(tb, now))
+}
+
+func storeConfig(tb testing.TB, now func() time.Time) pebbledb.Config {
+	tb.Helper()
 	cfg := pebbledb.Config{Dir: "store", FS: vfs.NewMem(), Now: now}
 	if _, benchmark := tb.(*testing.B); benchmark {
 		cfg.Dir, cfg.FS = tb.TempDir(), nil
 	}
+	return cfg
+}
+
+func openStore(tb testing.TB, cfg pebbledb.Config) *pebbledb.DB {
+	tb.Helper()
 	db, err := pebbledb.Open(cfg)
 	testutil.Must(tb, err)
 	testutil.CloseAtEnd(tb, db)
@@ -86,7 +122,7 @@ func OpenStore(tb testing.TB, now func() time.Time) *pebbledb.DB {
 // a restarted one.
 func (c *Cell) NewProcess() *Cell {
 	p := &Cell{
-		tb: c.tb, cfg: c.cfg, Log: c.Log, DB: c.DB, Rows: c.Rows, Bus: c.cfg.Bus,
+		tb: c.tb, cfg: c.cfg, pebble: c.pebble, sqlite: c.sqlite, Log: c.Log, DB: c.DB, Rows: c.Rows, Bus: c.cfg.Bus,
 		Servers: channel.NewCluster(channel.ClusterConfig{Cell: c.cfg.ID, Logger: c.Log}), Presence: presence.NewMemory(time.Now),
 	}
 	if p.Bus == nil {

@@ -21,6 +21,7 @@ import (
 	"parley/cell/unread"
 	"parley/chaos/history"
 	"parley/internal/celltest"
+	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
 	"parley/internal/link"
@@ -47,9 +48,14 @@ type cell struct {
 	// partnerFault alters the requests that this cell sends to its primary or its standby.
 	partnerFault atomic.Pointer[requestFault]
 
-	store  *weakStore
-	stores *celltest.Cell
-	marks  readstate.Store
+	// rolledBack is set while a detected rollback is not an error.
+	rolledBack atomic.Bool
+	pending    atomic.Pointer[checkpoint.Rollback] // while the cell is quarantined
+
+	storeID string
+	store   *weakStore
+	stores  *celltest.Cell
+	marks   readstate.Store
 	*process
 }
 
@@ -63,36 +69,43 @@ type process struct {
 	orders   *replica.Orders
 	requests *link.Requests
 
-	partners  *link.Requests
-	sender    *standby.Sender
-	forwarder *standby.Forwarder
-	standbys  *standby.Manager
+	checkpoints *checkpoint.Writer
+	partners    *link.Requests
+	sender      *standby.Sender
+	forwarder   *standby.Forwarder
+	standbys    *standby.Manager
 }
 
 func (w *world) newCell(id topology.CellID, number int, joined bool, writes time.Duration) *cell {
 	c := &cell{world: w, id: id, number: number, joined: joined, writes: writes}
 	c.createStores()
-	c.process = c.newProcess()
+	c.process = c.newProcess(c.beginRun())
 	return c
 }
 
 // createStores gives the cell empty stores. The cell must not be running.
 func (c *cell) createStores() {
-	c.stores = celltest.New(c.t, celltest.Config{ID: c.id, Log: c.log})
-	c.store, c.marks = newWeakStore(c.writes), slowMarks{c.stores.DB.ReadState(), c.writes}
+	c.storeID = fmt.Sprint(c.run())
+	c.useStores(celltest.New(c.t, celltest.Config{ID: c.id, Log: c.log}), newWeakStore(c.writes))
 }
 
-func (c *cell) newProcess() *process {
-	p := &process{Cell: c.stores.NewProcess(), readers: replica.NewReaders(c.marks)}
+func (c *cell) useStores(stores *celltest.Cell, log *weakStore) {
+	c.stores, c.store, c.marks = stores, log, slowMarks{stores.DB.ReadState(), c.writes}
+}
+
+func (c *cell) newProcess(checkpoints *checkpoint.Writer) *process {
+	p := &process{checkpoints: checkpoints, Cell: c.stores.NewProcess(), readers: replica.NewReaders(c.marks)}
 	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.sender = standby.NewSender(standby.SenderDeps{
 		Directory: p.Cache, Web: faultyTransport{p.partners, &c.partnerFault}, Gateways: c.leases.apiAddrs, Bus: p.Bus, Log: c.log,
+		Checkpoints: checkpoints,
 	})
 	p.Cache.SetConfirmer(p.sender.ConfirmDirectory)
 	p.forwarder = standby.NewForwarder(p.readers, p.sender)
 	p.unread = unread.New(p.Cache, p.Servers, p.forwarder, p.Bus)
 	p.inbox = &inbox.Service{Directory: p.Cache, Channels: p.Servers, Store: p.forwarder, Unread: p.unread, Bus: p.Bus, Now: time.Now}
 	p.source = &replica.Source{Directory: p.Cache, Channels: p.Servers, Log: c.store, History: p.DB.History(), Marks: p.readers, Readers: p.readers, Presence: p.Presence}
+	p.source.JournalClaim = p.sender.JournalClaim
 	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.orders = replica.NewOrders(replica.Target{
 		Directory: p.Cache, Channels: p.Servers, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
@@ -131,7 +144,11 @@ func (c *cell) certificate(name, host string) *pki.Bundle {
 }
 
 func (c *cell) startAll() {
-	c.start(string(c.id)+"-standbys", c.runSender, c.forwarder.Run, c.standbys.Run)
+	c.start(string(c.id)+"-standbys", c.untilRollback(c.runSender), c.untilRollback(c.runCheckpoints), c.forwarder.Run, c.standbys.Run)
+	if c.checkpoints.Err() != nil {
+		_ = c.requests.Close() // it has not been used
+		return
+	}
 	c.start(string(c.id)+"-roster", c.Roster.Run)
 	c.start(string(c.id)+"-moves", c.carryMoves)
 	for i := range servers {
@@ -150,7 +167,7 @@ func (c *cell) crash(away time.Duration) {
 }
 
 func (c *cell) restart() {
-	c.process = c.newProcess()
+	c.process = c.newProcess(c.beginRun())
 	c.startAll()
 }
 

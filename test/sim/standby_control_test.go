@@ -16,6 +16,7 @@ import (
 
 var (
 	_ failover.World         = (*leader)(nil)
+	_ failover.RollbackWorld = (*leader)(nil)
 	_ migration.StandbyWorld = (*leader)(nil)
 )
 
@@ -33,8 +34,13 @@ func (c *controller) Assignment(workspace string) (a cellapi.Assignment) {
 	return a
 }
 
-// Quarantine implements failover.World. No simulated cell is quarantined.
-func (*controller) Quarantine(string) string { return "" }
+// Quarantine implements failover.World.
+func (c *controller) Quarantine(cell string) string {
+	if _, ok := c.Rollbacks()[cell]; ok {
+		return "its stores were rolled back"
+	}
+	return ""
+}
 
 // Choose implements failover.World. It picks the first eligible cell.
 func (c *controller) Choose(workspaces, avoid []string) map[string]string {

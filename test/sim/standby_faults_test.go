@@ -165,6 +165,7 @@ func primaryOutages() []outage {
 	return []outage{
 		{"the primary crashes", func(_ *controller, p placement, r *rand.Rand) { p.primary.crash(aroundFailover(r)) }},
 		{"the primary is wiped", func(c *controller, p placement, _ *rand.Rand) { c.wipe(p.primary) }},
+		{"the primary is rolled back", (*controller).rollBackPrimary},
 		{"the primary pauses", func(c *controller, p placement, r *rand.Rand) {
 			defer c.w.net.hold(p.primary.hosts()...)()
 			p.primary.still(pastFailover(r))

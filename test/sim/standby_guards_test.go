@@ -41,6 +41,9 @@ func TestStandby_EachGuardIsNeeded(t *testing.T) {
 		{postToDeposedPrimaryAfterSwap, []string{failpoint.AnySender}},
 		{promoteDuringAdopt, []string{failpoint.PromoteNoBarrier}},
 		{failOverAfterSwap, []string{failpoint.SwapEmptiesSource}},
+		{rollBackLastPost, []string{failpoint.OldCheckpoint, failpoint.KeepsPrimary}},
+		{resumeFromMemorySnapshot, []string{failpoint.AnyCheckpoint}},
+		{resumeAfterJournalWasRead, []string{failpoint.BareJournal}},
 	} {
 		t.Run(g.mutants[0], func(t *testing.T) {
 			t.Run("guarded", func(t *testing.T) {

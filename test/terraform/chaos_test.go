@@ -3,6 +3,8 @@
 package terraform_test
 
 import (
+	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +15,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	_ "modernc.org/sqlite"
 
 	"parley/internal/testcluster/clustertest"
 	"parley/internal/testutil"
@@ -160,19 +165,30 @@ func endBadly(t *testing.T, c *cluster) {
 	}
 }
 
-// loseMessages replaces a cell's data with a copy that is a few seconds old.
+// loseMessages replaces a cell's data with a copy that is a few seconds old. It disables the copy's
+// rollback detection, so that the loss is silent.
 func loseMessages(t *testing.T, c *cluster) {
 	t.Helper()
-	c.save(t, "copy.sh", "#!/bin/sh -e\ncd eu_1\nkill -STOP $(cat pid)\nsleep 0.5\ncp -a data old\nkill -CONT $(cat pid)\n")
+	c.save(t, "copy.sh", "#!/bin/sh -e\ncd eu_1\nkill -STOP $(cat pid)\nsleep 0.5\ncp -a data old\nkill -CONT $(cat pid)\ntouch copied\n")
 	c.save(t, "roll-back.sh", fmt.Sprintf(`#!/bin/sh -e
 cd eu_1
 kill -KILL $(cat pid)
 sleep 2
+until [ -e prepared ]; do sleep 0.1; done
 rm -r data
 mv old data
 setsid %q cell --config "$PWD/cell.yaml" < /dev/null >> log 2>&1 &
 echo $! > pid
 `, c.Binary))
-	c.drill(t, "loss", "faults: [{do: command, inject: [./copy.sh], verify: [test, -d, eu_1/old], revert: [./roll-back.sh], for: 4s}]\n").
-		Expect(1, "drill loss failed: kept: acked message", "is not in history")
+	runner := c.drill(t, "loss", "faults: [{do: command, inject: [./copy.sh], verify: [test, -d, eu_1/old], revert: [./roll-back.sh], for: 4s}]\n")
+	workload.Until(t, "the data is copied", func() bool {
+		_, err := os.Stat(filepath.Join(c.Dir, "eu_1", "copied"))
+		return err == nil
+	})
+	db, err := sql.Open("sqlite", filepath.Join(c.Dir, "eu_1", "old", "directory.db"))
+	testutil.Must(t, err)
+	_, err = db.ExecContext(t.Context(), `UPDATE counters SET value = $1 WHERE name = 'checkpoint/1'`, time.Now().Add(time.Hour).UnixMicro())
+	testutil.Must(t, errors.Join(err, db.Close()))
+	c.save(t, "eu_1/prepared", "")
+	runner.Expect(1, "drill loss failed: kept: acked message", "is not in history")
 }
