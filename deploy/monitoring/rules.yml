@@ -200,6 +200,12 @@ groups:
         annotations:
           summary: "Workspaces failed over automatically in the last hour. They are unprotected until their new standbys are ready."
           runbook_url: docs/runbooks/failed-over.md
+      - alert: ParleyRolledBack
+        expr: sum(increase(parley_control_rollbacks_total[1h])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
+          runbook_url: docs/runbooks/rolled-back.md
       - alert: ParleyQuorumAtRisk
         # Without standbys, nothing would fail over even with a quorum.
         expr: |

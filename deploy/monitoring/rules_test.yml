@@ -296,6 +296,7 @@ tests:
       - {series: 'parley_control_replication_lag_seconds{cell="eu-2", partner="us-2"}', values: '2x90'}
       - {series: 'parley_control_replication_failing_seconds{cell="eu-2", partner="us-2"}', values: '0+60x90'}
       - {series: 'parley_control_failovers_total{kind="automatic"}', values: '0x30 12x60'}
+      - {series: 'parley_control_rollbacks_total', values: '0x30 1x60'}
       - {series: 'parley_control_quorum_at_risk{region="eu"}', values: '1x90'}
       - {series: 'parley_control_quorum_at_risk{region="us"}', values: '0x90'}
       - {series: 'parley_control_standby_workspaces{status="ready"}', values: '3x90'}
@@ -335,6 +336,13 @@ tests:
             exp_annotations:
               summary: "Workspaces failed over automatically in the last hour. They are unprotected until their new standbys are ready."
               runbook_url: docs/runbooks/failed-over.md
+      - eval_time: 70m
+        alertname: ParleyRolledBack
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
+              runbook_url: docs/runbooks/rolled-back.md
       - eval_time: 70m
         alertname: ParleyQuorumAtRisk
         exp_alerts:
