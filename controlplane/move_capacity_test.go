@@ -48,7 +48,10 @@ func TestMoveRespectsReservations(t *testing.T) {
 		}))
 		return err
 	}
-	c.Await("the move is allowed without standbys", func() bool { return move() == nil })
+	c.Await("the move is allowed without standbys", func() bool {
+		seen, err := do.GetCell(t.Context(), connect.NewRequest(&controlv1.GetCellRequest{Id: "eu-1"}))
+		return move() == nil && err == nil && seen.Msg.GetCell().GetLoad().GetConnections() == 1200 // the reports arrive separately
+	})
 
 	change := state.StandbyChange{ID: protected.GetId(), Policy: state.StandbyPolicy{Mode: state.StandbyNamed, Cell: "eu-2"}}
 	if err := appendEntry(c.Leader(), state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{change}}); err != nil {
