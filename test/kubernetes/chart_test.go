@@ -26,6 +26,7 @@ networkPolicy:
   metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]
   clusterFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]
 pod: {zoneSpread: DoNotSchedule, storageClass: fast, nodeSelector: {pool: chat}, tolerations: [{operator: Exists}], env: [{name: GOGC, value: "200"}]}
+serviceAccounts: {parley-cells: {annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/parley"}}}
 control: {settings: {failover_after: 30s}}
 edge:
   tlsSecret: public
@@ -35,7 +36,7 @@ cells:
   eu-2:
     replicas: 3
     secret: passwords
-    pod: {startupSeconds: 7200}
+    pod: {startupSeconds: 7200, serviceAccountName: parley-cells, labels: {example.com/identity: "true"}}
     settings:
       backup: {to: "s3://backups/parley", recipients: [age1fpg5tzjnnnwt3jspw7kqrggk7kxvfhv7usthtj78yxrs9l8jjv7q5ketwt], s3: {region: eu-west-1}}
       files: {dir: /tmp/files, quota_bytes: 107374182400}
@@ -116,6 +117,22 @@ func TestChartFailoverSettings(t *testing.T) {
 	}
 }
 
+// TestChartServiceAccount checks that only the chosen cell gets a service account and pod labels.
+func TestChartServiceAccount(t *testing.T) {
+	n := newNamespace(t, "account")
+	n.write("values.yaml", fmt.Sprintf(values, n.name))
+	n.write("optional.yaml", optionalValues)
+	out := n.run("helm", "template", "parley", chart(), "--values", "values.yaml", "--values", "optional.yaml")
+	for _, text := range []string{
+		"kind: ServiceAccount\nmetadata:\n  name: \"parley-cells\"", `annotations: {"eks.amazonaws.com/role-arn":"arn:aws:iam::111122223333:role/parley"}`,
+		`serviceAccountName: "parley-cells"`, `"example.com/identity": "true"`,
+	} {
+		if got := strings.Count(out, text); got != 1 {
+			t.Errorf("the manifests contain %q %d times, want once", text, got)
+		}
+	}
+}
+
 // checkRendered checks the values of a role's config file outside a pod.
 func (n *namespace) checkRendered(file, config string) {
 	n.t.Helper()
@@ -138,6 +155,7 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"etcd.replica=3":                                 "replica",
 		"cells.eu-1.replicas=2":                          "embedded stores runs as one pod",
 		"edge.settings.relay_addr=edge:1":                "the chart sets relay_addr",
+		"edge.pod.labels.parley/region=us":               "the chart sets parley/region",
 		"edge.replicas=4":                                "exceeds edge.maxReplicas",
 		"edge.service.externalTrafficPolicy=Cluster":     "see all clients at one address",
 		"control.settings.admin=0.0.0.0:9400":            "the chart sets admin",

@@ -39,6 +39,12 @@ monitoring:
   podMonitor: false
   labels: {}
 
+# Service accounts to create, by name, such as one that gives the cells an IAM role:
+#
+#   parley-cells:
+#     annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/parley"}
+serviceAccounts: {}
+
 # Defaults for all StatefulSets. The "pod" section of a role or a cell overrides each key.
 pod:
   resources:
@@ -56,6 +62,10 @@ pod:
   terminationGracePeriodSeconds: 90
   # Number of pods that a node drain may evict at a time.
   maxUnavailable: 1
+  # Service account of the pods: an existing one, or a key of serviceAccounts. If empty, the
+  # namespace's default.
+  serviceAccountName: ""
+  labels: {}
   annotations: {}
   nodeSelector: {}
   tolerations: []

@@ -28,10 +28,18 @@ spec:
     metadata:
       labels:
         {{- include "parley.labels" (list $ .) | nindent 8 }}
+        {{- range $key, $value := .pod.labels }}
+        {{- if hasKey (include "parley.labels" (list $ $w) | fromYaml) $key }}{{ fail (printf "pod labels of %s: the chart sets %s; remove it" $w.name $key) }}{{ end }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
       annotations:
         {{- merge (dict "parley/config" (sha256sum $config)) .pod.annotations | toYaml | nindent 8 }}
     spec:
       {{- include "parley.podSpec" (list $ .pod) | nindent 6 }}
+      {{- with .pod.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- /* IRSA and Pod Identity mount a token of their own. */}}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ int .pod.terminationGracePeriodSeconds }}
       {{- /* A cell on embedded stores has one pod, so it is spread against the release's other cells. */}}
