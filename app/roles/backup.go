@@ -35,6 +35,8 @@ type BackupS3 struct {
 	AccessKeyFile string `yaml:"access_key_file" doc:"file containing the access key ID; an alternative to access_key"`
 	SecretKeyFile string `yaml:"secret_key_file" doc:"file containing the secret key"`
 	CAFile        string `yaml:"ca_file" doc:"PEM file with the CA certificates that verify an https endpoint; if empty, the system's CAs are used"`
+
+	RoleCredentials bool `yaml:"role_credentials" doc:"use the IAM role of the pod, task or instance instead of a key, like files.s3.role_credentials"`
 }
 
 func defaultBackup() Backup {
@@ -51,6 +53,7 @@ func (b Backup) bucket() s3.Config {
 	c := b.S3
 	return s3.Config{
 		Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, AccessKey: c.AccessKey, AccessKeyFile: c.AccessKeyFile, SecretKeyFile: c.SecretKeyFile, CAFile: c.CAFile,
+		RoleCredentials: c.RoleCredentials,
 	}
 }
 

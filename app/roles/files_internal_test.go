@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"parley/cell/blob/s3"
 	"parley/internal/problem"
+	"parley/internal/s3test"
 	"parley/internal/testutil"
 )
 
@@ -51,4 +53,18 @@ func TestFiles_BadSettingsAreNamed(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+}
+
+func TestFilesAndBackups_UseRoleCredentials(t *testing.T) {
+	role := s3test.NewRole()
+	roleServer, bucket := httptest.NewServer(role), httptest.NewServer(role.Require(s3test.NewBucket()))
+	defer roleServer.Close()
+	defer bucket.Close()
+	s3test.SetRoleEnv(t, s3test.PodIdentity, roleServer.URL)
+	c := Cell{
+		Files:  Files{S3: s3.Config{Endpoint: bucket.URL, Bucket: "files", RoleCredentials: true, Timeout: time.Minute}},
+		Backup: Backup{To: "s3://backups/parley", S3: BackupS3{Endpoint: bucket.URL, RoleCredentials: true}},
+	}
+	testutil.Must(t, c.checkFiles(t.Context()))
+	testutil.Must(t, c.checkBackup(t.Context()))
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -99,10 +100,9 @@ func s3Config(url string, c s3.Config) (s3.Config, error) {
 		return c, problem.New(problem.Invalid, "no S3 server is configured for %s; set AWS_REGION for Amazon S3, or AWS_ENDPOINT_URL for another server", url)
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, "https://s3."+c.Region+".amazonaws.com")
-	if c.AccessKey+c.AccessKeyFile+c.SecretKey+c.SecretKeyFile == "" {
-		c.AccessKey, c.SecretKey, c.SessionToken = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
-		if c.AccessKey == "" || c.SecretKey == "" {
-			return c, problem.New(problem.Invalid, "no credentials are configured for %s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", url)
+	if !c.HasKey() && !c.RoleCredentials {
+		if err := credentialsFromEnv(url, &c); err != nil {
+			return c, err
 		}
 	}
 	if strings.HasPrefix(c.Endpoint, "https://") {
@@ -110,6 +110,23 @@ func s3Config(url string, c s3.Config) (s3.Config, error) {
 	}
 	c.Timeout = cmp.Or(c.Timeout, s3Timeout)
 	return c, c.Validate()
+}
+
+// envRoleCredentials selects role credentials for a location that has no credentials in a config file.
+const envRoleCredentials = "PARLEY_BACKUP_ROLE_CREDENTIALS" //nolint:gosec // the name of a variable
+
+func credentialsFromEnv(url string, c *s3.Config) (err error) {
+	if c.RoleCredentials, err = strconv.ParseBool(cmp.Or(os.Getenv(envRoleCredentials), "false")); err != nil {
+		return problem.New(problem.Invalid, "%s must be true or false", envRoleCredentials)
+	}
+	if c.RoleCredentials {
+		return nil
+	}
+	c.AccessKey, c.SecretKey, c.SessionToken = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
+	if c.AccessKey == "" || c.SecretKey == "" {
+		return problem.New(problem.Invalid, "no credentials are configured for %s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or %s=true to use an IAM role", url, envRoleCredentials)
+	}
+	return nil
 }
 
 // Close releases the location's connections.
@@ -138,14 +155,14 @@ func (l *Location) explain(operation string, err error) error {
 	case !ok:
 		return storeError{err}
 	case p.Kind == problem.Full:
-		return storeError{problem.Wrap(err, p.Kind, "cannot %s %s: it is full; add space or delete old backups", operation, l.name)}
+		return storeError{blob.WithReason(problem.Wrap(err, p.Kind, "cannot %s %s: it is full; add space or delete old backups", operation, l.name))}
 	}
 	reason, specific := strings.CutPrefix(p.Msg, "file storage is unavailable: ")
 	if !specific && p.Cause != nil {
 		reason = p.Cause.Error()
 	}
 	reason = strings.NewReplacer("the operator must ", "", "the cell", "this machine").Replace(reason)
-	return storeError{problem.Wrap(err, p.Kind, "cannot %s %s: %s", operation, l.name, reason)}
+	return storeError{blob.WithReason(problem.Wrap(err, p.Kind, "cannot %s %s: %s", operation, l.name, reason))}
 }
 
 func (l *Location) put(ctx context.Context, key string, data []byte) error {

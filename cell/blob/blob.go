@@ -33,9 +33,8 @@ import (
 // A store without space returns problem.Full. One that is unreachable or misconfigured returns
 // problem.Unavailable; the blob of such a Put may have been stored.
 type Store interface {
-	// Put stores the next size bytes of r, without buffering them. A driver can retry after a
-	// network error only if r is also an io.Seeker, as a *bytes.Reader is. Put does not use r after
-	// it has returned.
+	// Put stores the next size bytes of r. A driver may buffer them, and limit size accordingly,
+	// unless r is also an io.Seeker, as a *bytes.Reader is. Put does not use r after it has returned.
 	Put(ctx context.Context, key string, r io.Reader, size int64) error
 	// Get opens length bytes from offset, or the rest of the blob if length is ToEnd. The caller
 	// must close the reader, and keep ctx alive until then.

@@ -283,6 +283,8 @@ func dirError(err error) error {
 		return nil
 	case disk.IsFull(err):
 		return problem.Wrap(err, problem.Full, "file storage is full; ask the operator to free disk space")
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS), absent(err):
+		return problem.Wrap(err, problem.Unavailable, "file storage is unavailable; the operator must check that its directory exists and is writable")
 	default:
 		return problem.Wrap(err, problem.Unavailable, "file storage is unavailable; try again later")
 	}

@@ -94,8 +94,8 @@ func TestMissingDirIsUnavailable(t *testing.T) {
 		errs["List"] = err
 	}
 	for name, err := range errs {
-		if !problem.Is(err, problem.Unavailable) {
-			t.Errorf("%s = %v, want Unavailable", name, err)
+		if !problem.Is(err, problem.Unavailable) || strings.Contains(problem.Show(err), "try again") {
+			t.Errorf("%s = %v, want Unavailable without advice to retry", name, err)
 		}
 	}
 }

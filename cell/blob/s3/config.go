@@ -13,8 +13,8 @@ import (
 	"parley/internal/problem"
 )
 
-// Config locates a bucket and the key that may use it. The store never looks for credentials in the
-// environment or at an instance metadata service.
+// Config locates a bucket and the key or role that may use it. The store looks for credentials in
+// the environment or at an instance metadata service only if RoleCredentials is set.
 type Config struct {
 	Endpoint      string        `yaml:"endpoint" doc:"URL of the S3 server, without the bucket, such as https://s3.eu-west-1.amazonaws.com"`
 	Region        string        `yaml:"region" doc:"region of the bucket; if empty, the region in an AWS endpoint, or else us-east-1"`
@@ -25,7 +25,10 @@ type Config struct {
 	AccessKeyFile string        `yaml:"access_key_file" doc:"file containing the access key ID; an alternative to access_key"`
 	SecretKeyFile string        `yaml:"secret_key_file" doc:"file containing the secret key (a trailing newline is ignored)"`
 	CAFile        string        `yaml:"ca_file" doc:"PEM file with the CA certificates that verify an https endpoint; if empty, the system's CAs are used"`
-	Timeout       time.Duration `yaml:"timeout" doc:"how long a request may make no progress, 100ms to 5m; 0 selects 5s. Users wait this long for an error if the server hangs"`
+	Timeout       time.Duration `yaml:"timeout" doc:"how long a request may make no progress, 100ms to 5m; 0 selects 5s. Users wait this long for an error if the server hangs, and a throttled write is retried for this long"`
+
+	RoleCredentials bool `yaml:"role_credentials" doc:"use the IAM role of the pod, task or instance instead of a key: web identity (IRSA), EKS Pod Identity, an ECS task role or an EC2 instance role"`
+
 	// SecretKey is an alternative to SecretKeyFile for programs. Config files contain no secrets.
 	SecretKey string `yaml:"-"`
 	// SessionToken accompanies a temporary AccessKey and SecretKey.
@@ -62,10 +65,13 @@ func (c Config) Validate() error {
 	if len(c.Prefix) > prefixBytesMax || blob.CheckPrefix(c.folder()) != nil {
 		bad("prefix", "%q must be at most %d letters, digits, and the characters - _ . /, and no folder may start with a dot", c.Prefix, prefixBytesMax)
 	}
-	if (c.AccessKey == "") == (c.AccessKeyFile == "") {
-		bad("access_key", "set exactly one of access_key and access_key_file")
+	if c.RoleCredentials && c.HasKey() {
+		bad("role_credentials", "cannot be combined with access_key, access_key_file or secret_key_file")
 	}
-	if (c.SecretKey == "") == (c.SecretKeyFile == "") {
+	if !c.RoleCredentials && (c.AccessKey == "") == (c.AccessKeyFile == "") {
+		bad("access_key", "set exactly one of access_key, access_key_file and role_credentials")
+	}
+	if !c.RoleCredentials && (c.SecretKey == "") == (c.SecretKeyFile == "") {
 		bad("secret_key_file", "must name the file that contains the secret key")
 	}
 	if c.Timeout != 0 && (c.Timeout < minTimeout || c.Timeout > maxTimeout) {
@@ -73,6 +79,9 @@ func (c Config) Validate() error {
 	}
 	return errors.Join(faults...)
 }
+
+// HasKey reports whether any part of a static key is set.
+func (c Config) HasKey() bool { return c.AccessKey+c.AccessKeyFile+c.SecretKey+c.SecretKeyFile != "" }
 
 // folder returns the prefix of all object names, which is empty or ends with "/".
 func (c Config) folder() string {

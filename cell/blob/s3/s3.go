@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"golang.org/x/sync/semaphore"
 
 	"parley/cell/blob"
 	"parley/internal/credential"
@@ -28,14 +29,13 @@ import (
 )
 
 const (
-	// attemptsMax bounds the tries of one request. The client waits up to 200, 400 and 800 ms after
-	// the failures, so a server that refuses connections causes an error within 1.4 s.
+	// attemptsMax bounds the tries of one request, except for putAttemptsMax. The client waits up to
+	// 200, 400 and 800 ms after the failures, so a server that refuses connections causes an error within 1.4 s.
 	attemptsMax     = 3
 	dialTimeout     = 3 * time.Second
 	idleConnsMax    = 32
 	idleConnTimeout = 15 * time.Second // AWS closes idle connections after about 20 s
 	bufferBytes     = 64 << 10
-	objectBytesMax  = 5 << 30 // S3's limit for one request
 )
 
 // Store is a blob.Store in a bucket.
@@ -45,6 +45,7 @@ type Store struct {
 	bucket    string
 	folder    string
 	timeout   time.Duration
+	buffered  *semaphore.Weighted // bytes that Put holds in memory
 }
 
 // New validates c and reads the files that it names. It sends no request; see Check.
@@ -64,12 +65,17 @@ func New(c Config) (*Store, error) {
 		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTimeout,
 		DisableCompression: true, ReadBufferSize: bufferBytes, WriteBufferSize: bufferBytes,
 	}
-	options := &minio.Options{
-		Creds:  credentials.New(keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key, c.SessionToken}),
-		Secure: endpoint.Scheme == "https", Transport: transport, MaxRetries: attemptsMax,
-		// Without a region the client would ask the server for it, which needs another permission.
-		Region: cmp.Or(c.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion),
+	// Without a region the client would ask the server for it, which needs another permission.
+	region, timeout := cmp.Or(c.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion), cmp.Or(c.Timeout, defaultTimeout)
+	var provider credentials.Provider = keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key, c.SessionToken}
+	if c.RoleCredentials {
+		role, err := newRoleProvider(transport, region, timeout, c.Log)
+		if err != nil {
+			return nil, problem.Field("role_credentials", "%v", err)
+		}
+		provider = role
 	}
+	options := &minio.Options{Creds: credentials.New(provider), Secure: endpoint.Scheme == "https", Transport: transport, MaxRetries: attemptsMax, Region: region}
 	if c.PathStyle {
 		options.BucketLookup = minio.BucketLookupPath
 	}
@@ -78,42 +84,18 @@ func New(c Config) (*Store, error) {
 		return nil, problem.Field("endpoint", "%v", err)
 	}
 	client.SetS3EnableDualstack(false) // use the host that the operator configured
-	return &Store{client: *client, transport: transport, bucket: c.Bucket, folder: c.folder(), timeout: cmp.Or(c.Timeout, defaultTimeout)}, nil
+	return &Store{client: *client, transport: transport, bucket: c.Bucket, folder: c.folder(), timeout: timeout, buffered: semaphore.NewWeighted(bufferedBytesMax)}, nil
 }
-
-// keyProvider implements credentials.Provider with the current contents of the key files.
-type keyProvider struct {
-	fixed credential.Key // the parts that have no file
-	files *credential.Source[credential.Key]
-	token string
-}
-
-// Retrieve returns the current key.
-func (p keyProvider) Retrieve() (credentials.Value, error) {
-	key := p.files.Get()
-	return credentials.Value{
-		AccessKeyID: cmp.Or(p.fixed.ID, key.ID), SecretAccessKey: cmp.Or(p.fixed.Secret, key.Secret),
-		SessionToken: p.token, SignerType: credentials.SignatureV4,
-	}, nil
-}
-
-// RetrieveWithCredContext returns the current key.
-func (p keyProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return p.Retrieve()
-}
-
-// IsExpired returns true, so that the client retrieves the key for each request.
-func (keyProvider) IsExpired() bool { return true }
 
 // Close closes the idle connections.
 func (s *Store) Close() { s.transport.CloseIdleConnections() }
 
 // Check verifies the endpoint, the bucket and the key's permissions by writing, reading, listing
-// and deleting an empty blob.
+// and deleting an empty blob. Its error is for operators.
 func (s *Store) Check(ctx context.Context) error {
 	key := "check-" + rand.Text()
 	if err := s.Put(ctx, key, strings.NewReader(""), 0); err != nil {
-		return err
+		return blob.WithReason(err)
 	}
 	r, err := s.Get(ctx, key, 0, blob.ToEnd)
 	if err == nil {
@@ -122,45 +104,7 @@ func (s *Store) Check(ctx context.Context) error {
 	for _, listErr := range s.List(ctx, key) {
 		err = cmp.Or(err, listErr)
 	}
-	return cmp.Or(err, s.Delete(ctx, key))
-}
-
-// Put implements blob.Store.
-func (s *Store) Put(ctx context.Context, key string, r io.Reader, size int64) error {
-	if err := blob.CheckKey(key); err != nil {
-		return err
-	}
-	if size < 0 || size > objectBytesMax {
-		return problem.New(problem.Invalid, "blob size must be 0 to %d bytes", int64(objectBytesMax))
-	}
-	ctx, watch := newWatchdog(ctx, s.timeout)
-	defer watch.end()
-	// The client could rewind a seeker itself, but it seeks to zero, and does so while the failed
-	// request may still be reading.
-	for attempt := 1; ; attempt++ {
-		body := &requestBody{r: r, left: size, watch: watch}
-		// Signing each chunk would cost a second pass over the data, and TLS already protects it.
-		_, err := s.client.PutObject(ctx, s.bucket, s.folder+key, body, size, "", "", minio.PutObjectOptions{DisableContentSha256: true})
-		left, readErr := body.detach()
-		switch {
-		case readErr != nil:
-			return fmt.Errorf("read the blob's content: %w", readErr)
-		case err == nil:
-			return nil
-		case attempt == attemptsMax || ctx.Err() != nil || !transient(err) || !rewind(r, size-left):
-			return s.explain(ctx, "write", err)
-		}
-	}
-}
-
-// rewind moves r back by n bytes and reports whether it could.
-func rewind(r io.Reader, n int64) bool {
-	seeker, ok := r.(io.Seeker)
-	if !ok {
-		return n == 0
-	}
-	_, err := seeker.Seek(-n, io.SeekCurrent)
-	return err == nil
+	return blob.WithReason(cmp.Or(err, s.Delete(ctx, key)))
 }
 
 // Get implements blob.Store.
@@ -183,7 +127,7 @@ func (s *Store) Get(ctx context.Context, key string, offset, length int64) (io.R
 	ctx, watch := newWatchdog(ctx, s.timeout)
 	body, info, header, err := s.client.GetObject(ctx, s.bucket, s.folder+key, options)
 	if err == nil && offset > 0 && info.Size > 0 && header.Get("Content-Range") == "" {
-		err = errors.Join(errors.New("the server ignored the Range header"), body.Close())
+		err = errors.Join(errRangeIgnored, body.Close())
 	}
 	if err != nil {
 		defer watch.end()

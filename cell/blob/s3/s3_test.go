@@ -3,7 +3,6 @@ package s3_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,12 +12,15 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"parley/cell/blob"
 	"parley/cell/blob/s3"
 	"parley/internal/problem"
+	"parley/internal/s3test"
 	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // patientTimeout keeps a slow machine from failing the tests that are not about timeouts.
@@ -40,11 +42,6 @@ func serve(t *testing.T, handler http.HandlerFunc) s3.Config {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	return s3.Config{Endpoint: server.URL, Bucket: "bucket", AccessKey: "access", SecretKey: "secret", Timeout: patientTimeout}
-}
-
-func fail(w http.ResponseWriter, status int, code string) {
-	w.WriteHeader(status)
-	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
 }
 
 func startObject(w http.ResponseWriter, size int) {
@@ -79,7 +76,7 @@ func TestPutRetriesFromTheReadersPosition(t *testing.T) {
 		case 1:
 			panic(http.ErrAbortHandler)
 		case 2:
-			fail(w, http.StatusServiceUnavailable, "SlowDown")
+			s3test.Fail(w, http.StatusServiceUnavailable, "SlowDown", "Please reduce your request rate.")
 		}
 	}))
 	r := strings.NewReader("head content tail")
@@ -89,31 +86,57 @@ func TestPutRetriesFromTheReadersPosition(t *testing.T) {
 	}
 }
 
-func TestPutErrors(t *testing.T) {
+func TestPermanentErrorsKeepTheirCodeAndReason(t *testing.T) {
 	t.Parallel()
+	const reason = "arn:aws:iam::111122223333:role/parley may not do this"
 	for _, c := range []struct {
-		status   int
-		code     string
-		kind     problem.Kind
-		text     string
-		attempts int32
+		status int
+		code   string
+		kind   problem.Kind
+		text   string
 	}{
-		{500, "InternalError", problem.Unavailable, "status 500", 3},
-		{507, "XMinioStorageFull", problem.Full, "full", 1},
-		{403, "QuotaExceeded", problem.Full, "full", 1},
-		{403, "AccessDenied", problem.Unavailable, "permission to write", 1},
-		{403, "RequestTimeTooSkewed", problem.Unavailable, "clocks", 1},
-		{404, "NoSuchBucket", problem.Unavailable, "bucket does not exist", 1},
-		{301, "PermanentRedirect", problem.Unavailable, "another region", 1},
+		{507, "XMinioStorageFull", problem.Full, "full"},
+		{403, "QuotaExceeded", problem.Full, "full"},
+		{403, "AccessDenied", problem.Unavailable, "permission to write"},
+		{403, "RequestTimeTooSkewed", problem.Unavailable, "clocks"},
+		{404, "NoSuchBucket", problem.Unavailable, "bucket does not exist"},
+		{301, "PermanentRedirect", problem.Unavailable, "another region"},
+		{400, "ExpiredToken", problem.Unavailable, "session token"},
+		{400, "KMS.DisabledException", problem.Unavailable, "refused to write (status 400, KMS.DisabledException)"},
+		{501, "NotImplemented", problem.Unavailable, "refused to write (status 501, NotImplemented)"},
 	} {
-		var attempts atomic.Int32
-		s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
-			attempts.Add(1)
-			fail(w, c.status, c.code)
-		}))
-		err := s.Put(t.Context(), "key", strings.NewReader("x"), 1)
-		if !problem.Is(err, c.kind) || !strings.Contains(problem.Show(err), c.text) || attempts.Load() != c.attempts {
-			t.Errorf("%s: Put = %v after %d attempts, want %s with %q after %d", c.code, err, attempts.Load(), c.kind, c.text, c.attempts)
+		t.Run(c.code, func(t *testing.T) {
+			t.Parallel()
+			var attempts atomic.Int32
+			s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+				attempts.Add(1)
+				s3test.Fail(w, c.status, c.code, reason)
+			}))
+			err := s.Put(t.Context(), "key", strings.NewReader("x"), 1)
+			if !problem.Is(err, c.kind) || !strings.Contains(problem.Show(err), c.text) || attempts.Load() != 1 {
+				t.Errorf("Put = %v after %d attempts, want %s with %q after one", err, attempts.Load(), c.kind, c.text)
+			}
+			if shown := problem.Show(err); strings.Contains(shown, "try again") || strings.Contains(shown, "arn:") {
+				t.Errorf("users see %q, want neither a retry nor the server's reason", shown)
+			}
+			if shown := problem.Show(s.Check(t.Context())); !strings.Contains(shown, c.code) || !strings.Contains(shown, reason) {
+				t.Errorf("operators see %q, want the code and the reason", shown)
+			}
+		})
+	}
+}
+
+func TestObjectLockBucket(t *testing.T) {
+	t.Parallel()
+	s := open(t, serve(t, s3test.NewBucket().ServeHTTP))
+	testutil.Must(t, s.Check(t.Context()))
+	for key, r := range map[string]io.Reader{"seeker": strings.NewReader("content tail"), "stream": iotest.OneByteReader(strings.NewReader("content tail"))} {
+		testutil.Must(t, s.Put(t.Context(), key, r, 7))
+		stored, err := s.Get(t.Context(), key, 0, blob.ToEnd)
+		testutil.Must(t, err)
+		got, err := io.ReadAll(io.MultiReader(stored, r))
+		if _ = stored.Close(); err != nil || string(got) != "content tail" {
+			t.Errorf("%s: the blob and the rest of the reader are %q, %v", key, got, err)
 		}
 	}
 }
@@ -185,9 +208,8 @@ func TestGetNeverReturnsWrongBytes(t *testing.T) {
 		startObject(w, 10)
 		_, _ = w.Write([]byte("short"))
 	}))
-	if _, err := s.Get(t.Context(), "key", 3, 2); err == nil {
-		t.Error("Get accepted a response that ignores the range")
-	}
+	_, err := s.Get(t.Context(), "key", 3, 2)
+	wantUnavailable(t, err, "ignored the Range header; the operator must")
 	r, err := s.Get(t.Context(), "key", 0, blob.ToEnd)
 	if err != nil {
 		t.Fatal(err)

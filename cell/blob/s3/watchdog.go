@@ -60,19 +60,17 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.left -= int64(n); err == nil || b.left == 0 {
 		return n, nil
 	}
-	if b.err = err; err == io.EOF { // a wrapped io.EOF is the reader's own error
-		b.err = io.ErrUnexpectedEOF
-	}
+	b.err = err
 	b.watch.cancel(errAborted) // skips the client's backoff
 	return 0, errAborted
 }
 
-// detach ends the use of the caller's reader. It returns the bytes not read and the reader's error.
-func (b *requestBody) detach() (left int64, err error) {
+// detach ends the use of the caller's reader. It returns the reader's error.
+func (b *requestBody) detach() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.r = nil
-	return b.left, b.err
+	return b.err
 }
 
 // responseBody is the reader that Get returns.
