@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/cell/blob"
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -24,23 +25,16 @@ func (s *Service) ReadChunk(ctx context.Context, p topology.Place, id topology.F
 	if c.Blob != name {
 		return nil, errNoFile()
 	}
-	body, err := s.openChunk(ctx, p, c, 0)
+	data, err := s.readBlob(ctx, p, c)
 	if err != nil {
-		return nil, err
+		return nil, blob.WithReason(err)
 	}
-	defer func() { _ = body.Close() }() // it was only read
-	// io.ReadFull would return the same error for a short blob and for a broken connection.
-	data := bytes.NewBuffer(make([]byte, 0, c.Size+bytes.MinRead))
-	n, err := data.ReadFrom(io.LimitReader(body, c.Size))
-	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "failed to read file %s from the file store", id)
-	}
-	if n < c.Size {
+	if int64(len(data)) < c.Size {
 		s.log.Error("blob is truncated in the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
 		return nil, problem.New(problem.Internal, "file %s is corrupt: part of its content is %s; restore it from a backup or delete its message", id, contentLost)
 	}
 	s.metrics.bytes.WithLabelValues("read").Add(float64(c.Size))
-	return data.Bytes(), nil
+	return data, nil
 }
 
 // contentLost is part of every error for a missing or truncated blob. Do not reword it: IsContentLost
@@ -61,7 +55,7 @@ func (s *Service) WriteChunk(ctx context.Context, p topology.Place, c directory.
 		return problem.New(problem.Internal, "file %s is corrupt in the source cell; restore it from a backup or delete its message", c.File)
 	}
 	s.metrics.bytes.WithLabelValues("write").Add(float64(c.Size))
-	return s.metrics.countStoreError(ctx, s.blobs.Put(ctx, blobKey(p, c), bytes.NewReader(data), c.Size))
+	return s.metrics.countStoreError(ctx, blob.WithReason(s.blobs.Put(ctx, blobKey(p, c), bytes.NewReader(data), c.Size)))
 }
 
 // verifyConcurrency limits the concurrent reads of Verify.
@@ -96,7 +90,7 @@ func (s *Service) verifyChunk(ctx context.Context, p topology.Place, c directory
 		return nil
 	}
 	if err != nil {
-		return err
+		return blob.WithReason(err)
 	}
 	defer func() { _ = body.Close() }() // it was only read
 	n, err := io.Copy(io.Discard, body)

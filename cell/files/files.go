@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"parley/cell/blob"
 	"parley/cell/change"
@@ -94,7 +95,8 @@ type Service struct {
 	metrics    *metrics
 	thumbnails *media.Thumbnailer
 
-	thumbnailGates sync.Map // workspace ID to *semaphore.Weighted
+	readAheadMemory *semaphore.Weighted
+	thumbnailGates  sync.Map // workspace ID to *semaphore.Weighted
 }
 
 // New returns a Service. Call Run to start its background cleanup.
@@ -104,7 +106,7 @@ func New(cfg Config, d Deps) *Service {
 	}
 	return &Service{
 		cfg: cfg, dir: d.Directory, blobs: d.Blobs, channels: d.Channels, changes: d.Changes, limiter: d.Limiter, now: d.Now, log: d.Log,
-		metrics: newMetrics(d.Metrics), thumbnails: media.NewThumbnailer(),
+		metrics: newMetrics(d.Metrics), thumbnails: media.NewThumbnailer(), readAheadMemory: semaphore.NewWeighted(readAheadBytesMax),
 	}
 }
 

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -110,10 +111,11 @@ func (s *Service) Throttle(ctx context.Context, r io.Reader) io.Reader {
 	return s.limiter.Reader(ctx, r)
 }
 
-// Reader reads a file's content or thumbnail, opening one chunk at a time. The caller must close it.
+// Reader reads a file's content or thumbnail. The caller must close it.
 type Reader struct {
 	open   func(offset int64) (body io.ReadCloser, end int64, err error)
 	s      *Service
+	ahead  *readAhead // nil for a thumbnail
 	size   int64
 	offset int64
 	body   io.ReadCloser // the open chunk, if any
@@ -122,14 +124,8 @@ type Reader struct {
 
 // Content returns a reader for a file's content, which is valid until ctx is done.
 func (s *Service) Content(ctx context.Context, p topology.Place, f *directory.File) *Reader {
-	return &Reader{s: s, size: f.Size, open: func(offset int64) (io.ReadCloser, int64, error) {
-		c, err := s.dir.ChunkAt(ctx, p, f.ID, offset)
-		if err != nil {
-			return nil, 0, err
-		}
-		body, err := s.openChunk(ctx, p, c, offset-c.Start)
-		return body, c.Start + c.Size, err
-	}}
+	ahead := &readAhead{s: s, place: p, file: f.ID, size: f.Size}
+	return &Reader{s: s, size: f.Size, ahead: ahead, open: func(offset int64) (io.ReadCloser, int64, error) { return ahead.open(ctx, offset) }}
 }
 
 // Thumbnail is like Content for a file's thumbnail. It returns NotFound if there is none.
@@ -167,6 +163,21 @@ func (s *Service) openChunk(ctx context.Context, p topology.Place, c directory.C
 	return nil, problem.Wrap(s.metrics.countStoreError(ctx, err), problem.Internal, "the content of file %s is %s; ask the operator to restore it", c.File, contentLost)
 }
 
+// readBlob reads a chunk's blob into memory. The result is shorter than the chunk if the blob is truncated.
+func (s *Service) readBlob(ctx context.Context, p topology.Place, c directory.Chunk) ([]byte, error) {
+	body, err := s.openChunk(ctx, p, c, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	// io.ReadFull would return the same error for a short blob and for a broken connection.
+	data := bytes.NewBuffer(make([]byte, 0, c.Size+bytes.MinRead))
+	if _, err := data.ReadFrom(io.LimitReader(body, c.Size)); err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "failed to read file %s from the file store", c.File)
+	}
+	return data.Bytes(), nil
+}
+
 // Read implements io.Reader.
 func (r *Reader) Read(b []byte) (n int, err error) {
 	if r.offset >= r.size {
@@ -182,7 +193,7 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 	r.s.metrics.bytes.WithLabelValues("read").Add(float64(n))
 	switch r.offset += int64(n); {
 	case n > 0 && r.offset == r.end:
-		r.Close()
+		r.closeChunk()
 		return n, nil
 	case errors.Is(err, io.EOF), r.offset >= r.end:
 		return n, problem.New(problem.Internal, "the stored content of the file is truncated; ask the operator to restore it")
@@ -207,8 +218,14 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	return offset, nil
 }
 
-// Close closes the open chunk.
+// Close closes the open chunk and discards those that were read ahead.
 func (r *Reader) Close() {
+	if r.closeChunk(); r.ahead != nil {
+		r.ahead.reset()
+	}
+}
+
+func (r *Reader) closeChunk() {
 	if r.body != nil {
 		_ = r.body.Close() // it was only read
 		r.body = nil
