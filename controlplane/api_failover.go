@@ -81,6 +81,7 @@ func (a *api) failoverItems(in *controlv1.FailoverRequest) (items []*failoverIte
 	if err := checkExpectedVersion(in.GetMutation(), version); err != nil {
 		return nil, err
 	}
+	var unplaced []*failoverItem
 	a.n.fsm.read(func(s *state.State) {
 		for id, w := range s.Workspaces {
 			if !covers(w, s.Cells[w.Cell].Region) || w.State == state.WorkspaceDeleting {
@@ -88,6 +89,8 @@ func (a *api) failoverItems(in *controlv1.FailoverRequest) (items []*failoverIte
 			}
 			item := &failoverItem{w: w, standby: s.Replication[id].Standby, epoch: max(w.Epoch, s.Replication[id].EpochFloor) + 1}
 			switch cell := item.standby.Cell; {
+			case cell == "" && s.Replication[id].Policy.Mode != state.StandbyNone:
+				unplaced = append(unplaced, item)
 			case cell == "":
 				item.skip = "it has no standby; if its cell is lost, restore it from a backup"
 			case s.Cells[cell].Region == in.GetRegion():
@@ -96,11 +99,23 @@ func (a *api) failoverItems(in *controlv1.FailoverRequest) (items []*failoverIte
 			items = append(items, item)
 		}
 	})
+	for _, item := range unplaced {
+		item.skip = describeUnplaced(item.w, a.n.lead.standbyProgress(item.w.ID).Error)
+	}
 	if in.GetWorkspace() != "" && len(items) == 0 {
 		return nil, problem.New(problem.Conflict, "workspace %s is being deleted", in.GetWorkspace())
 	}
 	slices.SortFunc(items, func(a, b *failoverItem) int { return cmp.Compare(a.w.Slug, b.w.Slug) })
 	return items, nil
+}
+
+// describeUnplaced explains why a workspace that should have a standby cannot fail over yet. obstacle is
+// what has kept the leader from placing one, if anything.
+func describeUnplaced(w state.Workspace, obstacle string) string {
+	if obstacle != "" {
+		obstacle = " (last error: " + obstacle + ")"
+	}
+	return fmt.Sprintf("a new standby is being placed%s; wait until `parley workspace show %s` reports it as ready, or restore from a backup if the primary is lost", obstacle, w.Slug)
 }
 
 // failoverTarget looks up the workspace, cell or region of a request.
@@ -173,13 +188,13 @@ func (a *api) skipUnready(ctx context.Context, items []*failoverItem, force bool
 			states, err := a.n.lead.inspectStandbys(ctx, workspaceIDs(group))
 			for _, item := range group {
 				got, known := states[item.w.ID]
-				switch item.lossFrom = got.AsOf; {
+				switch item.lossFrom = completeUntil(item.standby, got); {
 				case !known && err != nil:
 					item.skip = fmt.Sprintf("its standby in cell %s is %s and cannot be inspected: %s", cell, item.standby.Status, problem.Show(err))
 				case !got.Seeded || got.Diverged || item.standby.Diverged:
 					item.skip = fmt.Sprintf("its standby in cell %s has no complete copy yet; wait for it, or restore from a backup if the primary is lost", cell)
 				case !force:
-					item.skip = describeBehind(item.standby, got.AsOf)
+					item.skip = describeBehind(item.standby, item.lossFrom)
 				}
 			}
 		})

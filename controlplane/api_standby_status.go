@@ -60,13 +60,23 @@ func (a *api) addReplication(w *controlv1.Workspace, r state.Replication, health
 	if progress.State.Version < r.Standby.ID { // the report is from an earlier standby
 		progress.State = cellapi.AssignmentState{}
 	}
-	s.Seeded, s.CompleteUntilUs, s.Error = progress.State.Seeded, progress.State.AsOf, cmp.Or(progress.Error, progress.State.Error)
+	s.Seeded, s.CompleteUntilUs, s.Error = progress.State.Seeded, completeUntil(r.Standby, progress.State), cmp.Or(progress.Error, progress.State.Error)
 	if c := progress.State.Copy; c != nil {
 		s.ChangesCopied, s.ChangesBehind, s.BytesCopied, s.Error = c.Changes, c.Behind, c.Bytes, cmp.Or(s.GetError(), c.Trouble)
 	}
 	if s.Error = cmp.Or(s.GetError(), r.Standby.Why); s.GetCompleteUntilUs() != 0 {
 		s.LagUs = max(0, a.n.deps.Now().UnixMicro()-s.GetCompleteUntilUs())
 	}
+}
+
+// completeUntil returns the time (µs) before which a standby that is not ready has every acknowledged
+// change, or 0 if that is unknown. got is its cell's latest response, if any. A cell reports no time
+// between a restart and its next copy pass, so the time when the standby was last ready counts too.
+func completeUntil(b state.Standby, got cellapi.AssignmentState) int64 {
+	if b.Diverged || got.Diverged || got.Version != 0 && !got.Seeded {
+		return got.AsOf
+	}
+	return max(got.AsOf, b.ReadyUntil)
 }
 
 // describeCells returns cells with their load, standbys and partners.

@@ -217,10 +217,13 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		case "moved", "finished":
 			bar.stop()
 			fmt.Fprintf(stderr, "workspace %s moved to cell %s (write pause: %s)\n", move.GetSlug(), move.GetTo(), convoy.PauseOf(move))
+			if cell := currentCell(ctx, c, move); cell != "" && cell != move.GetTo() {
+				fmt.Fprintf(stderr, "workspace %s is now in cell %s\n", move.GetSlug(), cell)
+			}
 			return show(cmd, move, migrationTable(move))
 		case "stayed":
 			bar.stop()
-			return problem.New(problem.Conflict, "move aborted, workspace %s remains in cell %s: %s", move.GetSlug(), move.GetFrom(), move.GetWhy())
+			return abortedError(move, currentCell(ctx, c, move))
 		}
 		if err := abort.Check(move); err != nil {
 			return err
@@ -241,6 +244,28 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		if now, err := getMigration(ctx, c, move.GetNumber()); err == nil {
 			move = now
 		}
+	}
+}
+
+// currentCell returns the cell of a move's workspace, or "" if the lookup fails. After a failover, a
+// restore or a later move, it can be neither the source nor the target.
+func currentCell(ctx context.Context, c controlv1connect.ControlServiceClient, move *controlv1.Migration) string {
+	r, err := c.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: move.GetWorkspace()}))
+	if err != nil {
+		return ""
+	}
+	return r.Msg.GetWorkspace().GetCell()
+}
+
+// abortedError reports an aborted move. cell is the result of currentCell.
+func abortedError(move *controlv1.Migration, cell string) error {
+	switch cell {
+	case "":
+		return problem.New(problem.Conflict, "move of workspace %s was aborted: %s", move.GetSlug(), move.GetWhy())
+	case move.GetFrom():
+		return problem.New(problem.Conflict, "move aborted, workspace %s remains in cell %s: %s", move.GetSlug(), cell, move.GetWhy())
+	default:
+		return problem.New(problem.Conflict, "move aborted, workspace %s is now in cell %s: %s", move.GetSlug(), cell, move.GetWhy())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,9 @@ type replicatingCell struct {
 	unseeded atomic.Bool
 	behind   atomic.Bool // its standbys are seeded, but complete no copy pass
 	down     atomic.Bool
+	// restarted is like behind, but the cell does not know until when its standbys are complete.
+	restarted atomic.Bool
+	cutOff    atomic.Bool // its heartbeats to other cells fail
 }
 
 // asOf is the time up to which the standbys of a cell that is behind are complete.
@@ -48,6 +52,8 @@ func (c *replicatingCell) assign(w http.ResponseWriter, r *http.Request) {
 			s.Role, s.Copy = cellapi.RoleStandby, &cellapi.CopyProgress{Changes: 30, Behind: 70}
 		case o.Standby.Cell == c.id && c.behind.Load():
 			s.Role, s.Seeded, s.AsOf = cellapi.RoleStandby, true, asOf.UnixMicro()
+		case o.Standby.Cell == c.id && c.restarted.Load():
+			s.Role, s.Seeded = cellapi.RoleStandby, true
 		case o.Standby.Cell == c.id:
 			s.Role, s.Seeded, s.Passed = cellapi.RoleStandby, true, o.Pass
 		case o.Retain:
@@ -56,6 +62,21 @@ func (c *replicatingCell) assign(w http.ResponseWriter, r *http.Request) {
 		states[i] = s
 	}
 	_ = json.NewEncoder(w).Encode(states) // fails only if the leader has disconnected
+}
+
+func (c *replicatingCell) report(w http.ResponseWriter, _ *http.Request) {
+	var report cellapi.ReplicationReport
+	for _, id := range []topology.CellID{"eu-1", "eu-2", "us-1"} {
+		p := cellapi.PartnerLag{Cell: id, LagUS: 1500}
+		if c.cutOff.Load() {
+			p.FailingUS = time.Minute.Microseconds()
+		}
+		report.Partners = append(report.Partners, p)
+	}
+	if c.down.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	_ = json.NewEncoder(w).Encode(report) // fails only if the leader has disconnected
 }
 
 // standbyCluster starts control nodes in the given sites, the cells eu-1, eu-2 and us-1, and the cell
@@ -70,10 +91,6 @@ func standbyCluster(t *testing.T, sites ...string) (*controltest.Cluster, map[st
 	}
 	c.Leader()
 	connectTo(t, c)
-	var report cellapi.ReplicationReport
-	for _, id := range []topology.CellID{"eu-1", "eu-2", "us-1"} {
-		report.Partners = append(report.Partners, cellapi.PartnerLag{Cell: id, LagUS: 1500})
-	}
 	cells := map[string]*replicatingCell{}
 	for region, ids := range map[string][]string{"eu": {"eu-1", "eu-2", "eu-old"}, "us": {"us-1"}} {
 		etcd := c.Etcd(region)
@@ -86,12 +103,7 @@ func standbyCluster(t *testing.T, sites ...string) (*controltest.Cluster, map[st
 			})
 			if cells[id] = cell; id != "eu-old" {
 				fake.Mux.HandleFunc("PUT "+cellapi.PathAssignments, cell.assign)
-				fake.Mux.HandleFunc("GET "+cellapi.PathReplication, func(w http.ResponseWriter, _ *http.Request) {
-					if cell.down.Load() {
-						w.WriteHeader(http.StatusServiceUnavailable)
-					}
-					_ = json.NewEncoder(w).Encode(report)
-				})
+				fake.Mux.HandleFunc("GET "+cellapi.PathReplication, cell.report)
 			}
 			step{"cell create " + id + " --region " + region, 0, ``, ``}.run(t)
 			keepReporting(t, fake, id)
@@ -263,4 +275,29 @@ func TestFailoverCommands(t *testing.T) {
 		step{"audit", 0, `standby\.discard_copy(.|\n)*standby\.force_failover(.|\n)*standby\.failover`, ``},
 	)
 	awaitOutput(t, "workspace show late", "eu-2", "active", "eu-1", "ready")
+}
+
+func TestMessagesAfterTheLossOfACell(t *testing.T) {
+	t.Parallel()
+	_, cells := standbyCluster(t, "eu", "us", "witness")
+	runSteps(t,
+		step{"workspace create --slug acme --region eu --pin eu-1 --standby us-1", 0, `us-1 +ready`, ``},
+		step{"workspace update acme --pin=", 0, ``, ``},
+	)
+	move := strings.Fields(step{"workspace move acme --to eu-2 --at +2h --detach", 0, `\n\d+ +acme`, ``}.run(t).out)
+	number := move[slices.Index(move, "acme")-1]
+
+	// The standby's cell fails. Then the primary fails, and the standby's cell restarts.
+	cells["us-1"].restarted.Store(true)
+	cells["eu-1"].cutOff.Store(true)
+	awaitOutput(t, "workspace show acme", "us-1", "degraded")
+	cells["eu-1"].down.Store(true)
+	runSteps(t,
+		step{"workspace show acme -o json", 0, `"complete_until_us": +"[1-9]`, ``},
+		step{"workspace failover acme", 4, `^$`, `may lack the changes since 20`},
+		step{"workspace failover acme --force --dry-run", 0, `acme +eu-1 +us-1 +the changes since 20`, `may lose the changes since 20`},
+		step{"workspace failover acme --force --yes", 0, ``, `are served`},
+		step{"migration watch " + number, 4, `^$`, `move aborted, workspace acme is now in cell us-1: the workspace failed over`},
+		step{"workspace failover acme", 4, `^$`, `a new standby is being placed.*parley workspace show acme`},
+	)
 }

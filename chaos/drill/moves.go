@@ -30,7 +30,7 @@ func (w *cluster) move(ctx context.Context, workspace, to string) error {
 			return err
 		}
 		if !w.cfg.Short || try == maxMoveAttempts {
-			return fmt.Errorf("move %d was aborted and the workspace remains in %s: %s", m.Number, m.From, m.Why)
+			return fmt.Errorf("move %d from %s was aborted: %s", m.Number, m.From, m.Why)
 		}
 	}
 }
