@@ -2,6 +2,7 @@ package check
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"parley/chaos/history"
@@ -28,15 +29,24 @@ func checkAvailability(r *Run, o Options, f *finding) {
 		if acked < o.MinPosts {
 			f.inconclusive("only %d posts were acked during %s; a verdict needs at least %d", acked, s.name, o.MinPosts)
 		}
-		b, ok := o.Budgets[s.name]
-		if !ok {
-			continue
-		}
-		if p := r.pause(s); p.P99 > b.P99 || p.Max > b.Max {
-			f.tooSlow("%s: client pause of p99 %s, max %s exceeds the budget of p99 %s, max %s; longest pause: %s", s.name,
-				round(p.P99), round(p.Max), b.P99, b.Max, r.describeLongestWait(s))
+		b := o.Budgets[s.name]
+		if p := r.pause(s); b.P99 > 0 && p.P99 > b.P99 || b.Max > 0 && p.Max > b.Max {
+			f.tooSlow("%s: client pause of p99 %s, max %s exceeds the budget of %s; longest pause: %s", s.name,
+				round(p.P99), round(p.Max), b.describe(), r.describeLongestWait(s))
 		}
 	}
+}
+
+// describe lists the limits that are set.
+func (b Budget) describe() string {
+	var limits []string
+	if b.P99 > 0 {
+		limits = append(limits, "p99 "+b.P99.String())
+	}
+	if b.Max > 0 {
+		limits = append(limits, "max "+b.Max.String())
+	}
+	return strings.Join(limits, ", ")
 }
 
 func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }

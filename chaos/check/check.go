@@ -19,7 +19,7 @@ const (
 	Inconclusive Verdict = "inconclusive"
 )
 
-// Budget limits client pauses during a fault.
+// Budget limits client pauses during a fault. A limit of 0 is not checked.
 type Budget struct{ P99, Max time.Duration }
 
 // Options configures the checks and their limits.

@@ -369,3 +369,20 @@ func TestLoad_ErrorHasTheLineNumber(t *testing.T) {
 		t.Error("Load succeeded for a missing file")
 	}
 }
+
+func TestCheck_OmitsBudgetsThatAreNotSet(t *testing.T) {
+	rs := newGood(0).make()
+	rs[pick(rs, kind(history.OK, history.DoPost))].AtUS += 5_000_000
+	for budget, want := range map[check.Budget]string{
+		{Max: time.Second}:                       "the budget of max 1s;",
+		{P99: time.Second}:                       "the budget of p99 1s;",
+		{P99: time.Second, Max: 2 * time.Second}: "the budget of p99 1s, max 2s;",
+		{Max: time.Minute}:                       "",
+		{}:                                       "",
+	} {
+		got := violations(t, rs, check.Options{Budgets: map[string]check.Budget{"f": budget}})["avail"]
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v: got %q, want %q", budget, got, want)
+		}
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -189,7 +188,7 @@ func (e *Experiment) checkHistory(r *report.Result, complete, hasFinalState bool
 func (e *Experiment) checkOptions(hasFinalState bool) check.Options {
 	o, b := e.Check, e.Drill.Budgets
 	o.Key, o.ControlMax = history.DefaultKey, b.ControlGroup
-	o.Budgets = map[string]check.Budget{e.Drill.Name: {P99: cmp.Or(b.PauseP99, math.MaxInt64), Max: cmp.Or(b.PauseMax, math.MaxInt64)}}
+	o.Budgets = map[string]check.Budget{e.Drill.Name: {P99: b.PauseP99, Max: b.PauseMax}}
 	hasControlGroup := false
 	for _, p := range e.Load.People {
 		hasControlGroup = hasControlGroup || p.Role == history.RoleControl
