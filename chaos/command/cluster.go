@@ -67,6 +67,7 @@ func (f *runFlags) runOnCluster(cmd *cobra.Command, d *scenario.Drill) error {
 		return refusal(cmd, err)
 	}
 	progress, base := progressPrinter(cmd), filepath.Join(dir, d.Name)
+	host.Progress = progress
 	progress("the journal is in " + dir + "; Ctrl-C reverts all faults")
 	defer context.AfterFunc(cmd.Context(), func() { progress("interrupted; reverting all faults") })()
 	result, err := plan.Run(cmd.Context(), runner.Options{Journal: journal, History: base + ".jsonl", Progress: progress})

@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"embed"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -83,6 +84,9 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 	if err := canary.Retry(ready, canary.Recoverable, func() error { return w.checkRegistered(ready) }); err != nil {
 		return nil, err
 	}
+	if err := w.protectFromRollback(ready, d.File); err != nil {
+		return nil, err
+	}
 	if err := canary.Retry(ready, func(err error) bool { return problem.Is(err, problem.Precond) }, func() (err error) {
 		plan, err = runner.Prepare(ready, w.adjusted(d), target)
 		return err
@@ -107,6 +111,15 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 	}
 	o := runner.Options{Journal: journal, History: filepath.Join(w.cfg.Dir, name+".jsonl"), Script: w.cfg.Script, Speed: w.cfg.Speed, Progress: w.cfg.Progress}
 	return plan.Run(ctx, o)
+}
+
+// protectFromRollback gives the cluster's own workspaces standbys if a drill has a rollback, which would
+// otherwise refuse their cells.
+func (w *cluster) protectFromRollback(ctx context.Context, d *scenario.Drill) error {
+	if !slices.ContainsFunc(d.Faults, func(f scenario.Fault) bool { return f.Do == scenario.Rollback }) {
+		return nil
+	}
+	return errors.Join(w.protect(ctx, swarmWorkspace, w.standbyCell().id), w.protect(ctx, controlWorkspace, w.standbyCell().id))
 }
 
 // checkRegistered verifies that the control plane knows every edge, which it may learn after they are ready.
@@ -139,7 +152,7 @@ func (h host) Find(n inject.Node) (out []inject.Process, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, inject.Process{Name: name})
+		out = append(out, inject.Process{Name: name, Config: h.ConfigFile(name)})
 	}
 	return out, nil
 }

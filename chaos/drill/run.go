@@ -307,7 +307,12 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	if d.Quiet {
 		e.Check.MinPosts = 1
 	}
+	addFailovers := func(*report.Result) {}
+	if d.sites != nil && d.sites.standby {
+		addFailovers = runner.WatchStandby(ctx, w.api, swarmWorkspace)
+	}
 	e.Run(ctx, out)
+	addFailovers(out)
 	w.checkBudgets(d)
 	for _, v := range w.violations {
 		out.Add("the drill's own check", v)

@@ -13,8 +13,8 @@ func TestConfig_DrillsSuitTheStores(t *testing.T) {
 		return slices.ContainsFunc(ds, func(d Drill) bool { return d.Name == name })
 	}
 	for script, want := range map[string]map[string]bool{
-		"":                      {"gateway-crash": true, "disk-full": true, "redis-kill": false},
-		"tools/engines/engines": {"gateway-crash": true, "disk-full": false, "redis-kill": true},
+		"":                      {"gateway-crash": true, "disk-full": true, "primary-rollback": true, "redis-kill": false},
+		"tools/engines/engines": {"gateway-crash": true, "disk-full": false, "primary-rollback": false, "redis-kill": true},
 	} {
 		ds, err := Config{Engines: script}.drills()
 		if err != nil {

@@ -71,7 +71,8 @@ const (
 
 // siteDrills returns the drills that run on three sites.
 func siteDrills() []Drill {
-	standby := &siteOptions{standby: true}
+	standby, rollback := &siteOptions{standby: true}, builtin("primary-rollback", false)
+	rollback.Embedded, rollback.sites = true, &siteOptions{}
 	return []Drill{
 		{
 			Name: "primary-wipe", Title: "the primary cell is killed and its data deleted; a new standby is seeded and promoted", Short: true,
@@ -82,7 +83,7 @@ func siteDrills() []Drill {
 		}, {
 			Name: "primary-partition", Title: "the primary cell and an edge are cut off from the standby and the control plane, with clients on both sides", Embedded: true,
 			P99: cellLossBudget, Max: cellLossBudget, Do: partitionPrimary, sites: standby,
-		}, {
+		}, rollback, {
 			Name: "standby-loss", Title: "the standby's cell is killed; it returns, catches up and is promoted", Embedded: true,
 			P99: standbyLossBudget, Max: standbyLossBudget, Do: loseStandby, sites: standby,
 		}, {

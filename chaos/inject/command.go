@@ -57,15 +57,16 @@ func execute(ctx context.Context, dir string, c scenario.Command, started func(g
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("`%s` was stopped: %w%s", c, ctx.Err(), outputTail(out))
+		return fmt.Errorf("`%s` was stopped: %w%s", c, ctx.Err(), outputTail(out, 0))
 	default:
-		return fmt.Errorf("`%s` failed: %w%s", c, err, outputTail(out))
+		return fmt.Errorf("`%s` failed: %w%s", c, err, outputTail(out, 0))
 	}
 }
 
-func outputTail(f *os.File) string {
+// outputTail quotes the end of what was written to f after an offset.
+func outputTail(f *os.File, from int64) string {
 	size, _ := f.Seek(0, io.SeekEnd) // the output is optional
-	b := make([]byte, min(size, outputTailBytes))
+	b := make([]byte, min(max(size-from, 0), outputTailBytes))
 	n, _ := f.ReadAt(b, size-int64(len(b)))
 	words := strings.FieldsFunc(strings.ToValidUTF8(string(b[:n]), ""), func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
 	if len(words) == 0 {

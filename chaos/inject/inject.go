@@ -14,6 +14,7 @@ import (
 	"parley/chaos/report"
 	"parley/chaos/scenario"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
 	"parley/internal/sleep"
 )
 
@@ -41,8 +42,10 @@ type injection struct {
 	*Injector
 	Step
 
-	nodes []Node
-	undos []int
+	nodes   []Node
+	undos   []int
+	earlier *dataCopy // of a rollback
+	note    string
 	// evidence is what showed the fault's effect. If it is empty after the injection, observe looks for it.
 	evidence string
 	observe  func(ctx context.Context) string
@@ -55,7 +58,7 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	out := report.Fault{Name: s.Name, Action: string(s.Do)}
 	limited, cancel := context.WithTimeout(ctx, cmp.Or(s.Timeout, scenario.DefaultTimeout))
 	defer cancel()
-	err := canary.Retry(limited, canary.Recoverable, func() error { return j.claim(limited) })
+	err := j.await(limited, j.claim)
 	if err == nil {
 		defer j.release()
 		out.Targets = names(j.nodes)
@@ -66,7 +69,11 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	}
 	if err == nil {
 		j.hold(ctx)
-	} else if ctx.Err() == nil {
+	}
+	if err == nil && s.Do == scenario.Rollback {
+		err = j.rollBack(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("cannot inject fault %s: %w", s, err)
 	} else {
 		err = nil
@@ -76,13 +83,28 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	} else if len(j.undos) > 0 {
 		in.Announce("reverted " + out.Label())
 	}
-	out.Ended, out.Evidence = time.Now(), j.evidence
+	out.Ended, out.Evidence, out.Note = time.Now(), j.evidence, j.note
 	if err != nil {
 		out.Error = err.Error()
 		return out, err
 	}
-	j.awaitTargets(ctx)
+	if j.awaitTargets(ctx); s.Do == scenario.Rollback { // it affects users only after the restart
+		out.Ended = time.Now()
+	}
 	return out, nil
+}
+
+// await retries until a condition holds or ctx is done. It announces the first obstacle.
+func (j *injection) await(ctx context.Context, condition func(context.Context) error) error {
+	announced := false
+	return canary.Retry(ctx, canary.Recoverable, func() error {
+		err := condition(ctx)
+		if err != nil && !announced && ctx.Err() == nil {
+			announced = true
+			j.Announce(fmt.Sprintf("%s is waiting: %v", j.Name, err))
+		}
+		return err
+	})
 }
 
 func names(nodes []Node) []string {
@@ -140,6 +162,8 @@ func (j *injection) inject(ctx context.Context) error {
 		return j.transferLeader(ctx)
 	case scenario.RunCommand:
 		return j.runCommands(ctx)
+	case scenario.Rollback:
+		return j.takeCopy(ctx)
 	default:
 		return j.signal(ctx)
 	}
@@ -182,11 +206,23 @@ func (j *injection) awaitTargets(ctx context.Context) {
 	}
 }
 
+// Processes returns the processes of a target that the step signals. It refuses those that the runner would
+// have to restart but cannot.
+func (s Step) Processes(h Host, n Node) ([]Process, error) {
+	found, err := h.Find(n)
+	for _, p := range found {
+		if p.namespace != "" && s.Do.Restarts() && s.Revert == nil {
+			return nil, problem.New(problem.Precond, "cannot restart %s, because it runs in another %s namespace; give the fault a revert command that starts it there", n, p.namespace)
+		}
+	}
+	return found, err
+}
+
 // signal sends the fault's signal to all processes of its targets at once.
 func (j *injection) signal(ctx context.Context) error {
 	var all []Process
 	for _, n := range j.nodes {
-		found, err := j.Host.Find(n)
+		found, err := j.Processes(j.Host, n)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,9 +18,9 @@ import (
 	"parley/internal/testutil"
 )
 
-// TestMain lets the test binary stand in for an edge. It exits when its standard input closes.
+// TestMain lets the test binary stand in for an edge or a cell. It exits when its standard input closes.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == scenario.RoleEdge {
+	if len(os.Args) > 1 && (os.Args[1] == scenario.RoleEdge || os.Args[1] == scenario.RoleCell) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		return
 	}
@@ -29,14 +30,22 @@ func TestMain(m *testing.M) {
 // startEdge starts a process that looks like the edge e1, with its config file in dir.
 func startEdge(t *testing.T, dir string) *exec.Cmd {
 	t.Helper()
+	cmd := prepareRole(t, dir, scenario.RoleEdge, "id: e1\n")
+	testutil.Must(t, cmd.Start())
+	return cmd
+}
+
+// prepareRole writes a config file into dir, and returns the command that runs a role with it.
+func prepareRole(t *testing.T, dir, role, config string) *exec.Cmd {
+	t.Helper()
 	testutil.Must(t, os.MkdirAll(dir, 0o700))
-	testutil.Must(t, os.WriteFile(filepath.Join(dir, "edge.yaml"), []byte("id: e1\n"), 0o600))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "config.yaml"), []byte(config), 0o600))
 	self, err := os.Executable()
 	testutil.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), self, scenario.RoleEdge, "--config=edge.yaml")
+	cmd := exec.CommandContext(t.Context(), self, role, "--config=config.yaml")
 	cmd.Dir = dir
 	_, err = cmd.StdinPipe()
-	testutil.Must(t, errors.Join(err, cmd.Start()))
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return cmd
 }
@@ -79,6 +88,52 @@ func TestLocal_SignalsOnlyItsOwnCluster(t *testing.T) {
 	}
 	startEdge(t, filepath.Join(dir, "a"))
 	testutil.Must(t, host.Restart(t.Context(), supervised))
+}
+
+func TestStep_RefusesToRestartAProcessInAnotherNamespace(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cmd := prepareRole(t, dir, scenario.RoleEdge, "id: e1\n")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	if err := cmd.Start(); err != nil {
+		t.Skipf("cannot create a network namespace: %v", err)
+	}
+	for _, c := range []struct {
+		fault   scenario.Fault
+		refused bool
+	}{
+		{scenario.Fault{Do: scenario.Kill}, true},
+		{scenario.Fault{Do: scenario.Terminate}, true},
+		{scenario.Fault{Do: scenario.Rollback}, true},
+		{scenario.Fault{Do: scenario.Kill, Revert: scenario.Command{"start-it"}}, false},
+		{scenario.Fault{Do: scenario.Pause}, false},
+	} {
+		_, err := inject.Step{Fault: c.fault}.Processes(inject.Local{ConfigDir: dir}, inject.Node{Role: scenario.RoleEdge, Name: "e1"})
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "another network namespace") {
+			t.Errorf("%+v: %v", c.fault, err)
+		}
+	}
+}
+
+func TestLocal_ReportsAFailedRestartAtOnce(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	p := inject.Process{
+		Name: "e1", PID: -1, Started: "0", Config: filepath.Join(dir, "config.yaml"), Log: filepath.Join(dir, "log"),
+		Program: "/bin/sh", Args: []string{"sh", "-c", "echo cannot bind >&2; exit 3"},
+	}
+	testutil.Must(t, os.WriteFile(p.Log, []byte("earlier output\n"), 0o600))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var said string
+	host := inject.Local{Progress: func(text string) { said = text; cancel() }}
+	err := host.Restart(ctx, p)
+	for err == nil && ctx.Err() == nil { // on a slow machine, the shell outlived the startup time
+		err = host.Restart(ctx, p)
+	}
+	if !strings.Contains(said, "exit status 3") || !strings.HasSuffix(said, "): cannot bind") {
+		t.Errorf("said %q, and returned %v", said, err)
+	}
 }
 
 // commandStep creates a file as its fault.

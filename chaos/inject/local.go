@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,12 +19,13 @@ import (
 	"parley/chaos/canary"
 	"parley/chaos/scenario"
 	"parley/internal/problem"
+	"parley/internal/process"
 	"parley/internal/sleep"
 )
 
 // Host controls the processes of nodes.
 //
-//  1. Find returns at least one running process of the node, or an error.
+//  1. Find returns at least one running process of the node, or an error. A rollback needs their Config.
 //  2. Signal returns once the process has exited or, for scenario.Pause, is suspended.
 //  3. Resume and Restart succeed if the process already runs.
 type Host interface {
@@ -46,6 +48,9 @@ type Process struct {
 	Env     []string `json:"env,omitempty"`
 	Dir     string   `json:"dir,omitempty"`
 	Log     string   `json:"log,omitempty"`
+
+	// namespace is a kind of namespace, such as network, that the process does not share with the runner.
+	namespace string
 }
 
 // String names the process.
@@ -61,6 +66,8 @@ func (p Process) String() string {
 type Local struct {
 	ConfigDir string
 	LogDir    string // for the output of a restarted process that did not write to a file
+	// Progress, if set, is told when a restart first fails. Restart keeps trying.
+	Progress func(text string)
 }
 
 // Find implements Host.
@@ -179,12 +186,24 @@ func (p Process) withStart(logDir string) Process {
 	if errors.Join(err1, err2, syscall.Stat(procFile(p.PID, ""), &owner)) != nil || int(owner.Uid) != os.Geteuid() || slices.Contains(env, fmt.Sprint("SYSTEMD_EXEC_PID=", p.PID)) {
 		return p
 	}
-	p.Program, p.Dir, p.Env = strings.TrimSuffix(program, " (deleted)"), dir, env
+	p.Program, p.Dir, p.Env, p.namespace = strings.TrimSuffix(program, " (deleted)"), dir, env, otherNamespace(p.PID)
 	p.Log, _ = os.Readlink(procFile(p.PID, "fd/2")) // checked next
 	if info, err := os.Stat(p.Log); err != nil || !info.Mode().IsRegular() {
 		p.Log = filepath.Join(logDir, p.Name+".log")
 	}
 	return p
+}
+
+// otherNamespace returns a kind of namespace that a process does not share with this one, or "".
+func otherNamespace(pid int) string {
+	for _, ns := range []struct{ file, kind string }{{"ns/net", "network"}, {"ns/mnt", "mount"}, {"ns/pid", "PID"}} {
+		theirs, err1 := os.Readlink(procFile(pid, ns.file))
+		ours, err2 := os.Readlink(filepath.Join("/proc/self", ns.file))
+		if errors.Join(err1, err2) == nil && theirs != ours {
+			return ns.kind
+		}
+	}
+	return ""
 }
 
 // state returns the state of the process, or "" if it has exited.
@@ -220,7 +239,7 @@ func (Local) Signal(ctx context.Context, p Process, a scenario.Action) error {
 	if err := p.send(signal); err != nil {
 		return fmt.Errorf("signal %s: %w", p, err)
 	}
-	for p.state() != want {
+	for p.state() != want || a == scenario.Pause && !process.AllThreadsStopped(p.PID) {
 		if sleep.For(ctx, 10*time.Millisecond) != nil {
 			return fmt.Errorf("%s did not react to the signal in time", p)
 		}
@@ -244,12 +263,13 @@ const (
 )
 
 // Restart implements Host. It starts the process as it was started before, or waits for its supervisor.
-func (Local) Restart(ctx context.Context, p Process) error {
+func (l Local) Restart(ctx context.Context, p Process) error {
 	for until := time.Now().Add(shutdownWait); p.state() != "" && time.Now().Before(until); {
 		if sleep.For(ctx, 100*time.Millisecond) != nil {
 			return errors.New("it may still be shutting down")
 		}
 	}
+	reported := l.Progress == nil
 	return canary.Retry(ctx, canary.Recoverable, func() error {
 		if slices.ContainsFunc(configured(func(file string) bool { return file == p.Config }), func(now Process) bool { return slices.Equal(now.Args, p.Args) }) {
 			return nil
@@ -257,16 +277,25 @@ func (Local) Restart(ctx context.Context, p Process) error {
 		if p.Program == "" {
 			return errors.New("no supervisor has restarted it; start it, and give the fault a revert command")
 		}
-		return p.start(ctx)
+		err := p.start(ctx)
+		if err != nil && !reported {
+			reported = true
+			l.Progress(fmt.Sprintf("cannot restart %s, retrying: %v", p.Name, err))
+		}
+		return err
 	})
 }
 
 func (p Process) start(ctx context.Context) error {
-	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the process has its own descriptor
+	earlier, err := log.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
 	cmd := &exec.Cmd{Path: p.Program, Args: p.Args, Env: append([]string{}, p.Env...), Dir: p.Dir, Stdout: log, Stderr: log, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -277,8 +306,8 @@ func (p Process) start(ctx context.Context) error {
 		return err
 	}
 	select {
-	case err := <-exited:
-		return errors.Join(fmt.Errorf("it exited after the restart; see %s", p.Log), err)
+	case <-exited:
+		return fmt.Errorf("it exited after the restart (%s; see %s)%s", cmd.ProcessState, p.Log, outputTail(log, earlier))
 	case <-ctx.Done():
 	case <-time.After(startupTime):
 	}

@@ -169,11 +169,8 @@ func (j *injection) contents(ctx context.Context) (map[string][]string, error) {
 	for _, w := range j.Planned {
 		planned[w.GetId()] = w.GetCell()
 	}
-	isTarget := func(cell string) bool {
-		return slices.ContainsFunc(j.nodes, func(n Node) bool { return n.Name == cell })
-	}
 	for _, w := range all {
-		if !isTarget(w.GetCell()) {
+		if !hasCell(j.nodes, w.GetCell()) {
 			continue
 		}
 		if planned[w.GetId()] != w.GetCell() && !slices.Contains(j.Canaries, w.GetId()) {
@@ -181,13 +178,22 @@ func (j *injection) contents(ctx context.Context) (map[string][]string, error) {
 		}
 		in[w.GetCell()] = append(in[w.GetCell()], w.GetId())
 	}
-	moves, err := listing.Migrations(ctx, j.API, "")
+	return in, checkNoMoves(ctx, j.API, j.nodes)
+}
+
+func hasCell(cells []Node, name string) bool {
+	return slices.ContainsFunc(cells, func(n Node) bool { return n.Name == name })
+}
+
+// checkNoMoves fails while a workspace is moving from or to one of the cells.
+func checkNoMoves(ctx context.Context, api API, cells []Node) error {
+	moves, err := listing.Migrations(ctx, api, "")
 	for _, m := range moves {
-		if isUndecided(m) && (isTarget(m.GetFrom()) || isTarget(m.GetTo())) {
-			return nil, fmt.Errorf("move %d of workspace %s has not finished", m.GetNumber(), m.GetSlug())
+		if isUndecided(m) && (hasCell(cells, m.GetFrom()) || hasCell(cells, m.GetTo())) {
+			return fmt.Errorf("move %d of workspace %s has not finished", m.GetNumber(), m.GetSlug())
 		}
 	}
-	return in, err
+	return err
 }
 
 func (j *injection) drain(ctx context.Context) error {

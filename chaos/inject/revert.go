@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -63,6 +64,8 @@ func (r Reverter) revert(ctx context.Context, u Undo) error {
 		return r.Host.Resume(*u.Resume)
 	case u.Restart != nil:
 		return r.Host.Restart(ctx, *u.Restart)
+	case u.Remove != "":
+		return os.RemoveAll(u.Remove)
 	case u.Refill != nil:
 		return canary.Retry(ctx, canary.Recoverable, func() error { return u.Refill.run(ctx, r.API) })
 	case u.Canary != nil:

@@ -1,6 +1,7 @@
 package inject
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -114,6 +115,9 @@ func placedIn(ctx context.Context, api API, cells []Node, s scenario.Selector, c
 
 // choose returns the nodes that a step hits now.
 func (in *Injector) choose(ctx context.Context, s Step) ([]Node, error) {
+	if !s.Late && s.Do == scenario.Rollback {
+		return s.Targets, in.checkRollback(ctx, s.Targets[0])
+	}
 	if !s.Late {
 		return s.Targets, nil
 	}
@@ -130,8 +134,16 @@ func (in *Injector) choose(ctx context.Context, s Step) ([]Node, error) {
 			return !slices.ContainsFunc(inv.Nodes, func(now Node) bool { return now.is(n) && now.leader == *s.Target.Leader })
 		})
 	}
+	var refusal error
+	if s.Do == scenario.Rollback {
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
+			err := in.checkRollback(ctx, n)
+			refusal = cmp.Or(refusal, err)
+			return err != nil
+		})
+	}
 	if len(nodes) < max(int(s.Target.Count), 1) {
-		return nil, fmt.Errorf("the target %s matches too few of the planned nodes", s.Target)
+		return nil, cmp.Or(refusal, fmt.Errorf("the target %s matches too few of the planned nodes", s.Target))
 	}
 	return limit(nodes, s.Target.Count), nil
 }

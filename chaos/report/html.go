@@ -1,11 +1,13 @@
 package report
 
 import (
+	"cmp"
 	_ "embed" // for the page
 	"fmt"
 	"html/template"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,10 +33,11 @@ func (r *Result) WriteHTML(w io.Writer) error {
 	return t.Execute(w, struct {
 		*Result
 
-		Phrase string
-		Budget time.Duration
-		Charts []chart
-	}{r, r.Verdict.phrase(), MonthlyErrorBudget, r.charts()})
+		Phrase        string
+		Budget        time.Duration
+		Charts        []chart
+		StandbyEvents []standbyEvent
+	}{r, r.Verdict.phrase(), MonthlyErrorBudget, r.charts(), r.standbyEvents()})
 }
 
 func sentence(s string) string {
@@ -62,6 +65,8 @@ type chart struct {
 	Title        string
 	Lines        []line
 	Faults       []band
+	Unprotected  []band
+	Failovers    []tick
 	XAxis, YAxis []tick
 }
 
@@ -132,10 +137,10 @@ func roundUp(v float64) float64 {
 func (r *Result) span() time.Duration { return max(r.Ended.Sub(r.Began), time.Second) }
 
 func (r *Result) x(t time.Time) float64 {
-	return math.Round(10*(plotLeft+(plotRight-plotLeft)*min(t.Sub(r.Began).Seconds()/r.span().Seconds(), 1))) / 10
+	return math.Round(10*(plotLeft+(plotRight-plotLeft)*min(max(t.Sub(r.Began), 0).Seconds()/r.span().Seconds(), 1))) / 10
 }
 
-// newChart returns a chart with the time axis and the faults.
+// newChart returns a chart with the time axis, the faults, the failovers and the unprotected periods.
 func (r *Result) newChart(title string) chart {
 	c := chart{Title: title}
 	step := time.Duration(roundUp(r.span().Seconds()/10)) * time.Second
@@ -147,13 +152,46 @@ func (r *Result) newChart(title string) chart {
 	}
 	free := 0.0 // where the next number fits
 	for i, f := range r.Faults {
-		b := band{X: r.x(f.Began), Width: max(r.x(f.Ended)-r.x(f.Began), 1.5), Title: fmt.Sprintf("%d. %s", i+1, f.Label())}
+		b := r.band(f.Began, f.Ended, fmt.Sprintf("%d. %s", i+1, f.Label()))
 		if b.X >= free {
 			b.Number, free = strconv.Itoa(i+1), b.X+labelWidth
 		}
 		c.Faults = append(c.Faults, b)
 	}
+	for _, p := range r.Unprotected {
+		c.Unprotected = append(c.Unprotected, r.band(p.Began, cmp.Or(p.Ended, r.Ended), p.label()))
+	}
+	for _, f := range r.Failovers {
+		c.Failovers = append(c.Failovers, tick{r.x(f.At), f.label()})
+	}
 	return c
+}
+
+func (r *Result) band(began, ended time.Time, title string) band {
+	return band{X: r.x(began), Width: max(r.x(ended)-r.x(began), 1.5), Title: title}
+}
+
+func (p Period) label() string { return p.Workspace + " had no ready standby" }
+
+func (f Failover) label() string {
+	return fmt.Sprintf("%s failed over from %s to %s", f.Workspace, f.From, f.To)
+}
+
+// standbyEvent is a row in the table of failovers and unprotected periods.
+type standbyEvent struct {
+	Began, Ended time.Time // a failover has no end
+	Text         string
+}
+
+func (r *Result) standbyEvents() (events []standbyEvent) {
+	for _, f := range r.Failovers {
+		events = append(events, standbyEvent{Began: f.At, Text: f.label()})
+	}
+	for _, p := range r.Unprotected {
+		events = append(events, standbyEvent{p.Began, cmp.Or(p.Ended, r.Ended), p.label()})
+	}
+	slices.SortStableFunc(events, func(a, b standbyEvent) int { return a.Began.Compare(b.Began) })
+	return events
 }
 
 // path draws a level for each sample, and leaves a gap where there is no value.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -51,6 +52,10 @@ type Result struct {
 	Faults     []Fault     `json:"faults"`
 	Notes      []string    `json:"notes,omitempty"`
 
+	Failovers []Failover `json:"failovers,omitempty"`
+	// Unprotected lists when a workspace that should have a standby had no ready one.
+	Unprotected []Period `json:"unprotected,omitempty"`
+
 	Pause           check.Pause    `json:"pause"`
 	ClosedSockets   int            `json:"closed_sockets"`
 	Posts           swarm.Progress `json:"posts"`
@@ -80,6 +85,52 @@ type Fault struct {
 	Evidence    string        `json:"evidence"`
 	Error       string        `json:"error,omitempty"`
 	LongestWait time.Duration `json:"longest_wait"` // of a user during the fault
+	// Note says what the fault has left for the operator to do.
+	Note string `json:"note,omitempty"`
+}
+
+// Failover is the promotion of a workspace's standby, at the time when the runner saw it.
+type Failover struct {
+	Workspace string    `json:"workspace"` // slug
+	From      string    `json:"from"`
+	To        string    `json:"to"`
+	At        time.Time `json:"at"`
+}
+
+// Period is an interval in the life of a workspace.
+type Period struct {
+	Workspace string    `json:"workspace"` // slug
+	Began     time.Time `json:"began"`
+	Ended     time.Time `json:"ended,omitzero"` // zero if it outlasted the drill
+}
+
+// UnprotectedAt returns the workspaces that had no ready standby at a time.
+func (r *Result) UnprotectedAt(t time.Time) (slugs []string) {
+	for _, p := range r.Unprotected {
+		if !t.Before(p.Began) && (p.Ended.IsZero() || t.Before(p.Ended)) {
+			slugs = append(slugs, p.Workspace)
+		}
+	}
+	return slugs
+}
+
+// AllNotes returns the notes of the drill and of its faults. It also names the faults that began while a
+// workspace could not fail over.
+func (r *Result) AllNotes() []string {
+	notes := slices.Clone(r.Notes)
+	var numbers []string
+	for i, f := range r.Faults {
+		if f.Note != "" {
+			notes = append(notes, f.Note)
+		}
+		if len(r.UnprotectedAt(f.Began)) > 0 {
+			numbers = append(numbers, strconv.Itoa(i+1))
+		}
+	}
+	if len(numbers) > 0 {
+		notes = append(notes, "faults that began while a workspace had no ready standby and could not fail over: no. "+strings.Join(numbers, ", "))
+	}
+	return notes
 }
 
 // Label names the fault and its targets.
@@ -170,7 +221,7 @@ func (r *Result) WriteText(w io.Writer) error {
 		fmt.Fprintf(w, "\n%d posts acknowledged, %d failed; pause p50 %s, max %s; %s of the monthly error budget used\n\n",
 			r.Posts.OK, r.FailedPosts(), Duration(r.Pause.P50), Duration(r.Pause.Max), percent(r.ErrorBudgetUsed))
 	}
-	for _, note := range r.Notes {
+	for _, note := range r.AllNotes() {
 		fmt.Fprintln(w, "note:", note)
 	}
 	fmt.Fprintln(w, strings.TrimSuffix(fmt.Sprintf("drill %s %s: %s", r.Drill, r.Verdict.phrase(), r.Reason), ": "))

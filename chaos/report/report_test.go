@@ -2,6 +2,7 @@ package report_test
 
 import (
 	"encoding/xml"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -76,5 +77,35 @@ func TestWriteHTML_IsSelfContainedAndKeepsTextAsText(t *testing.T) {
 		if strings.Contains(b.String(), text) != want {
 			t.Errorf("contains %q: %t", text, !want)
 		}
+	}
+}
+
+func TestReport_ShowsFailoversAndUnprotectedPeriods(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(1e9+s, 0) }
+	r := report.Result{
+		Drill: "d", Began: at(0), Ended: at(100), Step: time.Second, Series: []check.Sample{{At: at(0), Acked: 1}},
+		Faults:      []report.Fault{{Name: "partition", Began: at(10), Ended: at(26)}, {Name: "kill", Began: at(26), Ended: at(40)}, {Name: "move", Began: at(70), Ended: at(71)}},
+		Failovers:   []report.Failover{{Workspace: "acme", From: "a", To: "b", At: at(20)}},
+		Unprotected: []report.Period{{Workspace: "acme", Began: at(20), Ended: at(70)}, {Workspace: "acme", Began: at(90)}},
+	}
+	r.Decide()
+	var page, text strings.Builder
+	if err := errors.Join(r.WriteHTML(&page), r.WriteText(&text)); err != nil {
+		t.Fatal(err)
+	}
+	for want, count := range map[string]int{
+		`<line class="failover" x1="234.8"`:                    2, // once in each chart
+		`<rect class="unprotected" x="234.8" y="204" width="4`: 2,
+		`<rect class="unprotected" x="860.6" y="204" width="8`: 2,
+		"<td>acme failed over from a to b":                     1,
+		"1:30 – 1:40":                                          1,
+		`kill<br><span class="unprotected">acme had no`:        1,
+	} {
+		if got := strings.Count(page.String(), want); got != count {
+			t.Errorf("the page has %q %d times, want %d", want, got, count)
+		}
+	}
+	if !strings.Contains(text.String(), "could not fail over: no. 2\n") {
+		t.Errorf("the text does not name the second fault alone:\n%s", &text)
 	}
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,12 +47,13 @@ type Plan struct {
 	steps  []inject.Step
 	// workspaces are the real ones.
 	workspaces []*controlv1.Workspace
+	dataDirs   map[string]string // of the cells that may be rolled back
 }
 
 // Prepare plans a drill. It refuses a cluster that is unhealthy or already runs a drill, and a drill whose
 // targets or programs do not exist.
 func Prepare(ctx context.Context, d *scenario.Drill, t Target) (_ *Plan, err error) {
-	p := &Plan{drill: d, target: t}
+	p := &Plan{drill: d, target: t, dataDirs: map[string]string{}}
 	if err := checkAlone(ctx, t.API); err != nil {
 		return nil, err
 	}
@@ -168,10 +170,7 @@ func (p *Plan) checkStep(s inject.Step) error {
 		return problem.New(problem.Precond, "%s needs at least two nodes with the role %s", s.Do, to.Role)
 	}
 	for _, n := range s.Targets {
-		if !s.Do.Signals() {
-			break
-		}
-		if _, err := p.target.Host.Find(n); err != nil {
+		if err := p.checkTarget(s, n); err != nil {
 			return err
 		}
 	}
@@ -179,6 +178,18 @@ func (p *Plan) checkStep(s inject.Step) error {
 		return problem.New(problem.Invalid, "%v", err)
 	}
 	return p.checkPrograms(s.Inject, s.Verify, s.Revert)
+}
+
+// checkTarget verifies that a fault can signal a node and revert that, and that it loses no real data.
+func (p *Plan) checkTarget(s inject.Step, n inject.Node) (err error) {
+	switch {
+	case s.Do == scenario.Rollback:
+		_, p.dataDirs[n.Name], err = s.RollbackTarget(p.target.Host, n)
+		return cmp.Or(err, inject.CheckProtected(p.workspaces, n), p.checkPrograms(scenario.Command{inject.CopyProgram}))
+	case s.Do.Signals():
+		_, err = s.Processes(p.target.Host, n)
+	}
+	return err
 }
 
 func (p *Plan) checkPrograms(commands ...scenario.Command) error {

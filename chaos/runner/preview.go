@@ -31,6 +31,8 @@ type FaultPreview struct {
 	// ChosenLater means that the fault picks from Targets when it starts.
 	ChosenLater bool     `json:"chosen_later"`
 	Commands    []string `json:"commands,omitempty"`
+	// ReplacedDirs lists the data directories that a rollback may replace with an earlier copy.
+	ReplacedDirs []string `json:"replaced_dirs,omitempty"`
 }
 
 // AffectedWorkspace is a real workspace whose users could notice the drill.
@@ -50,8 +52,7 @@ func (p *Plan) Preview() *Preview {
 		out.Checks = append(out.Checks, c.String())
 	}
 	for _, s := range p.steps {
-		commands, _ := s.Commands() // Prepare has checked them
-		out.Faults = append(out.Faults, FaultPreview{s.Name, summarize(s), append([]inject.Node{}, s.Targets...), s.Late, commands})
+		out.Faults = append(out.Faults, p.previewStep(s))
 	}
 	for _, w := range p.workspaces {
 		var reasons []string
@@ -63,6 +64,17 @@ func (p *Plan) Preview() *Preview {
 		}
 	}
 	slices.SortFunc(out.Workspaces, func(a, b AffectedWorkspace) int { return strings.Compare(a.Slug, b.Slug) })
+	return out
+}
+
+func (p *Plan) previewStep(s inject.Step) FaultPreview {
+	out := FaultPreview{Name: s.Name, Summary: summarize(s), Targets: append([]inject.Node{}, s.Targets...), ChosenLater: s.Late}
+	out.Commands, _ = s.Commands() // Prepare has checked them
+	if s.Do == scenario.Rollback {
+		for _, n := range s.Targets {
+			out.ReplacedDirs = append(out.ReplacedDirs, p.dataDirs[n.Name])
+		}
+	}
 	return out
 }
 
@@ -101,6 +113,8 @@ func exposure(s inject.Step, w *controlv1.Workspace) (reasons []string) {
 		case cell && n.Name == w.GetCell() && s.Do == scenario.Failover && w.GetStandby() != nil:
 			reasons = append(reasons, "it fails over and is moved back")
 		case s.Do == scenario.Failover:
+		case cell && n.Name == w.GetCell() && s.Do == scenario.Rollback:
+			reasons = append(reasons, "its cell's data is rolled back, so it fails over")
 		case cell && n.Name == w.GetCell() && w.GetStandby() != nil:
 			reasons = append(reasons, "its cell is a target, so it may fail over")
 		case cell && n.Name == w.GetCell():
@@ -135,6 +149,9 @@ func (p *Preview) WriteText(w io.Writer) {
 		}
 		for _, c := range f.Commands {
 			fmt.Fprintln(w, "      ", c)
+		}
+		for _, dir := range f.ReplacedDirs {
+			fmt.Fprintf(w, "       DESTRUCTIVE: replaces %s with an earlier copy\n", dir)
 		}
 	}
 	fmt.Fprintf(w, "\nReal workspaces that could be affected: %d\n", len(p.Workspaces))

@@ -9,7 +9,10 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"parley/chaos/canary"
 	"parley/chaos/history"
@@ -41,6 +44,9 @@ type run struct {
 	injector *inject.Injector
 	canaries []*canary.Workspace // without the control group's
 	trial    Experiment
+
+	exclusion *semaphore.Weighted // keeps a rollback from overlapping other faults
+	active    atomic.Int32        // the number of faults in effect
 
 	mu     sync.Mutex
 	result *report.Result
@@ -150,7 +156,7 @@ func (r *run) checkCanaries(ctx context.Context) error {
 		case w.GetPromoting():
 			return fmt.Errorf("canary workspace %s is still failing over", c.Slug)
 		case r.drill.Load.Standby != scenario.NoStandby && w.GetStandby().GetStatus() != "ready":
-			return fmt.Errorf("canary workspace %s has no ready standby: %s", c.Slug, cmp.Or(w.GetUnplacedReason(), w.GetStandby().GetError(), w.GetStandby().GetStatus()))
+			return fmt.Errorf("canary workspace %s has no ready standby: %s", c.Slug, cmp.Or(w.GetUnplacedReason(), w.GetStandby().GetError(), w.GetStandby().GetStatus(), "it is being placed"))
 		}
 	}
 	return nil
@@ -172,6 +178,7 @@ func (r *run) experiment(ctx context.Context) {
 	r.trial.Load.BeforeFinalRead = func() error {
 		w.stop()
 		w.recordFailovers(r.trial.Load.Recorder, r.result.Faults)
+		w.addTo(r.result)
 		return nil
 	}
 	r.trial.Run(ctx, r.result)

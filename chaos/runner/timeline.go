@@ -1,13 +1,17 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"parley/chaos/canary"
 	"parley/chaos/check"
@@ -41,6 +45,7 @@ func (r *run) runTimeline(parent context.Context) error {
 			stop()
 		}
 	})
+	r.exclusion = semaphore.NewWeighted(allFaults)
 	errs := make([]error, len(r.steps))
 	began, previous := time.Now(), make(chan struct{})
 	close(previous)
@@ -67,13 +72,87 @@ func (r *run) runTimeline(parent context.Context) error {
 
 func (r *run) runStep(ctx context.Context, s inject.Step) error {
 	for n := 0; n < max(s.Repeat, 1) && ctx.Err() == nil; n++ {
-		f, err := r.injector.Run(ctx, s)
-		r.mu.Lock()
-		r.result.Faults = append(r.result.Faults, f)
-		r.mu.Unlock()
+		var err error
+		if s.Do == scenario.WaitForStandbys {
+			err = r.runWait(ctx, s)
+		} else {
+			err = r.runFault(ctx, s, s.At == nil || n > 0)
+		}
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// allFaults is the weight of run.exclusion that admits no other fault.
+const allFaults = math.MaxInt32
+
+// runFault runs a fault once. A fault that follows another one first waits for the canaries' standbys. A
+// rollback runs alone until they are ready again, because a second fault could hit the only complete copy.
+func (r *run) runFault(ctx context.Context, s inject.Step, follows bool) error {
+	if follows {
+		r.pauseForStandbys(ctx, s)
+	}
+	weight := int64(1)
+	if s.Do == scenario.Rollback {
+		weight = allFaults
+	}
+	if r.exclusion.Acquire(ctx, weight) != nil { // the other faults have timeouts
+		return nil //nolint:nilerr // the drill has ended
+	}
+	defer r.exclusion.Release(weight)
+	r.active.Add(1)
+	f, err := r.injector.Run(ctx, s)
+	r.active.Add(-1)
+	r.mu.Lock()
+	r.result.Faults = append(r.result.Faults, f)
+	r.mu.Unlock()
+	if err == nil && s.Do == scenario.Rollback {
+		r.pauseForStandbys(ctx, s)
+	}
+	return err
+}
+
+// pauseForStandbys waits for the canaries' standbys between faults. It does not wait while an overlapping
+// fault is in effect, which may be what keeps them from becoming ready.
+func (r *run) pauseForStandbys(ctx context.Context, s inject.Step) {
+	if r.drill.Load.Standby == scenario.NoStandby {
+		return
+	}
+	if err := r.awaitStandbys(ctx, s, func() bool { return r.active.Load() > 0 }); err != nil {
+		r.Progress("continuing, although " + err.Error())
+	}
+}
+
+// runWait runs the step wait_for_standbys.
+func (r *run) runWait(ctx context.Context, s inject.Step) error {
+	if err := r.awaitStandbys(ctx, s, func() bool { return false }); err != nil {
+		return fmt.Errorf("step %s: %w", s, err)
+	}
+	_ = sleep.For(ctx, s.For) // an abort ends the step early
+	return nil
+}
+
+// awaitStandbys waits until every canary has a ready standby, skip returns true, or ctx is done. It fails
+// after the step's timeout.
+func (r *run) awaitStandbys(ctx context.Context, s inject.Step, skip func() bool) error {
+	timeout, announced := cmp.Or(s.Timeout, scenario.DefaultTimeout), false
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := canary.Retry(limited, canary.Recoverable, func() error {
+		if skip() {
+			return nil
+		}
+		err := r.checkCanaries(limited)
+		if err != nil && !announced && ctx.Err() == nil {
+			announced = true
+			r.Progress("waiting for the canaries' standbys")
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("the standbys were not ready within %s: %w", timeout, err)
 	}
 	return nil
 }

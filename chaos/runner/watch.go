@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"parley/chaos/history"
 	"parley/chaos/inject"
 	"parley/chaos/report"
+	"parley/chaos/scenario"
 	"parley/chaos/swarm"
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -20,45 +22,62 @@ import (
 	"parley/internal/topology"
 )
 
-// watcher measures the control plane's availability and the time to connect, and notices failovers. Its
-// fields are valid after stop.
+// watcher measures the control plane's availability and the time to connect, and notices failovers and
+// standbys that are not ready. Its fields are valid after stop.
 type watcher struct {
 	stop func()
 
 	longestOutage, slowestConnect time.Duration
 	promotions                    []promotion
+	unprotected                   []report.Period
 	lastMove                      map[string]uint64 // by workspace
 }
 
 // promotion is a new epoch of a canary that no move explains.
 type promotion struct {
-	workspace string
-	seen      time.Time
+	report.Failover
+
+	id string // of the workspace
+}
+
+// WatchStandby records the failovers of a workspace and the periods in which it has no ready standby. The
+// returned function stops that and adds them to a result.
+func WatchStandby(ctx context.Context, api inject.API, workspace string) (finish func(*report.Result)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var task sync.WaitGroup
+	w := &watcher{lastMove: map[string]uint64{}}
+	task.Go(func() { w.watchPlacement(ctx, api, []string{workspace}) })
+	return func(r *report.Result) {
+		cancel()
+		task.Wait()
+		w.addTo(r)
+	}
 }
 
 func (r *run) startWatching(ctx context.Context) *watcher {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	w := &watcher{lastMove: map[string]uint64{}, stop: func() { cancel(); all.Wait() }}
-	all.Go(func() { w.watchPlacement(ctx, r) })
+	all.Go(func() { w.watchPlacement(ctx, r.target.API, r.injector.Canaries) })
 	if r.drill.Budgets.Connect > 0 {
 		all.Go(func() { w.watchConnections(ctx, r) })
 	}
 	return w
 }
 
-// watchPlacement polls the canaries in turn. These reads need a leader with a quorum.
-func (w *watcher) watchPlacement(ctx context.Context, r *run) {
+// watchPlacement polls workspaces in turn. These reads need a leader with a quorum.
+func (w *watcher) watchPlacement(ctx context.Context, api inject.API, workspaces []string) {
 	known := map[string]*controlv1.Workspace{}
 	waitingSince := time.Now()
 	for i := 0; ; i++ {
-		id := r.canaries[i%len(r.canaries)].ID
-		now, err := canary.Get(ctx, r.target.API, id)
+		id := workspaces[i%len(workspaces)]
+		now, err := canary.Get(ctx, api, id)
 		w.longestOutage = max(w.longestOutage, time.Since(waitingSince))
 		if before := known[id]; err == nil {
-			if before.GetStandby() != nil && now.GetEpoch() > before.GetEpoch() && !w.wasMoved(ctx, r.target.API, before, now) {
-				w.promotions = append(w.promotions, promotion{id, time.Now()})
+			if before.GetStandby() != nil && now.GetEpoch() > before.GetEpoch() && !w.wasMoved(ctx, api, before, now) {
+				w.promotions = append(w.promotions, promotion{report.Failover{Workspace: now.GetSlug(), From: before.GetCell(), To: now.GetCell(), At: time.Now()}, now.GetId()})
 			}
+			w.observeStandby(now)
 			known[id] = now
 		}
 		if sleep.For(ctx, pollInterval) != nil {
@@ -68,6 +87,28 @@ func (w *watcher) watchPlacement(ctx context.Context, r *run) {
 			waitingSince = time.Now()
 		}
 	}
+}
+
+// observeStandby begins or ends a period in which a workspace lacks the ready standby that it should have.
+func (w *watcher) observeStandby(now *controlv1.Workspace) {
+	lacks := cmp.Or(now.GetStandbyPolicy(), scenario.NoStandby) != scenario.NoStandby && now.GetStandby().GetStatus() != "ready"
+	open := slices.IndexFunc(w.unprotected, func(p report.Period) bool { return p.Workspace == now.GetSlug() && p.Ended.IsZero() })
+	switch {
+	case lacks && open < 0:
+		w.unprotected = append(w.unprotected, report.Period{Workspace: now.GetSlug(), Began: time.Now()})
+	case !lacks && open >= 0:
+		w.unprotected[open].Ended = time.Now()
+	}
+}
+
+// addTo adds the failovers and the unprotected periods to a result.
+func (w *watcher) addTo(r *report.Result) {
+	for _, p := range w.promotions {
+		if p.From != p.To {
+			r.Failovers = append(r.Failovers, p.Failover)
+		}
+	}
+	r.Unprotected = w.unprotected
 }
 
 // wasMoved reports whether a move that it has not seen before explains a workspace's new epoch.
@@ -94,9 +135,9 @@ const failoverWindow = 10 * time.Second
 // the faults that may have caused it, until their end.
 func (w *watcher) recordFailovers(to *history.Recorder, faults []report.Fault) {
 	for _, p := range w.promotions {
-		since, until := p.seen.Add(-time.Second), p.seen
+		since, until := p.At.Add(-time.Second), p.At
 		for _, f := range faults {
-			if f.Began.After(p.seen) || f.Ended.Before(p.seen.Add(-failoverWindow)) {
+			if f.Began.After(p.At) || f.Ended.Before(p.At.Add(-failoverWindow)) {
 				continue
 			}
 			if f.Began.Before(since) {
@@ -106,7 +147,7 @@ func (w *watcher) recordFailovers(to *history.Recorder, faults []report.Fault) {
 				until = f.Ended
 			}
 		}
-		to.Add(history.Record{Kind: history.Failover, Workspace: topology.WorkspaceID(p.workspace), SinceUS: since.UnixMicro(), UntilUS: until.UnixMicro()})
+		to.Add(history.Record{Kind: history.Failover, Workspace: topology.WorkspaceID(p.id), SinceUS: since.UnixMicro(), UntilUS: until.UnixMicro()})
 	}
 }
 

@@ -3,7 +3,7 @@
 name: move-and-elect
 description: A busy workspace moves while the control plane changes its leader.
 
-# kill, terminate and pause signal only the local processes whose config file is under this directory.
+# kill, terminate, pause and rollback signal only the local processes whose config file is under this directory.
 # config_dir: /etc/parley
 
 # The drill creates one canary workspace in each cell under test, and deletes it afterwards.
@@ -21,8 +21,8 @@ steady_state:
   max_latency: 2s        # of every post
   # commands: [[./no-alerts.sh]]   # each must exit with 0
 
-# A fault starts at its offset `at`, or else when the previous one has been reverted.
-# It lasts for `for`, and is then reverted.
+# A fault starts at its offset `at`, or else when the previous one has been reverted and
+# the canaries' standbys are ready. It lasts for `for`, and is then reverted.
 faults:
   - do: move             # moves each canary to another cell; or set `to` or `to_region`
     for: 3s
@@ -32,7 +32,7 @@ faults:
 
   # A target selects nodes by role (cell, edge, control, etcd), name, cell, region, leader,
   # owner_of or standby_of. It hits one node unless `count` is a number or `all`.
-  # - do: kill           # or terminate, pause, drain, failover
+  # - do: kill           # or terminate, pause, rollback, drain, failover
   #   target: {owner_of: canary}
   #   for: 10s
 

@@ -13,6 +13,10 @@ const (
 	maxOverlap = 3
 	// maxHold exceeds the default failure detection time, so that some faults cause a failover.
 	maxHold = 18 * time.Second
+	// One in rollbackOdds waves is a rollback. It has its wave to itself, because it overlaps no other fault.
+	rollbackOdds = 6
+	// maxRollback leaves the rest of the wave for the failover and the new standbys.
+	maxRollback = 8 * time.Second
 	// MinRandom and MaxRandom bound the length of a random drill.
 	MinRandom = waveLength
 	MaxRandom = 90 * time.Minute
@@ -23,7 +27,8 @@ const (
 const randomPostsPerSecond = 8
 
 // Random returns a drill of about the given length that overlaps process faults, moves, failovers and leader
-// transfers. Its canaries are in cells, and its faults hit regions. The same arguments give the same drill.
+// transfers, with rollbacks between them. Its canaries are in cells, and its faults hit regions. The same
+// arguments give the same drill.
 func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	d := Defaults()
@@ -33,14 +38,24 @@ func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
 	d.Budgets.PauseMax = 90 * time.Second
 	for wave := time.Duration(0); wave+waveLength <= length; wave += waveLength {
 		at := wave
-		for range 1 + rnd.IntN(maxOverlap) {
-			f := randomFault(rnd, regions)
+		for _, f := range randomWave(rnd, regions) {
 			f.At, f.Timeout = new(at), 2*DefaultTimeout
 			d.Faults = append(d.Faults, f)
 			at += randomDuration(rnd, waveSpread/2)
 		}
 	}
 	return &d
+}
+
+func randomWave(rnd *rand.Rand, regions []string) []Fault {
+	if rnd.IntN(rollbackOdds) == 0 { // the runner chooses a cell in which every workspace has a ready standby
+		return []Fault{{Do: Rollback, Target: &Selector{OwnerOf: Canary}, For: time.Second + randomDuration(rnd, maxRollback-time.Second)}}
+	}
+	faults := make([]Fault, 1+rnd.IntN(maxOverlap))
+	for i := range faults {
+		faults[i] = randomFault(rnd, regions)
+	}
+	return faults
 }
 
 func randomFault(rnd *rand.Rand, regions []string) Fault {

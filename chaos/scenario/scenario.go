@@ -90,16 +90,23 @@ const (
 	Failover       Action = "failover"
 	TransferLeader Action = "transfer_leader"
 	RunCommand     Action = "command"
+	// Rollback restarts a cell on an earlier copy of its data directory.
+	Rollback Action = "rollback"
+	// WaitForStandbys injects nothing. It waits until every canary has a ready standby.
+	WaitForStandbys Action = "wait_for_standbys"
 )
 
 // Signals reports whether the action sends a signal to a local process.
-func (a Action) Signals() bool { return a == Kill || a == Terminate || a == Pause }
+func (a Action) Signals() bool { return a == Pause || a.Restarts() }
+
+// Restarts reports whether the action ends a local process, which must then be started again.
+func (a Action) Restarts() bool { return a == Kill || a == Terminate || a == Rollback }
 
 // Fault is one entry of the timeline.
 type Fault struct {
 	Name string `yaml:"name,omitempty"`
 	// At is the offset from the start of the timeline. If it is nil, the fault starts when the previous
-	// one has been reverted.
+	// one has been reverted and the canaries' standbys are ready.
 	At       *time.Duration `yaml:"at,omitempty"`
 	Do       Action         `yaml:"do"`
 	Target   *Selector      `yaml:"target,omitempty,flow"`

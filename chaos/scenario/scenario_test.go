@@ -78,6 +78,11 @@ func TestParse_ErrorsNameTheirLine(t *testing.T) {
 		{head + "  - do: kill\n", 3, "target: is required"},
 		{head + "  - do: move\n    inject: [x]\n", 4, "does not apply"},
 		{head + "  - do: failover\n", 3, "load.standby"},
+		{head + "  - do: wait_for_standbys\n", 3, "load.standby"},
+		{head + "  - {do: rollback, target: {cell: a}, for: 1s}\n", 3, "load.standby"},
+		{head + "  - {do: rollback, target: {role: edge}, for: 1s}\nload: {standby: auto}\n", 3, "must be cell"},
+		{head + "  - {do: rollback, target: {region: eu, count: all}, for: 1s}\nload: {standby: auto}\n", 3, "must be 1"},
+		{head + "  - {do: rollback, target: {cell: a}}\nload: {standby: auto}\n", 3, "for: is required"},
 		{head + "  - do: kill\n    target:\n      role: gateway\n", 5, "must be cell, edge"},
 		{head + "  - do: kill\n    target:\n      role: edge\n      leader: true\n", 6, "only to the roles"},
 		{head + "  - do: kill\n    target: {count: all}\n", 4, "at least one"},
@@ -134,7 +139,7 @@ func TestRandom_IsValidAndDeterministic(t *testing.T) {
 		for _, f := range parse(t, text).Faults {
 			actions[f.Do] = true
 		}
-		if len(actions) != 6 || text != generate(seed) || text == generate(seed+1) {
+		if len(actions) != 7 || text != generate(seed) || text == generate(seed+1) {
 			t.Errorf("seed %d has the actions %v, or does not determine the drill", seed, actions)
 		}
 	}

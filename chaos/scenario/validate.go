@@ -170,6 +170,10 @@ func actionKeys(a Action) (required, optional []string, ok bool) {
 		return []string{"target"}, []string{"revert"}, true
 	case Pause:
 		return []string{"target", "for"}, nil, true
+	case Rollback:
+		return []string{"target", "for"}, []string{"revert"}, true
+	case WaitForStandbys:
+		return nil, nil, true
 	case Move:
 		return nil, []string{"to", "to_region"}, true
 	case Drain:
@@ -190,7 +194,7 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	f.Line = problemAt(v.locate(path), "").Line
 	required, optional, ok := actionKeys(f.Do)
 	if !ok {
-		v.add(path+".do", "must be kill, terminate, pause, move, drain, failover, transfer_leader or command")
+		v.add(path+".do", "must be kill, terminate, pause, rollback, move, drain, failover, transfer_leader, command or wait_for_standbys")
 		return
 	}
 	v.text(path+".name", f.Name)
@@ -232,6 +236,8 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 		v.add(path+".repeat", "the canary cannot move to the same cell twice; omit to")
 	case f.Do == Failover && f.Target == nil && d.Load.Standby == NoStandby:
 		v.add(path+".do", "a failover of the canary needs load.standby")
+	case (f.Do == Rollback || f.Do == WaitForStandbys) && d.Load.Standby == NoStandby:
+		v.add(path+".do", "%s needs load.standby", f.Do)
 	case f.Do == RunCommand && f.Target == nil && f.Verify == nil:
 		v.add(path+".verify", "a command without a target needs it, as evidence that the fault took effect")
 	}
@@ -239,7 +245,7 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 
 func (v *validator) selector(path string, d *Drill, f *Fault) {
 	s := f.Target
-	ofCell := s.Cell != "" || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover
+	ofCell := s.Cell != "" || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do == Rollback
 	switch {
 	case s.Role != "":
 	case ofCell:
@@ -254,7 +260,9 @@ func (v *validator) selector(path string, d *Drill, f *Fault) {
 	case s.Role != "" && !slices.Contains([]string{RoleCell, RoleEdge, RoleControl, RoleEtcd}, s.Role):
 		v.add(path+".role", "must be cell, edge, control or etcd")
 	case ofCell && s.Role != RoleCell:
-		v.add(path+".role", "must be cell for drain and failover, and with cell, owner_of or standby_of")
+		v.add(path+".role", "must be cell for drain, failover and rollback, and with cell, owner_of or standby_of")
+	case f.Do == Rollback && s.Count != 1:
+		v.add(path+".count", "must be 1 for rollback, because a second cell may hold the standbys")
 	case s.Leader != nil && s.Role != RoleControl && s.Role != RoleEtcd:
 		v.add(path+".leader", "applies only to the roles control and etcd")
 	case s.StandbyOf == Canary && d.Load.Standby == NoStandby:

@@ -272,7 +272,7 @@ func (p *Process) Pause() error {
 	timeout := time.After(probeTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !allThreadsStopped(cmd.Process.Pid) {
+	for !AllThreadsStopped(cmd.Process.Pid) {
 		select {
 		case <-done:
 			return nil
@@ -284,9 +284,9 @@ func (p *Process) Pause() error {
 	return nil
 }
 
-// allThreadsStopped reports whether all threads of a process are stopped. The state field follows
+// AllThreadsStopped reports whether all threads of a process are stopped. The state field follows
 // the parenthesized command name, which may contain any character; see proc(5).
-func allThreadsStopped(pid int) bool {
+func AllThreadsStopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
 		return false
