@@ -124,7 +124,7 @@ func checkCopyFits(dir string) error {
 		return err
 	}
 	free, err := disk.Free(parent)
-	if err == nil && free < uint64(size) { //nolint:gosec // file sizes are not negative
+	if err == nil && free < uint64(size) {
 		return fmt.Errorf("a copy of %s needs %d MiB of free space, and its disk has %d MiB", dir, size>>20, free>>20)
 	}
 	return err

@@ -300,8 +300,11 @@ func (p Process) start(ctx context.Context) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // ProcessState has the outcome
+	}()
 	if err := p.updatePIDFile(cmd.Process.Pid); err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (r *run) runFault(ctx context.Context, s inject.Step, follows bool) error {
 		weight = allFaults
 	}
 	if r.exclusion.Acquire(ctx, weight) != nil { // the other faults have timeouts
-		return nil //nolint:nilerr // the drill has ended
+		return nil // the drill has ended
 	}
 	defer r.exclusion.Release(weight)
 	r.active.Add(1)

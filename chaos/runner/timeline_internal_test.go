@@ -107,13 +107,14 @@ func (c *fakeCluster) write(content string) error {
 }
 
 // read returns the contents of the files that match a pattern.
-func (c *fakeCluster) read(pattern string) (all string) {
+func (c *fakeCluster) read(pattern string) string {
+	var all []byte
 	files, _ := filepath.Glob(filepath.Join(c.dir, pattern))
 	for _, file := range files {
 		b, _ := os.ReadFile(file)
-		all += string(b)
+		all = append(all, b...)
 	}
-	return all
+	return string(all)
 }
 
 // newRun returns a run of the given faults that is ready for its timeline.
