@@ -181,13 +181,26 @@ func (p restoreReport) table(r *controlv1.WorkspaceRestore) (t table) {
 	t.add("Restore point:", formatTime(p.Point.Time.UnixMicro()))
 	t.add("Cell:", r.GetCell())
 	t.add("Contents:", fmt.Sprintf("%d users, %d channels and conversations, %d messages, %d files", p.Users, p.Channels, p.Messages, p.Files))
-	names := make([]string, len(p.Deactivated))
-	for i, u := range p.Deactivated {
-		names[i] = u.Name
-	}
-	if len(names) > 0 || p.Deleted > 0 {
-		t.add("Users deactivated again:", orDash(strings.Join(names, ", ")))
+	if len(p.Deactivated) > 0 || p.Deleted > 0 {
+		t.add("Users deactivated again:", orDash(joinUserNames(p.Deactivated)))
 		t.add("Messages deleted again:", strconv.FormatInt(p.Deleted, 10))
 	}
+	if len(p.RevokedBots) > 0 {
+		t.add("Bots revoked again:", joinUserNames(p.RevokedBots))
+	}
+	if len(p.RotatedBots) > 0 {
+		t.add("Bots that keep their later tokens:", joinUserNames(p.RotatedBots))
+	}
+	for _, w := range p.RevokedWebhooks {
+		t.add("Webhook revoked again:", fmt.Sprintf("%s in #%s (%s)", w.User, w.Channel, w.ID))
+	}
 	return t
+}
+
+func joinUserNames(users []restore.NamedUser) string {
+	names := make([]string, len(users))
+	for i, u := range users {
+		names[i] = u.Name
+	}
+	return strings.Join(names, ", ")
 }

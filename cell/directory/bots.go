@@ -215,33 +215,43 @@ func (d *Directory) SetBotScopes(ctx context.Context, p topology.Place, id topol
 
 // RotateBot replaces a bot's tokens and revokes its current claims.
 func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology.UserID, h BotHashes) (Bot, error) {
-	return d.updateBot(ctx, p, id, func(_ *txn, b *Bot) (AuditEntry, error) {
+	return d.updateBot(ctx, p, id, rotateTokens(h))
+}
+
+// botEdit changes a bot, and returns the audit entry.
+type botEdit func(*txn, *Bot) (AuditEntry, error)
+
+func rotateTokens(h BotHashes) botEdit {
+	return func(_ *txn, b *Bot) (AuditEntry, error) {
 		b.Hashes = h
 		return AuditEntry{Action: "bot.rotate", Detail: b.Name}, nil
-	})
+	}
 }
 
 // RevokeBot revokes a bot's tokens and claims, deletes its webhooks and slash commands, and
 // deactivates its user. It does nothing if the bot is already revoked.
 func (d *Directory) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
-	bot, err := d.updateBot(ctx, p, id, func(tx *txn, b *Bot) (AuditEntry, error) {
-		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
-		for _, t := range tablesDeleted(withBot) {
-			if _, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, id); err != nil {
-				return AuditEntry{}, err
-			}
-		}
-		return AuditEntry{Action: "bot.revoke", Detail: b.Name}, nil
-	})
+	bot, err := d.updateBot(ctx, p, id, revokeTokens(ctx, p))
 	if problem.Is(err, problem.NotFound) && bot.Revoked > 0 {
 		return nil
 	}
 	return err
 }
 
-// updateBot edits a bot, signs it out and audits the change. For a revoked bot, it returns the bot
-// and NotFound.
-func (d *Directory) updateBot(ctx context.Context, p topology.Place, id topology.UserID, edit func(*txn, *Bot) (AuditEntry, error)) (bot Bot, err error) {
+func revokeTokens(ctx context.Context, p topology.Place) botEdit {
+	return func(tx *txn, b *Bot) (AuditEntry, error) {
+		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
+		for _, t := range tablesDeleted(withBot) {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, b.ID); err != nil {
+				return AuditEntry{}, err
+			}
+		}
+		return AuditEntry{Action: "bot.revoke", Detail: b.Name}, nil
+	}
+}
+
+// updateBot edits a bot. For a revoked bot, it returns the bot and NotFound.
+func (d *Directory) updateBot(ctx context.Context, p topology.Place, id topology.UserID, edit botEdit) (bot Bot, err error) {
 	err = d.tx(ctx, func(tx *txn) (err error) {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
@@ -252,22 +262,27 @@ func (d *Directory) updateBot(ctx context.Context, p topology.Place, id topology
 		if bot.Revoked > 0 {
 			return errNoBot()
 		}
-		audit, err := edit(tx, &bot)
-		if err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, revoked = $7 WHERE workspace = $1 AND generation = $2 AND id = $3`,
-			p.Workspace, p.Generation, id, strings.Join(bot.Scopes, " "), bot.Hashes.Token, bot.Hashes.AppToken, bot.Revoked)
-		if err != nil {
-			return err
-		}
-		if err := signOutBot(ctx, tx, p, id, bot.Inactive); err != nil {
-			return err
-		}
-		audit.Target = string(id)
-		return insertAudit(ctx, tx, p, audit)
+		return editBot(ctx, tx, p, &bot, edit, "")
 	})
 	return bot, err
+}
+
+// editBot edits a bot, signs it out and audits the change, with note at the end of the entry's detail.
+func editBot(ctx context.Context, tx *txn, p topology.Place, bot *Bot, edit botEdit, note string) error {
+	audit, err := edit(tx, bot)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, revoked = $7 WHERE workspace = $1 AND generation = $2 AND id = $3`,
+		p.Workspace, p.Generation, bot.ID, strings.Join(bot.Scopes, " "), bot.Hashes.Token, bot.Hashes.AppToken, bot.Revoked)
+	if err != nil {
+		return err
+	}
+	if err := signOutBot(ctx, tx, p, bot.ID, bot.Inactive); err != nil {
+		return err
+	}
+	audit.Target, audit.Detail = string(bot.ID), audit.Detail+note
+	return insertAudit(ctx, tx, p, audit)
 }
 
 // ReserveBot creates the user of a new bot.

@@ -38,6 +38,7 @@ type batch struct {
 
 	Heads      []head            `json:"heads,omitempty"` // to compare with the stored heads
 	Deactivate []topology.UserID `json:"deactivate,omitempty"`
+	Revoke     []revocation      `json:"revoke,omitempty"`
 	Delete     []deletion        `json:"delete,omitempty"`
 	Seal       bool              `json:"seal,omitempty"`    // silences notifications and reports Counts
 	Backlog    bool              `json:"backlog,omitempty"` // reports the workers' backlog

@@ -28,9 +28,12 @@ type Plan struct {
 	heads    map[topology.ChannelID]head
 	deleted  map[topology.MessageID]bool // at the point
 
+	integrations integrations
+
 	records, messages, lostChunks int64
 
-	deletions map[topology.MessageID]laterDeletion
+	deletions   map[topology.MessageID]laterDeletion
+	revocations map[string]revocation // by the ID of the bot or webhook
 }
 
 type user struct {
@@ -49,7 +52,7 @@ func NewPlan(ctx context.Context, point Point, progress func(int64)) (*Plan, err
 	p := &Plan{
 		point: point, users: map[topology.UserID]*user{}, channels: map[topology.ChannelID]bool{}, files: map[topology.FileID]bool{},
 		heads: map[topology.ChannelID]head{}, deleted: map[topology.MessageID]bool{},
-		deletions: map[topology.MessageID]laterDeletion{},
+		deletions: map[topology.MessageID]laterDeletion{}, integrations: newIntegrations(), revocations: map[string]revocation{},
 	}
 	return p, point.Read(ctx, func(r backup.Record) error {
 		p.records += weight(r)
@@ -95,6 +98,7 @@ func pagesOf(r backup.Record) []directory.TablePage {
 }
 
 func (p *Plan) addPage(page directory.TablePage) {
+	p.integrations.addPage(page)
 	switch page.Table {
 	case "users":
 		track(p.users, page, func(row []any) *user { return &user{name: column(page, row, "name"), inactive: isInactive(page, row)} })
@@ -140,7 +144,7 @@ func (p *Plan) addChanges(ch topology.ChannelID, changes []change.Change) {
 }
 
 // LaterPoints returns, oldest first, the newest point of each chain that continues after the chosen
-// point. Together they have every later deactivation and deletion that a backup recorded.
+// point. Together they have every later deactivation, revocation and deletion that a backup recorded.
 func LaterPoints(chains []backup.Chain, chosen backup.Point) (later []backup.Point) {
 	order := func(a, b backup.Point) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.Time.Compare(b.Time)) }
 	for i := range chains {
@@ -152,19 +156,25 @@ func LaterPoints(chains []backup.Chain, chosen backup.Point) (later []backup.Poi
 	return later
 }
 
-// AddLater reads a later point, and adds its deactivations and message deletions to the plan. Call it
-// for the oldest point first: a user who was reactivated afterwards stays active.
+// AddLater reads a later point, and adds its deactivations, revocations and message deletions to the
+// plan. Call it for the oldest point first: a user who was reactivated afterwards stays active.
 func (p *Plan) AddLater(ctx context.Context, later Point, progress func(int64)) error {
-	return later.Read(ctx, func(r backup.Record) error {
+	found := newIntegrations()
+	err := later.Read(ctx, func(r backup.Record) error {
 		progress(weight(r))
 		for _, page := range pagesOf(r) {
 			p.addLaterUsers(page)
+			found.addPage(page)
 		}
 		if r.Changes != nil {
 			p.addLaterDeletions(r.Changes.Channel, r.Changes.Changes)
 		}
 		return nil
 	})
+	if err == nil { // in a part of a point, a webhook can be absent without being revoked
+		p.addLaterRevocations(found)
+	}
+	return err
 }
 
 func (p *Plan) addLaterUsers(page directory.TablePage) {
@@ -198,9 +208,12 @@ type Summary struct {
 	Files    int64 `json:"files"`
 	// LostChunks counts the parts of files that were already missing when the backup was taken.
 	LostChunks int64 `json:"lost_file_chunks"`
-	// Deactivated and Deleted hold the changes after the restore point that are repeated.
-	Deactivated []NamedUser `json:"deactivated_again"`
-	Deleted     int64       `json:"deleted_again"`
+	// The remaining fields hold the changes after the restore point that are repeated.
+	Deactivated     []NamedUser    `json:"deactivated_again"`
+	Deleted         int64          `json:"deleted_again"`
+	RevokedBots     []NamedUser    `json:"bots_revoked_again"`
+	RotatedBots     []NamedUser    `json:"bots_rotated_again"`
+	RevokedWebhooks []NamedWebhook `json:"webhooks_revoked_again"`
 }
 
 // NamedUser identifies a user in a Summary.
@@ -221,6 +234,7 @@ func (p *Plan) Summary() Summary {
 		}
 	}
 	slices.SortFunc(s.Deactivated, func(a, b NamedUser) int { return cmp.Compare(a.Name, b.Name) })
+	p.summarizeRevocations(&s)
 	return s
 }
 

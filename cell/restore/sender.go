@@ -114,9 +114,14 @@ func (s *Sender) verify(ctx context.Context, plan *Plan) error {
 	}
 }
 
-// reapply repeats the deactivations and deletions that followed the restore point.
+// reapply repeats the revocations, deactivations and deletions that followed the restore point.
 func (s *Sender) reapply(ctx context.Context, plan *Plan) (Summary, error) {
 	summary := plan.Summary()
+	for revocations := range slices.Chunk(plan.sortedRevocations(), batchCorrections) {
+		if _, err := s.send(ctx, &batch{Revoke: revocations}); err != nil {
+			return summary, err
+		}
+	}
 	for users := range slices.Chunk(summary.Deactivated, batchCorrections) {
 		ids := make([]topology.UserID, len(users))
 		for i, u := range users {

@@ -126,6 +126,11 @@ func (r *Receiver) conclude(ctx context.Context, p topology.Place, b *batch) (re
 	if err := dir.DeactivateRestored(ctx, p, b.Deactivate); err != nil {
 		return res, err
 	}
+	for _, v := range b.Revoke {
+		if err := r.revoke(ctx, p, v); err != nil {
+			return res, err
+		}
+	}
 	for _, d := range b.Delete {
 		deleted, err := r.deleteMessage(ctx, p, d)
 		if err != nil {

@@ -128,6 +128,7 @@ func Run(t *testing.T, h Harness) {
 		{"C28_BackgroundWorkDoesNotWait", backgroundWorkDoesNotWait},
 		{"Restore_Aborts", restoreAborts},
 		{"Restore_Finishes", restoreFinishes},
+		{"Restore_RepeatsRevocations", restoreRepeatsRevocations},
 		{"C19_C23_C24_RolesMove", rolesMove},
 		{"Model", runModel},
 	} {
