@@ -111,6 +111,7 @@ func (r backupReport) describe(cell string, placed []state.Workspace) (*controlv
 		b := reported[w.ID]
 		out := &controlv1.WorkspaceBackup{
 			Workspace: w.ID, Slug: w.Slug, Cell: cell, State: summary.GetState(), NewestPointUs: b.NewestUS, LagUs: b.LagUS, Error: b.Error, LostChunks: b.LostChunks,
+			ListedUs: b.ListedUS, VerifiedUs: b.VerifiedUS, Warning: b.Warning,
 		}
 		if workspaces[i] = out; !r.Active {
 			continue

@@ -46,9 +46,9 @@ func backupCreate() *cobra.Command {
 	c, f := &backupCreation{}, cmd.Flags()
 	f.StringVar(&c.workspace, "workspace", "", "workspace slug or ID (required)")
 	f.StringVar(&c.to, "to", "", "directory or s3://BUCKET/PREFIX that receives the backup (required)")
-	f.StringSliceVar(&c.recipients, "recipient", nil, "public key (age1...) to encrypt to; repeatable")
+	f.StringSliceVar(&c.recipients, "recipient", nil, "public key (age1..., age1pq1... or an SSH key) to encrypt to; repeatable")
 	c.keys.addFlag(cmd, "file with a private key, to encrypt to its public key")
-	f.BoolVar(&c.full, "full", false, "start a new chain with a full backup")
+	f.BoolVar(&c.full, "full", false, "start a new chain with a full backup; a cell that backs up to the same location ends its own chain")
 	f.BoolVar(&c.dryRun, "dry-run", false, "show whether the backup would be full, and its number of changes; write nothing")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		recipients, err := c.validate(cmd)
@@ -180,6 +180,9 @@ func (r backupCreated) print(cmd *cobra.Command) error {
 	}
 	if r.Warning != "" {
 		fmt.Fprintln(errs, "warning:", r.Warning)
+	}
+	if r.ReusedBytes > 0 {
+		fmt.Fprintf(errs, "reused %s of files from an earlier chain\n", formatStoredSize(r.ReusedBytes))
 	}
 	warnOfLostChunks(cmd, r.Totals.LostChunks)
 	t := table{head: []string{"WORKSPACE", "RESTORE POINT", "KIND", "CHANGES", "ROWS", "FILES", "STORED"}}

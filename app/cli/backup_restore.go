@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"fmt"
 	"time"
@@ -50,7 +49,7 @@ func backupRestore() *cobra.Command {
 	f.StringVar(&c.slug, "slug", "", "slug for a workspace that does not exist (default: the one in the backup)")
 	f.StringSliceVar(&c.residency, "residency", nil, "regions that may store a workspace that does not exist; \"\" allows all (default: those in the backup)")
 	f.BoolVar(&c.replace, "replace", false, "confirm that the data of an existing workspace is replaced")
-	f.BoolVar(&c.noReapply, "no-reapply", false, "with --at, do not repeat the deactivations and message deletions of later restore points")
+	f.BoolVar(&c.noReapply, "no-reapply", false, "with --at, do not repeat the deactivations, revocations and message deletions of later restore points")
 	f.BoolVar(&c.abort, "abort", false, "abort the workspace's running restore instead of starting one")
 	f.DurationVar(&c.lease, "abandon-after", time.Minute, "how long after losing contact with this command the control plane aborts the restore")
 	f.DurationVar(&c.wait, "wait", 10*time.Minute, "how long to wait for the cell to open the workspace at the end")
@@ -140,27 +139,32 @@ func (c *restoreCommand) plan(cmd *cobra.Command, l *backup.Location, keys backu
 	defer bar.stop()
 	plan, err := restore.NewPlan(ctx, s, bar.add)
 	if err != nil || c.noReapply || c.source.at == "" {
-		return plan, err
+		return plan, l.SuggestIntact(ctx, keys, s.Point, err)
 	}
-	if err := addLaterPoints(ctx, plan, l, keys, s.Point, bar); err != nil {
-		return nil, problem.Wrap(err, problem.KindOf(err), "cannot read a later restore point to repeat its deactivations and deletions: %s\nto restore without them, add --no-reapply", formatError(err))
+	if err := addLaterPoints(cmd, plan, l, keys, s.Point, bar); err != nil {
+		return nil, problem.Wrap(err, problem.KindOf(err), "cannot read a later restore point to repeat its deactivations, revocations and deletions: %s\nto restore without them, add --no-reapply", formatError(err))
 	}
 	return plan, nil
 }
 
-// addLaterPoints reads the newest point of each chain that continues after the chosen one.
-func addLaterPoints(ctx context.Context, plan *restore.Plan, l *backup.Location, keys backup.Keys, chosen backup.Point, bar *progress) error {
+// addLaterPoints reads the newest point of each chain that continues after the chosen one. It skips a
+// damaged chain that a later one of the same epoch has replaced.
+func addLaterPoints(cmd *cobra.Command, plan *restore.Plan, l *backup.Location, keys backup.Keys, chosen backup.Point, bar *progress) error {
+	ctx := cmd.Context()
 	chains, err := l.Chains(ctx, chosen.Workspace)
 	if err != nil {
 		return err
 	}
-	for _, p := range restore.LaterPoints(chains, chosen) {
+	points := restore.LaterPoints(chains, chosen)
+	for i, p := range points {
 		later, err := l.Open(ctx, keys, p)
-		if err != nil {
-			return err
+		if err == nil {
+			bar.total.Add(recordsOf(later))
+			err = plan.AddLater(ctx, later, bar.add)
 		}
-		bar.total.Add(recordsOf(later))
-		if err := plan.AddLater(ctx, later, bar.add); err != nil {
+		if backup.IsDamaged(err) && i+1 < len(points) && points[i+1].Epoch == p.Epoch {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: chain %s is damaged; reading the next chain instead, which lacks the message deletions of channels that were deleted before it\n", p.Chain)
+		} else if err != nil {
 			return err
 		}
 	}

@@ -18,11 +18,13 @@ func backupStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the state of the cells' continuous backups", Args: exactArgs(),
 		Long: "Show the state of continuous backup for each cell and workspace. LAG is the age of the oldest change that\n" +
-			"is not in a backup. Exits with code 1 if a backup is late or failing, or if a cell does not report.\n\n" +
-			"  ok       every change is backed up, or will be within the interval\n" +
-			"  pending  the cell has not finished the workspace's first backup\n" +
+			"is not in a backup. LISTED is when the cell last found every object of the current chain, and VERIFIED is\n" +
+			"when it last read them all and compared their checksums. Exits with code 1 if a backup is late or failing,\n" +
+			"or if a cell does not report.\n\n" +
+			"  ok       the chain passed its checks, and every change is backed up or will be within the interval\n" +
+			"  pending  the cell has not finished the first backup, or the first check after a restart\n" +
 			"  late     the lag exceeds two intervals and two minutes\n" +
-			"  failing  the latest attempt failed\n" +
+			"  failing  the latest attempt failed, or the chain is damaged and has not been replaced yet\n" +
 			"  off      the cell has no backup settings\n" +
 			"  unknown  the cell did not report",
 		Example: "  parley backup status --workspace acme",
@@ -33,12 +35,13 @@ func backupStatus() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		workspaces := table{head: []string{"WORKSPACE", "CELL", "BACKUP", "NEWEST RESTORE POINT", "LAG"}}
+		workspaces := table{head: []string{"WORKSPACE", "CELL", "BACKUP", "NEWEST RESTORE POINT", "LAG", "LISTED", "VERIFIED"}}
 		var lost int64
 		for _, w := range status.GetWorkspaces() {
-			workspaces.add(w.GetSlug(), w.GetCell(), w.GetState(), formatTime(w.GetNewestPointUs()), formatBackupLag(w.GetLagUs()))
+			workspaces.add(w.GetSlug(), w.GetCell(), w.GetState(), formatTime(w.GetNewestPointUs()), formatBackupLag(w.GetLagUs()), formatTime(w.GetListedUs()), formatTime(w.GetVerifiedUs()))
 			lost += w.GetLostChunks()
 		}
+		warnOfExpiryFailures(cmd, status.GetWorkspaces())
 		warnOfLostChunks(cmd, lost)
 		if err := show(cmd, status, cellBackupTable(status.GetCells()), workspaces); err != nil {
 			return err
@@ -46,6 +49,17 @@ func backupStatus() *cobra.Command {
 		return summarizeProblems(backupProblems(status.GetCells(), "late", "failing", "unknown"))
 	})
 	return cmd
+}
+
+// warnOfExpiryFailures prints the first warning of each cell, because its workspaces usually share the cause.
+func warnOfExpiryFailures(cmd *cobra.Command, workspaces []*controlv1.WorkspaceBackup) {
+	warned := map[string]bool{}
+	for _, w := range workspaces {
+		if w.GetWarning() != "" && !warned[w.GetCell()] {
+			warned[w.GetCell()] = true
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: cell %s, workspace %s: %s\n", w.GetCell(), w.GetSlug(), w.GetWarning())
+		}
+	}
 }
 
 // allBackupStatus reads all pages.

@@ -236,7 +236,7 @@ func TestCorruptionIsRejectedWithItsCause(t *testing.T) {
 	manifest := c.objects("points/*")[2]
 	original, err := os.ReadFile(manifest)
 	testutil.Must(t, err)
-	testutil.Must(t, os.WriteFile(manifest, bytes.Replace(original, []byte("parley-backup 1"), []byte("parley-backup 2"), 1), 0o600))
+	testutil.Must(t, os.WriteFile(manifest, bytes.Replace(original, []byte("parley-backup 2"), []byte("parley-backup 3"), 1), 0o600))
 	_, err = c.read(time.Time{})
 	wantError(t, err, "newer release")
 	testutil.Must(t, os.WriteFile(manifest, original, 0o600))

@@ -26,6 +26,9 @@ type capture struct {
 	out segmentWriter
 	seq uint64
 
+	earlier []Chain // in a base, the workspace's other chains
+	reuse   reuse
+
 	next      chainState // the chain's state if this capture is committed
 	cursors   cursors
 	newHashes userHashes
@@ -51,6 +54,9 @@ const journalKeep = 35 * 24 * time.Hour
 // only a limited number of changed rows.
 func (c *capture) base(ctx context.Context) error {
 	c.enter("files")
+	if err := c.reuseFiles(ctx); err != nil {
+		return err
+	}
 	if err := c.retry(ctx, func() error {
 		return c.client.Table(ctx, chunksTable, func(page directory.TablePage) error { return c.addBlobs(ctx, page) })
 	}); err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // A chunk is immutable, so its row appears in a chain once: in the base's tables or in one journal
-// record. Its content is stored in the same point.
+// record. The same point lists the segment with its content.
 
 const chunksTable = "file_chunks"
 
@@ -26,11 +26,11 @@ const (
 	blobBatchBytes = 8 << 20
 )
 
-// chunkID is a compact key for a chunk.
+// chunkID is a compact key for a chunk. Manifests store it without encryption.
 type chunkID [16]byte
 
 func idOf(c directory.Chunk) chunkID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", c.File, c.Start, c.Blob))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s %d %d", c.File, c.Start, c.Blob, c.Size, c.CRC))
 	return chunkID(sum[:len(chunkID{})])
 }
 

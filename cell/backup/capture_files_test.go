@@ -78,23 +78,14 @@ func TestNextBaseReadsLostChunksAgain(t *testing.T) {
 	want(t, "chains after the repair", len(c.chains()), 3)
 }
 
-func TestCompleteChainOutlivesIncompleteBasesForTheRetention(t *testing.T) {
+func TestBaseKeepsAFileThatTheCellHasLostSince(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	file := c.upload("content")
-	complete := c.backup().Point
-	c.post("hello")
 	c.backup()
 	c.replaceBlob(file, "corrupt")
-	c.skew.Store(int64(8 * day))
-	s, _ := c.startService("", c.activity)
-	testutil.Eventually(t, "a base lacks the chunk", func() bool { r := s.Report(); return len(r.Workspaces) == 1 && r.Workspaces[0].LostChunks == 1 })
-	c.skew.Store(int64(37 * day))
-	testutil.Eventually(t, "a third base has begun", func() bool { return len(c.chains()) > 2 })
-	c.awaitQuiet(s)
-	got, err := c.read(complete.Time)
-	testutil.Must(t, err)
-	want(t, "files of the complete chain", got.blobs, []string{"content"})
+	want(t, "lost chunks", c.fullBackup().Totals.LostChunks, 0)
+	want(t, "files", c.latest().blobs, []string{"content"})
 }
 
 func TestFileDeletedDuringABaseLeavesTheBackups(t *testing.T) {

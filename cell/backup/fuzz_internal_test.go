@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"encoding/json"
+	"path"
 	"testing"
 	"time"
 
@@ -75,13 +76,13 @@ func FuzzManifest(f *testing.F) {
 	for _, format := range []int{cellapi.CopyFormat, cellapi.CopyFormat + 1} {
 		m.DataFormat = format
 		plain, err := json.Marshal(m)
-		if _, parseErr := parseManifest(plain, p); err != nil || (parseErr == nil) != (format == cellapi.CopyFormat) {
+		if _, parseErr := parseManifest(nil, plain, p); err != nil || (parseErr == nil) != (format == cellapi.CopyFormat) {
 			f.Fatalf("data format %d: %v, %v", format, err, parseErr)
 		}
 		f.Add(plain)
 	}
 	f.Fuzz(func(t *testing.T, plain []byte) {
-		m, err := parseManifest(plain, p)
+		m, err := parseManifest(nil, plain, p)
 		if err != nil {
 			return
 		}
@@ -106,6 +107,26 @@ func FuzzState(f *testing.F) {
 		for _, object := range [][]byte{b, wrap(b), wrap(compressed)} {
 			s, err := parseState("key", object)
 			if _, _, named := parseName(s.Last.Point); err == nil && (!named || s.Heads == nil) {
+				t.Errorf("accepted %+v", s)
+			}
+		}
+	})
+}
+
+func FuzzHeader(f *testing.F) {
+	chain, _ := parseChain("W1", newName(3, time.Unix(1, 0)))
+	p, _ := chain.point(newName(0, time.Unix(2, 0)))
+	line, err := json.Marshal(header{Point: p.ID, Segments: []Segment{{Name: "a", Section: SectionFiles, Bytes: 1, Origin: chain.ID, Chunks: make([]byte, 32)}}})
+	testutil.Must(f, err)
+	f.Add(line)
+	f.Add(bytes.Replace(line, []byte(chain.ID), []byte(".."), 1))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		var h header
+		if json.Unmarshal(line, &h) != nil || h.check("key", p.ID) != nil {
+			return
+		}
+		for _, s := range h.Segments {
+			if key := p.path().segment(s); path.Clean(key) != key || len(s.chunkIDs())*len(chunkID{}) != len(s.Chunks) {
 				t.Errorf("accepted %+v", s)
 			}
 		}

@@ -1,10 +1,10 @@
 package backup_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"iter"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,17 +28,19 @@ import (
 
 func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
-// faultyStore counts the requests to a store, and lets a test intercept them.
+// faultyStore counts the writes to a store, and lets a test intercept its requests.
 type faultyStore struct {
 	blob.Store
-	requests atomic.Int64
-	before   atomic.Pointer[func(operation, key string) error]
+	writes atomic.Int64 // puts and deletions
+	before atomic.Pointer[func(operation, key string) error]
 }
 
 func (s *faultyStore) intercept(f func(operation, key string) error) { s.before.Store(&f) }
 
 func (s *faultyStore) check(operation, key string) error {
-	s.requests.Add(1)
+	if operation == "put" || operation == "delete" {
+		s.writes.Add(1)
+	}
 	if f := s.before.Load(); f != nil && *f != nil {
 		return (*f)(operation, key)
 	}
@@ -59,9 +61,11 @@ func (s *faultyStore) Get(ctx context.Context, key string, offset, length int64)
 	return s.Store.Get(ctx, key, offset, length)
 }
 
-func (s *faultyStore) List(ctx context.Context, prefix string) iter.Seq2[blob.Info, error] {
-	s.requests.Add(1)
-	return s.Store.List(ctx, prefix)
+func (s *faultyStore) Delete(ctx context.Context, key string) error {
+	if err := s.check("delete", key); err != nil {
+		return err
+	}
+	return s.Store.Delete(ctx, key)
 }
 
 func newStore(t *testing.T, dir string) *faultyStore {
@@ -81,6 +85,7 @@ type cell struct {
 	activity *backup.Activity
 	marks    readstate.Store
 	skew     atomic.Int64 // added to the clock of backups
+	stopped  atomic.Pointer[time.Time]
 
 	dir        string
 	store      *faultyStore
@@ -124,7 +129,9 @@ func newCell(t *testing.T) *cell {
 	return c
 }
 
-func (c *cell) now() time.Time { return time.Now().Add(time.Duration(c.skew.Load())) }
+func (c *cell) now() time.Time {
+	return cmp.Or(c.stopped.Load(), new(time.Now())).Add(time.Duration(c.skew.Load()))
+}
 
 func (c *cell) setRow(epoch topology.Epoch, state directory.State) {
 	c.t.Helper()
@@ -160,15 +167,26 @@ func (c *cell) upload(content string) files.Ref {
 }
 
 // tryBackup does what `parley backup create` does, with a writer that has no memory of earlier ones.
-func (c *cell) tryBackup() (backup.Result, error) {
+func (c *cell) tryBackup() (backup.Result, error) { return c.create(false) }
+
+func (c *cell) fullBackup() backup.Result {
+	c.t.Helper()
+	r, err := c.create(true)
+	testutil.Must(c.t, err)
+	return r
+}
+
+func (c *cell) create(full bool) (backup.Result, error) {
 	ctx := c.t.Context()
 	src, err := backup.OpenSource(ctx, c.source.BackupClient(c.place.Workspace), backup.Workspace{ID: c.place.Workspace, Region: "eu", Residency: []string{"eu"}})
 	if err != nil {
 		return backup.Result{}, err
 	}
 	w := backup.NewWriter(backup.WriterConfig{Location: c.location, Recipients: c.recipients, Now: c.now})
-	if _, err := w.Resume(ctx, src); err != nil {
-		return backup.Result{}, err
+	if !full {
+		if _, err := w.Resume(ctx, src); err != nil {
+			return backup.Result{}, err
+		}
 	}
 	return w.Write(ctx, src)
 }
@@ -246,4 +264,22 @@ func (c *cell) objects(pattern string) []string {
 	paths, err := filepath.Glob(filepath.Join(c.dir, string(c.place.Workspace), "*", pattern))
 	testutil.Must(c.t, err)
 	return paths
+}
+
+// sharedFiles returns the paths of the segments that hold file content.
+func (c *cell) sharedFiles() []string {
+	c.t.Helper()
+	paths, err := filepath.Glob(filepath.Join(c.dir, string(c.place.Workspace), "files", "*", "*"))
+	testutil.Must(c.t, err)
+	return paths
+}
+
+// alter changes two bytes of a file.
+func alter(t *testing.T, path string) {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	testutil.Must(t, err)
+	content[len(content)/2] ^= 1
+	content[len(content)-1] ^= 1
+	testutil.Must(t, os.WriteFile(path, content, 0o600))
 }

@@ -22,6 +22,8 @@ type Location struct {
 	store blob.Store
 	name  string
 	close func()
+	// reopen prepares a directory that was replaced for writing. It is nil for other locations.
+	reopen func() error
 }
 
 // NewLocation returns a Location in a store. Errors refer to it by name.
@@ -67,7 +69,15 @@ func OpenDir(dir string, reserveBytes int64) (*Location, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot write to %s: %v", dir, cmp.Or(errors.Unwrap(err), err))
 	}
-	return NewLocation(store, dir), nil
+	l := NewLocation(store, dir)
+	l.reopen = func() error {
+		if _, err := os.Stat(dir); err != nil { // its volume may be unmounted, so it is not created again
+			return err
+		}
+		_, err := blob.OpenDir(dir, reserveBytes)
+		return err
+	}
+	return l, nil
 }
 
 func checkDirName(dir string) error {
@@ -135,8 +145,10 @@ func (l *Location) explain(operation string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case !ok:
+	case !ok && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)):
 		return storeError{err}
+	case !ok: // such as an I/O error while a file is read
+		return storeError{problem.Wrap(err, problem.Unavailable, "cannot %s %s: %v", operation, l.name, err)}
 	case p.Kind == problem.Full:
 		return storeError{problem.Wrap(err, p.Kind, "cannot %s %s: it is full; add space or delete old backups", operation, l.name)}
 	}
@@ -149,18 +161,42 @@ func (l *Location) explain(operation string, err error) error {
 }
 
 func (l *Location) put(ctx context.Context, key string, data []byte) error {
-	return l.explain("write to", l.store.Put(ctx, key, bytes.NewReader(data), int64(len(data))))
+	err := l.store.Put(ctx, key, bytes.NewReader(data), int64(len(data)))
+	if errors.Is(err, os.ErrNotExist) && l.reopen != nil && l.reopen() == nil {
+		err = l.store.Put(ctx, key, bytes.NewReader(data), int64(len(data)))
+	}
+	return l.explain("write to", err)
 }
 
 // get returns up to limit bytes of an object.
 func (l *Location) get(ctx context.Context, key string, limit int64) ([]byte, error) {
+	var data bytes.Buffer
+	_, err := l.copy(ctx, &data, key, limit)
+	return data.Bytes(), err
+}
+
+// copy copies up to limit bytes of an object to w, which must not fail.
+func (l *Location) copy(ctx context.Context, w io.Writer, key string, limit int64) (int64, error) {
 	r, err := l.store.Get(ctx, key, 0, blob.ToEnd)
 	if err != nil {
-		return nil, l.explain("read from", err)
+		return 0, l.explain("read from", err)
 	}
 	defer func() { _ = r.Close() }() // it was only read
-	data, err := io.ReadAll(io.LimitReader(r, limit))
-	return data, l.explain("read from", err)
+	n, err := io.Copy(w, io.LimitReader(r, limit))
+	return n, l.explain("read from", err)
+}
+
+// checkExists returns an error if an object that a restore needs is missing. It reads one byte.
+func (l *Location) checkExists(ctx context.Context, key string) error {
+	r, err := l.store.Get(ctx, key, 0, 1)
+	if problem.Is(err, problem.NotFound) {
+		return damaged(key, "is missing")
+	} else if err != nil {
+		return l.explain("read from", err)
+	}
+	defer func() { _ = r.Close() }() // it was only read
+	_, err = io.Copy(io.Discard, r)
+	return l.explain("read from", err)
 }
 
 // each calls visit for every object under prefix, with the rest of its key.
@@ -202,5 +238,7 @@ func (l *Location) Check(ctx context.Context) error {
 	if err := l.put(ctx, key, nil); err != nil {
 		return err
 	}
-	return cmp.Or(l.each(ctx, key, func(string, int64) {}), l.remove(ctx, key))
+	err := l.each(ctx, key, func(string, int64) {})
+	_ = l.remove(ctx, key) // backups also work in a bucket that refuses deletions
+	return err
 }

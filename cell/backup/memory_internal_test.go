@@ -42,7 +42,8 @@ func TestMemoryIsBounded(t *testing.T) {
 	testutil.Must(t, err)
 
 	w, src := NewWriter(WriterConfig{Location: location, Recipients: recipients}), Source{workspace: Workspace{ID: "W1", Epoch: 1}}
-	testutil.Must(t, w.startChain(ctx, src.workspace))
+	_, err = w.startChain(ctx, src.workspace)
+	testutil.Must(t, err)
 	c, random, cs := w.newCapture(src), rand.New(rand.NewPCG(1, 2)), make([]change.Change, perChannel)
 	for ch := range channels {
 		for rev := topology.Rev(1); rev <= perChannel; rev++ {

@@ -43,8 +43,19 @@ type chainPath struct {
 	chain     string
 }
 
-func (p chainPath) index() string            { return indexPrefix + string(p.workspace) + "/" + p.chain }
-func (p chainPath) root() string             { return string(p.workspace) + "/" + p.chain + "/" }
-func (p chainPath) state() string            { return p.root() + "state" }
-func (p chainPath) point(id string) string   { return p.root() + "points/" + id }
-func (p chainPath) segment(id string) string { return p.root() + "data/" + id }
+func (p chainPath) index() string          { return indexPrefix + string(p.workspace) + "/" + p.chain }
+func (p chainPath) root() string           { return string(p.workspace) + "/" + p.chain + "/" }
+func (p chainPath) state() string          { return p.root() + "state" }
+func (p chainPath) verified() string       { return p.root() + "verified" }
+func (p chainPath) point(id string) string { return p.root() + "points/" + id }
+
+// segment returns the key of a segment that a point of the chain lists.
+func (p chainPath) segment(s Segment) string {
+	if s.Origin != "" {
+		return filesPrefix(p.workspace) + s.Origin + "/" + s.Name
+	}
+	return p.root() + "data/" + s.Name
+}
+
+// filesPrefix returns the folder of the segments that the workspace's chains share.
+func filesPrefix(ws topology.WorkspaceID) string { return string(ws) + "/files/" }

@@ -1,8 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 
@@ -74,6 +78,8 @@ type segmentWriter struct {
 
 	pending  map[Section][]byte
 	scratch  []byte
+	chunks   []byte    // the chunkIDs of the pending files
+	lost     bool      // the pending files include a lost chunk
 	segments []Segment // including one whose write failed
 	totals   Totals
 }
@@ -88,6 +94,10 @@ func (w *segmentWriter) add(ctx context.Context, r Record) (err error) {
 	section := r.Section()
 	w.pending[section] = appendField(w.pending[section], w.scratch)
 	w.totals.add(r.count())
+	if r.Blob != nil {
+		id := idOf(r.Blob.Chunk)
+		w.chunks, w.lost = append(w.chunks, id[:]...), w.lost || r.Blob.Lost
+	}
 	if len(w.pending[section]) < segmentBytes {
 		return nil
 	}
@@ -107,9 +117,15 @@ func (w *segmentWriter) flush(ctx context.Context, section Section) error {
 		return err
 	}
 	s := Segment{Name: fmt.Sprintf("%s-%06d", w.prefix, len(w.segments)), Section: section, Bytes: int64(len(sealed)), SHA256: checksum(sealed)}
+	if section == SectionFiles {
+		if s.Origin = w.path.chain; !w.lost {
+			s.Chunks = w.chunks
+		}
+		w.chunks, w.lost = nil, false
+	}
 	w.segments, w.pending[section] = append(w.segments, s), w.pending[section][:0]
 	w.totals.add(Totals{Bytes: s.Bytes, Segments: 1})
-	return w.location.put(ctx, w.path.segment(s.Name), sealed)
+	return w.location.put(ctx, w.path.segment(s), sealed)
 }
 
 func (w *segmentWriter) flushAll(ctx context.Context) error {
@@ -121,20 +137,34 @@ func (w *segmentWriter) flushAll(ctx context.Context) error {
 	return nil
 }
 
-// readSegment returns the encoded records of a segment after checking it against its manifest.
-func (l *Location) readSegment(ctx context.Context, keys Keys, key string, s Segment) ([]byte, error) {
-	sealed, err := l.get(ctx, key, s.Bytes+1)
+// copySegment copies a segment's stored bytes to w, and checks them against its manifest.
+func (l *Location) copySegment(ctx context.Context, w io.Writer, key string, s Segment) error {
+	hash := sha256.New()
+	n, err := l.copy(ctx, io.MultiWriter(w, hash), key, s.Bytes+1)
 	switch {
 	case problem.Is(err, problem.NotFound):
-		return nil, damaged(key, "is missing")
+		return damaged(key, "is missing")
 	case err != nil:
-		return nil, err
-	case int64(len(sealed)) < s.Bytes:
-		return nil, damaged(key, "is truncated or was replaced: it has %d of %d bytes", len(sealed), s.Bytes)
-	case checksum(sealed) != s.SHA256:
-		return nil, damaged(key, "was altered or replaced: its checksum differs from the manifest's")
+		return err
+	case n < s.Bytes:
+		return wrongSize(key, n, s.Bytes)
+	case hex.EncodeToString(hash.Sum(nil)) != s.SHA256:
+		return damaged(key, "was altered or replaced: its checksum differs from the manifest's")
 	}
-	compressed, err := keys.decrypt(sealed)
+	return nil
+}
+
+func wrongSize(key string, have, want int64) error {
+	return damaged(key, "is truncated or was replaced: it has %d of %d bytes", have, want)
+}
+
+// readSegment returns the encoded records of a segment after checking it against its manifest.
+func (l *Location) readSegment(ctx context.Context, keys Keys, key string, s Segment) ([]byte, error) {
+	sealed := bytes.NewBuffer(make([]byte, 0, s.Bytes))
+	if err := l.copySegment(ctx, sealed, key, s); err != nil {
+		return nil, err
+	}
+	compressed, err := keys.decrypt(sealed.Bytes())
 	if err != nil {
 		return nil, damaged(key, "cannot be decrypted")
 	}

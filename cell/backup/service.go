@@ -16,8 +16,10 @@ import (
 
 // Policy says how often a cell backs up its workspaces, and how long it keeps the backups.
 type Policy struct {
-	Interval     time.Duration // between the restore points of a workspace that keeps changing
-	BaseInterval time.Duration // age at which a chain is replaced, if the workspace has changed or the chain lacks chunks
+	Interval time.Duration // between the restore points of a workspace that keeps changing
+	// BaseInterval is the age at which a chain is replaced, if the workspace has changed or the chain
+	// lacks chunks. It is also the longest time between two verifications of a chain.
+	BaseInterval time.Duration
 	Retention    time.Duration
 }
 
@@ -44,8 +46,8 @@ type Service struct {
 	policy  Policy
 	deps    Deps
 	metrics metrics
-	// Bases can take hours, so they have slots of their own and never delay increments.
-	increments, bases, expiries chan struct{}
+	// Bases and verifications can take hours, so each kind of job has slots of its own.
+	increments, bases, expiries, listings, verifications chan struct{}
 
 	mu   sync.Mutex
 	term *term // nil unless this process holds the lease
@@ -57,21 +59,24 @@ type term struct {
 	start      func(job func(context.Context)) // runs a job in the background until the term ends
 	jobs       sync.WaitGroup
 	workspaces map[topology.WorkspaceID]*tracked // guarded by Service.mu
+	served     int                               // number of workspaces whose primary is the cell; guarded by Service.mu
 	polledAt   time.Time                         // of the last successful poll; guarded by Service.mu
 	pollErr    error                             // guarded by Service.mu
 }
 
 const (
-	incrementSlots = 16
-	baseSlots      = 4
-	expirySlots    = 2
+	incrementSlots    = 16
+	baseSlots         = 4
+	expirySlots       = 2
+	listingSlots      = 4
+	verificationSlots = 2
 
 	pollIntervalMax = 10 * time.Second
 	leaseName       = "backup"
 	leaseMin        = 5 * time.Second
 	rowsPage        = 1000
 	// recheckInterval is how often an idle workspace is read anyway. That finds a change whose report
-	// was lost with a process, and keeps the journal on. It causes no request to the location.
+	// was lost with a process, and keeps the journal on. It writes nothing to the location.
 	recheckInterval = 24 * time.Hour
 )
 
@@ -80,6 +85,7 @@ func NewService(p Policy, d Deps) *Service {
 	return &Service{
 		policy: p, deps: d, metrics: newMetrics(),
 		increments: make(chan struct{}, incrementSlots), bases: make(chan struct{}, baseSlots), expiries: make(chan struct{}, expirySlots),
+		listings: make(chan struct{}, listingSlots), verifications: make(chan struct{}, verificationSlots),
 	}
 }
 
@@ -158,6 +164,12 @@ func (s *Service) poll(ctx context.Context, t *term) {
 		return
 	}
 	changed, missed := s.deps.Activity.take()
+	t.served = 0
+	for _, row := range rows {
+		if served(row.Workspace) {
+			t.served++
+		}
+	}
 	for _, row := range rows {
 		w := t.workspaces[row.ID]
 		if w == nil || w.row.Epoch != row.Epoch || served(w.row.Workspace) != served(row.Workspace) {

@@ -23,12 +23,16 @@ type tracked struct {
 	lostChunks int64
 	newest     time.Time // time of the newest restore point
 
+	checks  *chainChecks // of chain; nil while writer is
+	damage  error        // why chain cannot be restored; needsBase is then set
+	damages int          // damaged chains since the last one that was verified
+
 	changedAt time.Time // oldest change that no job has begun to read; zero if there is none
 	readingAt time.Time // oldest change that the running increment reads; zero if there is none
 	checkedAt time.Time // start of the last increment
 	expireAt  time.Time // when to delete old chains; zero if none will be due
 
-	increment, base, expiry jobState
+	increment, base, expiry, listing, verification jobState
 }
 
 type jobState struct {
@@ -46,23 +50,35 @@ func (s *Service) schedule(t *term, w *tracked, now time.Time) {
 	soon := now.Add(s.pollInterval() / 2)
 	age := soon.Sub(w.checkedAt)
 	if w.row.Open() && !w.needsBase && w.increment.ready(soon) && (age >= recheckInterval || age >= s.policy.Interval && !w.changedAt.IsZero()) {
-		s.startJob(t, w, &w.increment, s.increments, s.runIncrement)
+		s.startJob(t, w, &w.increment, s.increments, s.retries(), s.runIncrement)
 	}
 	// Only a base drops erased content and reads lost chunks again.
 	outdated := w.amended || w.lostChunks > 0
 	if w.row.Open() && w.base.ready(soon) && (w.needsBase || outdated && now.Sub(w.chain.Started) >= s.policy.BaseInterval) {
-		s.startJob(t, w, &w.base, s.bases, s.runBase)
+		s.startJob(t, w, &w.base, s.bases, s.retries(), s.runBase)
 	}
 	// A primary must know which chain it continues before it deletes any.
-	if (w.writer != nil || !served(w.row.Workspace)) && !w.base.running && w.expiry.ready(soon) && !w.expireAt.IsZero() && !now.Before(w.expireAt) {
-		s.startJob(t, w, &w.expiry, s.expiries, s.runExpiry)
+	continuing := w.writer != nil && !w.needsBase
+	if (continuing || !served(w.row.Workspace)) && !w.base.running && w.expiry.ready(soon) && !w.expireAt.IsZero() && !now.Before(w.expireAt) {
+		s.startJob(t, w, &w.expiry, s.expiries, s.slowRetries(), s.runExpiry)
+	}
+	if continuing && w.row.Open() {
+		s.scheduleChecks(t, w, soon)
 	}
 }
 
-// maxBackoffPolls is the longest delay after repeated failures, in poll intervals.
-const maxBackoffPolls = 16
+// retries returns the delays after failures.
+func (s *Service) retries() backoff.Policy {
+	return backoff.Policy{First: s.pollInterval(), Max: 16 * s.pollInterval()}
+}
 
-func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}, run func(context.Context, *tracked) error) {
+// slowRetries returns the delays for work that reads or writes a whole chain in each attempt. With the
+// default interval, they grow from 10 minutes to a day.
+func (s *Service) slowRetries() backoff.Policy {
+	return backoff.Policy{First: 10 * s.policy.Interval, Max: max(10*s.policy.Interval, 24*time.Hour)}
+}
+
+func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}, delays backoff.Policy, run func(context.Context, *tracked) error) {
 	j.running = true
 	t.start(func(ctx context.Context) {
 		err := withSlot(ctx, slots, func() error { return run(ctx, w) })
@@ -77,7 +93,6 @@ func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}
 				s.deps.Log.Warn("backup failed; retrying", "workspace", w.row.ID, "err", err)
 			}
 			s.metrics.failures.Inc()
-			delays := backoff.Policy{First: s.pollInterval(), Max: maxBackoffPolls * s.pollInterval()}
 			j.err, j.retryAt = err, s.deps.Now().Add(delays.Delay(j.failures))
 			j.failures++
 		}
@@ -119,7 +134,7 @@ func (s *Service) runIncrement(ctx context.Context, w *tracked) error {
 	var writer *Writer
 	began := s.deps.Now()
 	s.locked(func() { row, writer, w.readingAt, w.changedAt = w.row.Workspace, w.writer, w.changedAt, time.Time{} })
-	used, result, err := s.continueChain(ctx, row, writer)
+	used, result, err := s.continueChain(ctx, w, row, writer)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -128,12 +143,14 @@ func (s *Service) runIncrement(ctx context.Context, w *tracked) error {
 	w.readingAt = time.Time{}
 	switch {
 	case w.writer != writer: // a new base has replaced the chain meanwhile
+	case IsDamaged(err):
+		s.abandonChain(w, err)
 	case errors.Is(err, ErrNeedsBase):
 		w.needsBase = true
 	case used != nil:
 		w.adopt(used)
 	}
-	if errors.Is(err, ErrNeedsBase) {
+	if errors.Is(err, ErrNeedsBase) || IsDamaged(err) {
 		return nil
 	}
 	if err == nil {
@@ -143,22 +160,24 @@ func (s *Service) runIncrement(ctx context.Context, w *tracked) error {
 	return err
 }
 
-// continueChain writes an increment, with a writer that it resumes if writer is nil.
-func (s *Service) continueChain(ctx context.Context, row directory.Workspace, writer *Writer) (*Writer, Result, error) {
+// continueChain writes an increment. If writer is nil or its chain has been replaced, it resumes the
+// newest chain with a new writer.
+func (s *Service) continueChain(ctx context.Context, w *tracked, row directory.Workspace, writer *Writer) (*Writer, Result, error) {
 	src, err := s.openSource(ctx, row)
 	if err != nil {
 		return writer, Result{}, err
 	}
-	if writer == nil {
-		writer = s.newWriter()
-		whyNot, err := writer.Resume(ctx, src)
-		if err != nil {
-			return nil, Result{}, err
+	if writer != nil {
+		err = s.checkCurrent(ctx, w, writer.chain, writer.state.Base)
+	}
+	if replaced := errors.Is(err, errChainReplaced); writer == nil || replaced {
+		if writer, err = s.resume(ctx, src); err == nil {
+			// The replaced chain may have received a point during the new base, and must not stay the newest.
+			writer.force = replaced
 		}
-		if whyNot != "" {
-			s.deps.Log.Info("starting a chain of backups", "workspace", row.ID, "reason", whyNot)
-			return nil, Result{}, ErrNeedsBase
-		}
+	}
+	if err != nil {
+		return writer, Result{}, err
 	}
 	// Pacing must not make the next point late, or the lag would grow for as long as the load lasts.
 	defer time.AfterFunc(s.policy.Interval/2, src.client.Hurry).Stop()
@@ -166,10 +185,25 @@ func (s *Service) continueChain(ctx context.Context, row directory.Workspace, wr
 	return writer, result, err
 }
 
+// resume returns a writer that continues the newest chain, or ErrNeedsBase.
+func (s *Service) resume(ctx context.Context, src Source) (*Writer, error) {
+	writer := s.newWriter()
+	whyNot, err := writer.Resume(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	if whyNot != "" {
+		s.deps.Log.Info("starting a chain of backups", "workspace", src.workspace.ID, "reason", whyNot)
+		return nil, ErrNeedsBase
+	}
+	return writer, nil
+}
+
 // runBase starts a chain. Until it has finished, increments continue the previous one, if any.
 func (s *Service) runBase(ctx context.Context, w *tracked) error {
 	var row directory.Workspace
 	var writer *Writer
+	began := s.deps.Now()
 	s.locked(func() {
 		if w.baseWriter == nil {
 			w.baseWriter = s.newWriter()
@@ -189,13 +223,18 @@ func (s *Service) runBase(ctx context.Context, w *tracked) error {
 	w.adopt(writer)
 	// Reports that arrived during the base may have gone to the previous chain, so check once more.
 	w.baseWriter, w.needsBase, w.changedAt, w.checkedAt, w.expireAt = nil, false, result.Point.Time, result.Point.Time, s.deps.Now()
-	w.increment.err = nil
+	w.increment.err, w.damage, w.expiry.retryAt = nil, nil, time.Time{}
+	w.checks.usable, w.checks.reusedAt = true, began
 	s.record(w, result, result.Point.Time)
 	return nil
 }
 
 // adopt makes writer the current one. No job may be using it.
 func (w *tracked) adopt(writer *Writer) {
+	if w.chain.ID != writer.chain.ID {
+		w.checks = &chainChecks{chain: writer.chain, base: writer.state.Base}
+	}
+	w.checks.last, w.checks.objects, w.checks.bytes = writer.state.Last.Point, writer.state.Objects, writer.state.Bytes
 	w.writer, w.chain, w.amended, w.lostChunks = writer, writer.chain, writer.state.Amended, writer.state.LostChunks
 	if last, ok := writer.Last(); ok && last.Time.After(w.newest) {
 		w.newest = last.Time
@@ -229,6 +268,7 @@ func (s *Service) runExpiry(ctx context.Context, w *tracked) error {
 		if served(w.row.Workspace) {
 			e.below++
 		}
+		e.own = w.chain.ID
 		if w.increment.err == nil && !w.needsBase {
 			e.current = w.chain.ID
 		}
@@ -241,6 +281,12 @@ func (s *Service) runExpiry(ctx context.Context, w *tracked) error {
 		if err == nil && w.expireAt.Equal(due) {
 			w.expireAt = next
 		}
+		if IsDamaged(err) && w.checks != nil { // the damaged chain is usually the current one
+			w.checks.suspect = true
+		}
 	})
-	return err
+	if err != nil {
+		return problem.Wrap(err, problem.KindOf(err), "expired backups were not deleted: %s", problem.Show(err))
+	}
+	return nil
 }

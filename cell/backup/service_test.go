@@ -32,15 +32,15 @@ func (c *cell) await(what string, holds func(contents) bool) {
 	testutil.Eventually(c.t, "the backup has "+what, func() bool { got, err := c.read(time.Time{}); return err == nil && holds(got) })
 }
 
-// awaitQuiet waits until the service is up to date and has sent no request for longer than a beacon's
-// interval. It never returns if an idle workspace causes requests.
+// awaitQuiet waits until the service is up to date and has written nothing for longer than a beacon's
+// interval. It never returns if an idle workspace causes writes.
 func (c *cell) awaitQuiet(s *backup.Service) {
 	c.t.Helper()
 	testutil.Eventually(c.t, "the service is idle", func() bool {
-		before := c.store.requests.Load()
+		before := c.store.writes.Load()
 		testutil.Must(c.t, sleep.For(c.t.Context(), 15*testInterval))
 		r := s.Report()
-		return c.store.requests.Load() == before && len(r.Workspaces) == 1 && r.Workspaces[0].LagUS == 0 && r.Workspaces[0].NewestUS > 0
+		return c.store.writes.Load() == before && len(r.Workspaces) == 1 && r.Workspaces[0].LagUS == 0 && r.Workspaces[0].NewestUS > 0
 	})
 }
 

@@ -40,7 +40,8 @@ func (l *Location) Find(ctx context.Context, keys Keys, workspace string, at tim
 		return nil, err
 	}
 	if p, found := Newest(chains, at); found {
-		return l.open(ctx, keys, chains, p)
+		s, err := l.open(ctx, keys, chains, p)
+		return s, l.SuggestIntact(ctx, keys, p, err)
 	}
 	if i := slices.IndexFunc(chains, func(c Chain) bool { return len(c.Points) > 0 }); i >= 0 && !at.IsZero() {
 		return nil, problem.New(problem.NotFound, "workspace %q has no restore point at or before %s; the oldest is from %s",
@@ -134,7 +135,7 @@ func (l *Location) lineage(ctx context.Context, keys Keys, c Chain, p Point) ([]
 		case parent.err != nil:
 			return nil, parent.err
 		case parent.link != m.Parent:
-			return nil, damaged(key, "was replaced: its checksum differs from the one in the next manifest")
+			return nil, errReplacedManifest(key)
 		}
 		m = parent.manifest
 		lineage = append(lineage, m)
@@ -222,7 +223,7 @@ func (s *Snapshot) read(ctx context.Context, progress func(int64), visit func(Re
 // prefetch starts reading the segments in apply order.
 func (s *Snapshot) prefetch(ctx context.Context, fetchers *errgroup.Group, memory *semaphore.Weighted, queue chan<- *fetchedSegment) error {
 	for _, segment := range s.segments() {
-		f := &fetchedSegment{Segment: segment, key: s.Point.path().segment(segment.Name), done: make(chan struct{})}
+		f := &fetchedSegment{Segment: segment, key: s.Point.path().segment(segment), done: make(chan struct{})}
 		if err := memory.Acquire(ctx, f.weight()); err != nil {
 			return err
 		}

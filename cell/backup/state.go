@@ -12,6 +12,7 @@ import (
 // chainState is what a writer needs to add an increment to a point. It is stored without encryption,
 // because a cell has no private key, so it must hold only IDs, counters and hashes.
 type chainState struct {
+	Base       string `json:"base,omitempty"` // name of the first point; empty in format 1
 	Last       Link   `json:"last"`
 	Recipients string `json:"recipients"` // fingerprint; one key must decrypt the whole chain
 	DataFormat int    `json:"data_format"`
@@ -52,7 +53,7 @@ func (l *Location) state(ctx context.Context, p chainPath) (chainState, error) {
 }
 
 func parseState(key string, object []byte) (s chainState, _ error) {
-	body, err := unwrap(key, object)
+	body, _, err := unwrap(key, object)
 	if err != nil {
 		return s, err
 	}
@@ -66,9 +67,9 @@ func parseState(key string, object []byte) (s chainState, _ error) {
 	return s, nil
 }
 
-// checkIntact returns an error if objects that s depends on are evidently missing or truncated.
-// Without the private key it cannot check more than their number, their size and the last manifest.
-func (l *Location) checkIntact(ctx context.Context, p chainPath, s chainState) error {
+// verifyFormat1 returns an error if objects that s depends on are evidently missing or truncated.
+// Without the private key, format 1 reveals only their number, their size and the last manifest's checksum.
+func (l *Location) verifyFormat1(ctx context.Context, p chainPath, s chainState) error {
 	key := p.point(s.Last.Point)
 	switch object, err := l.get(ctx, key, manifestBytesMax); {
 	case problem.Is(err, problem.NotFound):

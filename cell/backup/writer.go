@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -24,7 +25,7 @@ type WriterConfig struct {
 	Progress   func(Progress)   // may be nil
 	// Continuous is for a writer that runs repeatedly. It writes no point if nothing has changed,
 	// postpones an expensive scan of read positions, and keeps the index entry of a failed base,
-	// which shows readers that earlier epochs have ended.
+	// which shows readers that earlier epochs have ended. Its caller must verify the chain.
 	Continuous bool
 }
 
@@ -62,7 +63,9 @@ func OpenSource(ctx context.Context, client *replica.Client, w Workspace) (Sourc
 // Result is the outcome of a backup.
 type Result struct {
 	Point  Point  `json:"point"`  // zero if nothing was written
-	Totals Totals `json:"totals"` // of this point alone
+	Totals Totals `json:"totals"` // of the segments that were written
+	// ReusedBytes is the stored size of the files that a base has taken over from an earlier chain.
+	ReusedBytes int64 `json:"reused_bytes,omitempty"`
 	// Warning is set if the point is complete, but the next backup cannot build on it.
 	Warning string `json:"warning,omitempty"`
 	// Postponed means that read positions and per-user records were left for a later point.
@@ -75,6 +78,7 @@ type Writer struct {
 	chain   Chain      // without points; zero before the first attempt
 	state   chainState // zero until the chain has a base
 	cursors cursors
+	force   bool // write the next point even if nothing has changed
 }
 
 // cursors let a writer ask only for what has changed. They are valid only while the cell's processes
@@ -117,13 +121,18 @@ func (w *Writer) Resume(ctx context.Context, src Source) (whyNot string, err err
 		switch {
 		case problem.Is(err, problem.NotFound): // its base is unfinished
 			continue
-		case err == nil && state.Recipients != w.Recipients.fingerprint:
-			whyNot = "the existing backups are encrypted to other keys"
+		case err != nil:
+		case state.Recipients != w.Recipients.fingerprint:
+			if whyNot = "the existing backups are encrypted to other keys"; w.Continuous { // that chain has ended the earlier ones
+				return whyNot, nil
+			}
 			continue
-		case err == nil && state.DataFormat != src.state.Format:
+		case state.Base == "":
+			return "the last backup has the format of an earlier release", nil
+		case state.DataFormat != src.state.Format:
 			return "the cell has been upgraded to another data format", nil
-		case err == nil:
-			err = w.Location.checkIntact(ctx, c.path(), state)
+		case !w.Continuous:
+			err = w.verify(ctx, c.path(), state)
 		}
 		if IsDamaged(err) {
 			return problem.Show(err), nil
@@ -136,6 +145,23 @@ func (w *Writer) Resume(ctx context.Context, src Source) (whyNot string, err err
 	return whyNot, nil
 }
 
+// resumeReadBytes limits the segments that Resume reads.
+const resumeReadBytes = 64 << 20
+
+// verify checks a chain's manifests, the sizes of its segments, and the checksums of the newest ones.
+func (w *Writer) verify(ctx context.Context, path chainPath, state chainState) error {
+	_, segments, err := w.Location.checkListed(ctx, path, state.Last.Point, inventory{})
+	if err != nil {
+		return err
+	}
+	n := 0
+	for bytes := int64(0); n < len(segments) && bytes+segments[n].Bytes <= resumeReadBytes; n++ {
+		bytes += segments[n].Bytes
+	}
+	_, err = w.Location.checkSegments(ctx, path, segments[:n])
+	return err
+}
+
 // ErrNeedsBase means that the directory's journal no longer reaches back to the chain's last point, or
 // that the cell's epoch or data format has changed. The caller must start a chain with a new Writer.
 var ErrNeedsBase = errors.New("the chain cannot be continued")
@@ -143,11 +169,12 @@ var ErrNeedsBase = errors.New("the chain cannot be continued")
 // Write adds a restore point. After an error there is no new point, and the writer can be used again.
 func (w *Writer) Write(ctx context.Context, src Source) (_ Result, err error) {
 	parent, increment := w.Last()
+	var earlier []Chain
 	switch {
 	case increment && (w.chain.Epoch != src.workspace.Epoch || w.state.DataFormat != src.state.Format):
 		return Result{}, ErrNeedsBase
 	case !increment:
-		if err := w.startChain(ctx, src.workspace); err != nil {
+		if earlier, err = w.startChain(ctx, src.workspace); err != nil {
 			return Result{}, err
 		}
 	}
@@ -161,6 +188,7 @@ func (w *Writer) Write(ctx context.Context, src Source) (_ Result, err error) {
 		c.seq = parent.Seq + 1
 		err = c.increment(ctx)
 	} else {
+		c.earlier = earlier
 		err = c.base(ctx)
 	}
 	switch {
@@ -168,18 +196,31 @@ func (w *Writer) Write(ctx context.Context, src Source) (_ Result, err error) {
 		return Result{}, ErrNeedsBase
 	case err != nil:
 		return Result{}, err
-	case increment && w.Continuous && c.records == 0:
+	case increment && w.Continuous && c.records == 0 && !w.force:
 		w.keep(c)
 		return Result{Postponed: c.postponed}, nil
 	}
 	return w.commit(ctx, c)
 }
 
-func (w *Writer) startChain(ctx context.Context, ws Workspace) error {
-	if w.chain.Epoch != ws.Epoch || !w.Continuous {
-		w.chain, _ = parseChain(ws.ID, newName(uint64(ws.Epoch), w.Now()))
+// startChain adds the writer's chain to the index, and returns the workspace's other chains.
+func (w *Writer) startChain(ctx context.Context, ws Workspace) ([]Chain, error) {
+	chains, _, err := w.Location.index(ctx, ws.ID)
+	if err != nil {
+		return nil, err
 	}
-	return w.Location.put(ctx, w.chain.path().index(), nil)
+	if w.Continuous && w.chain.Epoch == ws.Epoch && hasChain(chains, w.chain.ID) { // a retry
+		return slices.DeleteFunc(chains, func(c Chain) bool { return c.ID == w.chain.ID }), nil
+	}
+	// The new chain must be the last of its epoch, even if another writer's clock is ahead.
+	started := w.Now().Truncate(time.Microsecond)
+	for _, c := range chains {
+		if c.Epoch == ws.Epoch && !started.After(c.Started) {
+			started = c.Started.Add(time.Microsecond)
+		}
+	}
+	w.chain, _ = parseChain(ws.ID, newName(uint64(ws.Epoch), started))
+	return chains, w.Location.put(ctx, w.chain.path().index(), nil)
 }
 
 func (w *Writer) newCapture(src Source) *capture {
@@ -201,9 +242,11 @@ func (w *Writer) commit(ctx context.Context, c *capture) (Result, error) {
 		return Result{}, err
 	}
 	point, _ := w.chain.point(newName(c.seq, c.asOf))
+	totals := c.reuse.totals
+	totals.add(c.out.totals)
 	object, err := Manifest{
 		DataFormat: c.next.DataFormat, Workspace: c.workspace, Chain: point.Chain, Point: point.ID, Time: point.Time.UnixMicro(),
-		Parent: w.state.Last, Start: c.start, Segments: c.out.segments, Totals: c.out.totals,
+		Parent: w.state.Last, Start: c.start, Segments: slices.Concat(c.reuse.segments, c.out.segments), Totals: totals,
 	}.seal(w.Recipients)
 	if err != nil {
 		return Result{}, err
@@ -212,12 +255,15 @@ func (w *Writer) commit(ctx context.Context, c *capture) (Result, error) {
 	if err := w.Location.put(ctx, c.manifestKey, object); err != nil {
 		return Result{}, err
 	}
-	c.next.Last = Link{point.ID, checksum(object)}
-	c.next.Objects += c.out.totals.Segments + 1
-	c.next.Bytes += c.out.totals.Bytes + int64(len(object))
+	if err := c.confirmReuse(ctx); err != nil {
+		return Result{}, err
+	}
+	c.next.Base, c.next.Last = cmp.Or(c.next.Base, point.ID), Link{point.ID, checksum(object)}
+	c.next.Objects += totals.Segments + 1
+	c.next.Bytes += totals.Bytes + int64(len(object))
 	c.next.LostChunks += c.out.totals.LostChunks
 	w.keep(c)
-	result := Result{Point: point, Totals: c.out.totals, Postponed: c.postponed}
+	result := Result{Point: point, Totals: c.out.totals, ReusedBytes: c.reuse.totals.Bytes, Postponed: c.postponed}
 	if err := w.Location.putState(ctx, point.path(), w.state); err != nil {
 		result.Warning = "the next backup may repeat this one's data: " + problem.Show(err)
 	}
@@ -226,7 +272,7 @@ func (w *Writer) commit(ctx context.Context, c *capture) (Result, error) {
 
 // keep advances the writer to what c has read.
 func (w *Writer) keep(c *capture) {
-	w.state, w.cursors = c.next, c.cursors
+	w.state, w.cursors, w.force = c.next, c.cursors, false
 	if c.readUsers {
 		if w.cursors.hashes == nil {
 			w.cursors.hashes = userHashes{}
@@ -249,7 +295,7 @@ func (w *Writer) discard(ctx context.Context, c *capture) {
 	}
 	var keys []string
 	for _, s := range c.out.segments {
-		keys = append(keys, w.chain.path().segment(s.Name))
+		keys = append(keys, w.chain.path().segment(s))
 	}
 	if w.Location.remove(ctx, keys...) == nil && c.seq == 0 && !w.Continuous {
 		_ = w.Location.remove(ctx, w.chain.path().index()) // a chain without points is ignored

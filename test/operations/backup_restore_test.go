@@ -4,9 +4,11 @@ package operations_test
 
 import (
 	"bytes"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +77,7 @@ func TestBackupRestore_RollBack(t *testing.T) {
 	c, ctx := startCluster(t, shape{cells: 2}), t.Context()
 	w := newBackedUp(c, "eu-1")
 	ann, bob, admin := w.client("ann"), w.client("bob"), w.client("")
+	credentials := w.createCredentials(admin)
 	view := w.settledView(ann)
 	w.backUp()
 	at := time.Now().Format(time.RFC3339Nano)
@@ -82,13 +85,14 @@ func TestBackupRestore_RollBack(t *testing.T) {
 	w.ok(ann.DeleteMessage(ctx, w.general, w.post(ann, w.general, chat.PostRequest{Text: "never restored", ThreadRoot: &w.root})))
 	w.ok(bob.DeleteMessage(ctx, w.general, w.reply))
 	w.ok(admin.SetAccountStatus(ctx, w.users["cat"], "deactivate"))
+	credentials.revoke(admin)
 	w.backUp()
 	w.ok(bob.DeleteMessage(ctx, w.general, w.withFile))
 	w.backUp("--full")
 
 	got := w.restore("--at", at, "--replace")
-	if got.Restore.Cell != "eu-1" || got.Deleted != 2 || len(got.Deactivated) != 1 || got.Deactivated[0].Name != "cat" {
-		t.Errorf("the restore returned %+v, want eu-1, two deletions and cat", got)
+	if got.Restore.Cell != "eu-1" || got.Deleted != 2 || fmt.Sprint(got.Deactivated) != "[{cat} {revoked}]" {
+		t.Errorf("the restore returned %+v, want eu-1, two deletions, and cat and the revoked bot deactivated", got)
 	}
 	if _, err := ann.Me(ctx); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("a token from before the restore got %v", err)
@@ -99,6 +103,7 @@ func TestBackupRestore_RollBack(t *testing.T) {
 	}
 	requireReapplied(w, ann)
 	w.requireReset(ann, 1)
+	credentials.requireRevoked()
 
 	if again := w.restore("--at", at, "--replace", "--no-reapply", "--cell", "eu-2"); again.Restore.Timeline <= got.Restore.Timeline {
 		t.Errorf("the timeline went from %d to %d", got.Restore.Timeline, again.Restore.Timeline)
@@ -233,7 +238,7 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	manifest := filesIn(c, w.location, "points")[0]
 	intact, err := os.ReadFile(manifest)
 	c.must(err)
-	c.must(os.WriteFile(manifest, bytes.Replace(intact, []byte("parley-backup 1"), []byte("parley-backup 99"), 1), 0o600))
+	c.must(os.WriteFile(manifest, bytes.Replace(intact, []byte("parley-backup 2"), []byte("parley-backup 99"), 1), 0o600))
 	refused(1, "newer release", "--replace")
 	c.must(os.WriteFile(manifest, intact, 0o600))
 
@@ -241,6 +246,7 @@ func TestBackupRestore_BadInput(t *testing.T) {
 		t.Errorf("the control plane's records changed from\n%s\nto\n%s", before, after)
 	}
 	w.requireView(ann, view) // with the same token
+	requireIntactPointIsNamed(w, ann)
 
 	c.Parley("workspace", "delete", "acme", "--yes")
 	c.createWorkspace("acme", "eu-1")
@@ -248,6 +254,27 @@ func TestBackupRestore_BadInput(t *testing.T) {
 	refused(4, "must stay in", "--slug", "acme-old", "--residency", "us")
 	c.Parley(w.restoreArgs("--slug", "acme-old")...)
 	c.Eventually("workspace", "review", "acme-old")
+}
+
+// requireIntactPointIsNamed damages a new restore point, and follows the advice of the failed restore.
+// It ends with an intact chain.
+func requireIntactPointIsNamed(w *backedUp, ann *client.Client) {
+	c := w.c
+	c.t.Helper()
+	intact := filesIn(c, w.location, "data")
+	w.post(ann, w.general, chat.PostRequest{Text: "in a damaged point"})
+	w.backUp()
+	for _, file := range filesIn(c, w.location, "data") {
+		if !slices.Contains(intact, file) {
+			c.must(os.Remove(file))
+		}
+	}
+	_, advice, _ := strings.Cut(c.Fails("newest intact restore point", w.restoreArgs("--replace")...).Stderr, "use: ")
+	c.Parley(w.restoreArgs(append(strings.Fields(advice), "--dry-run")...)...)
+	reapplying := w.restoreArgs("--at", strings.Fields(advice)[1], "--dry-run")
+	c.Fails("add --no-reapply", reapplying...)
+	w.backUp("--full")
+	c.Parley(reapplying...)
 }
 
 // filesIn returns the files below root that are in a directory with the given name.

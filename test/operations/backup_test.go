@@ -43,7 +43,7 @@ func TestBackUpAWorkspace(t *testing.T) {
 	c.until("the cell has written increments", func() bool {
 		return strings.Count(c.Run("backup", "list", "--from", "continuous", "--points").Stdout, "increment") >= 2
 	})
-	c.Eventually("backup", "status")
+	replaceDestination(c)
 	if status := c.Eventually("status").Stdout; !strings.Contains(status, c.path("continuous")) {
 		t.Errorf("the status lacks the backups:\n%s", status)
 	}
@@ -68,4 +68,16 @@ func TestBackUpAWorkspace(t *testing.T) {
 	c.must(err)
 	c.must(os.Truncate(segments[len(segments)-1], 10))
 	c.Fails("truncated", "backup", "verify", "--from", "manual", "--key", "backup.key")
+}
+
+// replaceDestination replaces the cell's backup directory with an empty one, and waits for a verified chain there.
+func replaceDestination(c *cluster) {
+	c.t.Helper()
+	c.must(os.Rename(c.path("continuous"), c.path("replaced")))
+	c.must(os.Mkdir(c.path("continuous"), 0o700))
+	c.Eventually("backup", "verify", "--from", "continuous", "--key", "backup.key")
+	c.until("the status shows a verified chain", func() bool {
+		r := c.Run("backup", "status", "-o", "json")
+		return r.Code == 0 && strings.Contains(r.Stdout, "listed_us") && strings.Contains(r.Stdout, "verified_us")
+	})
 }

@@ -43,4 +43,9 @@ type WorkspaceBackup struct {
 	LagUS      int64                `json:"lag_us,omitempty"`    // age of the oldest change that it may lack
 	Error      string               `json:"error,omitempty"`     // of the latest attempt
 	LostChunks int64                `json:"lost_chunks,omitempty"`
+	// ListedUS is when the cell last found all objects of the chain, and VerifiedUS is when it last
+	// compared their checksums.
+	ListedUS   int64  `json:"listed_us,omitempty"`
+	VerifiedUS int64  `json:"verified_us,omitempty"`
+	Warning    string `json:"warning,omitempty"` // why expired backups remain
 }

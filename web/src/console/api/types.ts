@@ -67,6 +67,9 @@ export interface WorkspaceBackup {
   lagUs?: Digits
   error?: string
   lostChunks?: Digits
+  listedUs?: Digits
+  verifiedUs?: Digits
+  warning?: string
 }
 
 /** RPCs of parley.control.v1.WorkspaceRestoreService. */

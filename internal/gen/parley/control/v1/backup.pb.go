@@ -566,8 +566,9 @@ type WorkspaceBackup struct {
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Slug      string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
 	Cell      string                 `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
-	// "ok"; "pending" while the cell writes its first base; "late" if lag_us exceeds twice the interval
-	// (at least 2 minutes); "failing"; "off" if the cell makes no backups; or "unknown".
+	// "ok"; "pending" while the cell writes its first base or first checks an existing chain; "late" if
+	// lag_us exceeds twice the interval (at least 2 minutes); "failing", also while the chain is damaged;
+	// "off" if the cell makes no backups; or "unknown".
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Time of the newest restore point from this cell, or 0. It does not advance while the workspace is idle.
 	NewestPointUs int64 `protobuf:"varint,5,opt,name=newest_point_us,json=newestPointUs,proto3" json:"newest_point_us,omitempty"`
@@ -575,7 +576,13 @@ type WorkspaceBackup struct {
 	LagUs int64  `protobuf:"varint,6,opt,name=lag_us,json=lagUs,proto3" json:"lag_us,omitempty"`
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	// Chunks of files that the backup lacks, because the cell had lost them.
-	LostChunks    int64 `protobuf:"varint,8,opt,name=lost_chunks,json=lostChunks,proto3" json:"lost_chunks,omitempty"`
+	LostChunks int64 `protobuf:"varint,8,opt,name=lost_chunks,json=lostChunks,proto3" json:"lost_chunks,omitempty"`
+	// When the cell last found every object of the current chain with its size, or 0.
+	ListedUs int64 `protobuf:"varint,9,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`
+	// When the cell last read every object of the current chain and compared its checksum, or 0.
+	VerifiedUs int64 `protobuf:"varint,10,opt,name=verified_us,json=verifiedUs,proto3" json:"verified_us,omitempty"`
+	// Why expired backups were not deleted. It does not affect the state.
+	Warning       string `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,6 +673,27 @@ func (x *WorkspaceBackup) GetLostChunks() int64 {
 	return 0
 }
 
+func (x *WorkspaceBackup) GetListedUs() int64 {
+	if x != nil {
+		return x.ListedUs
+	}
+	return 0
+}
+
+func (x *WorkspaceBackup) GetVerifiedUs() int64 {
+	if x != nil {
+		return x.VerifiedUs
+	}
+	return 0
+}
+
+func (x *WorkspaceBackup) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 var File_parley_control_v1_backup_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_backup_proto_rawDesc = "" +
@@ -719,7 +747,7 @@ const file_parley_control_v1_backup_proto_rawDesc = "" +
 	"workspaces\x12\x16\n" +
 	"\x06behind\x18\a \x01(\x03R\x06behind\x12\x15\n" +
 	"\x06lag_us\x18\b \x01(\x03R\x05lagUs\x12\x14\n" +
-	"\x05error\x18\t \x01(\tR\x05error\"\xe3\x01\n" +
+	"\x05error\x18\t \x01(\tR\x05error\"\xbb\x02\n" +
 	"\x0fWorkspaceBackup\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -729,7 +757,12 @@ const file_parley_control_v1_backup_proto_rawDesc = "" +
 	"\x06lag_us\x18\x06 \x01(\x03R\x05lagUs\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12\x1f\n" +
 	"\vlost_chunks\x18\b \x01(\x03R\n" +
-	"lostChunksB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"lostChunks\x12\x1b\n" +
+	"\tlisted_us\x18\t \x01(\x03R\blistedUs\x12\x1f\n" +
+	"\vverified_us\x18\n" +
+	" \x01(\x03R\n" +
+	"verifiedUs\x12\x18\n" +
+	"\awarning\x18\v \x01(\tR\awarningB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_backup_proto_rawDescOnce sync.Once
