@@ -74,7 +74,7 @@ func TestBackUpAWorkspace(t *testing.T) {
 func replaceDestination(c *cluster) {
 	c.t.Helper()
 	c.must(os.Rename(c.path("continuous"), c.path("replaced")))
-	c.must(os.Mkdir(c.path("continuous"), 0o700))
+	c.must(os.MkdirAll(c.path("continuous"), 0o700)) // a write in progress may have created it
 	c.Eventually("backup", "verify", "--from", "continuous", "--key", "backup.key")
 	c.until("the status shows a verified chain", func() bool {
 		r := c.Run("backup", "status", "-o", "json")
