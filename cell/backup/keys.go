@@ -52,11 +52,11 @@ func LoadKeys(files ...string) (Keys, error) {
 		if err != nil {
 			return Keys{}, problem.Field("key", "%v", err)
 		}
-		add := keys.addAge
+		add := addAgeKeys
 		if bytes.HasPrefix(bytes.TrimSpace(text), []byte("-----BEGIN")) {
-			add = keys.addSSH
+			add = addSSHKey
 		}
-		err = add(text)
+		err = add(&keys, text)
 		if _, encrypted := errors.AsType[*ssh.PassphraseMissingError](err); encrypted {
 			return Keys{}, problem.Field("key", "%s has a passphrase; remove it from a copy with `ssh-keygen -p -f COPY`", file)
 		} else if err != nil { // the parser's error may quote the file
@@ -66,7 +66,7 @@ func LoadKeys(files ...string) (Keys, error) {
 	return keys, nil
 }
 
-func (k *Keys) addAge(text []byte) error {
+func addAgeKeys(k *Keys, text []byte) error {
 	ids, err := age.ParseIdentities(bytes.NewReader(text))
 	k.identities = append(k.identities, ids...)
 	for _, id := range ids {
@@ -80,7 +80,7 @@ func (k *Keys) addAge(text []byte) error {
 	return err
 }
 
-func (k *Keys) addSSH(text []byte) error {
+func addSSHKey(k *Keys, text []byte) error {
 	signer, err := ssh.ParsePrivateKey(text)
 	if err != nil {
 		return err
