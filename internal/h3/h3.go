@@ -16,6 +16,7 @@ import (
 
 	"parley/internal/failpoint"
 	"parley/internal/network"
+	"parley/internal/pathmtu"
 	"parley/internal/problem"
 )
 
@@ -54,11 +55,11 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	defer func() { _ = socket.Close() }() // the server has stopped using it
 	srv := &http3.Server{
-		Handler: s.Handler, TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
-		QUICConfig: &quic.Config{
+		Handler: pathmtu.PadResponses(s.Handler), TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
+		QUICConfig: pathmtu.Limit(&quic.Config{
 			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
 			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
-		},
+		}),
 	}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(socket) }()

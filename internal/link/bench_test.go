@@ -1,10 +1,18 @@
 package link_test
 
 import (
+	"errors"
+	"io"
+	"net/http"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"parley/internal/link"
+	"parley/internal/network"
+	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/wire/frame"
 )
 
@@ -49,4 +57,30 @@ func BenchmarkLinkFrames(b *testing.B) {
 	c.Flush()
 	<-count.ended
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "frames/s")
+}
+
+// BenchmarkBulkDownload downloads 16 MiB over loopback. It reports the CPU time of both ends.
+func BenchmarkBulkDownload(b *testing.B) {
+	w, addr, content := newWorld(b), testutil.FreeAddr(b), make([]byte, 16<<20)
+	w.startHTTP(b, addr, network.Network{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(content) })
+	requests := link.NewBulkRequests(w.edge.Client(pki.RoleGateway), network.Network{})
+	defer func() { _ = requests.Close() }()
+	req, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "https://"+addr, nil)
+	testutil.Must(b, err)
+	b.SetBytes(int64(len(content)))
+	before := cpuTime(b)
+	for b.Loop() {
+		res, err := requests.RoundTrip(req)
+		testutil.Must(b, err)
+		_, err = io.Copy(io.Discard, res.Body)
+		testutil.Must(b, errors.Join(err, res.Body.Close()))
+	}
+	b.ReportMetric(float64((cpuTime(b)-before).Microseconds())/float64(b.N*len(content)>>20), "cpu-µs/MiB")
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	b.Helper()
+	var usage syscall.Rusage
+	testutil.Must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
 
+	"parley/internal/pathmtu"
 	"parley/internal/pki"
 	"parley/internal/wire/frame"
 )
@@ -315,17 +318,22 @@ func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 
 // handlePings replies to pings, records pongs and returns the other frames.
 func (c *Conn) handlePings(fs []frame.Frame) []frame.Frame {
-	kept := fs[:0]
+	kept, replied := fs[:0], false
 	for _, f := range fs {
 		switch f := f.(type) {
 		case frame.Ping:
 			_ = c.Send(frame.Control, frame.Pong(f)) // fails only if the link is closed
-			c.Flush()
+			replied = true
 		case frame.Pong:
-			c.recordPong(f.N)
+			if f.N != paddingPing {
+				c.recordPong(f.N)
+			}
 		default:
 			kept = append(kept, f)
 		}
+	}
+	if replied {
+		c.Flush()
 	}
 	return kept
 }
@@ -349,6 +357,7 @@ func (c *Conn) pingLoop() {
 	tick := time.NewTicker(c.liveness.PingEvery)
 	defer tick.Stop()
 	c.pongAt.Store(int64(time.Since(c.started)))
+	var lost uint64
 	for n := uint64(1); ; n++ {
 		silent := time.Since(c.started) - time.Duration(c.pongAt.Load())
 		if silent > c.pongTimeout()-c.liveness.PingEvery/2 {
@@ -356,6 +365,11 @@ func (c *Conn) pingLoop() {
 			return
 		}
 		c.pings[n%uint64(len(c.pings))].Store(int64(time.Since(c.started)))
+		padding := minPaddingBytes
+		if now := c.quic.ConnectionStats().PacketsLost; now != lost { // the path may drop only large packets
+			lost, padding = now, pathmtu.PacketBytes
+		}
+		c.sendPadding(padding)
 		_ = c.Send(frame.Control, frame.Ping{N: n}) // fails only if the link is closed
 		c.Flush()
 		select {
@@ -364,6 +378,22 @@ func (c *Conn) pingLoop() {
 		case <-tick.C:
 		}
 	}
+}
+
+const (
+	// Padding consists of pings, which peers of every release accept. The largest number has the
+	// longest encoding.
+	paddingPing      = math.MaxUint64
+	paddingPingBytes = 12
+	// minPaddingBytes makes a ping's packet longer than 42 bytes. A restarted peer sends no stateless
+	// reset in response to a shorter one.
+	minPaddingBytes = 2 * paddingPingBytes
+)
+
+// sendPadding queues size bytes on the control lane. Later pings arrive only after them.
+func (c *Conn) sendPadding(size int) {
+	padding := slices.Repeat([]frame.Frame{frame.Ping{N: paddingPing}}, size/paddingPingBytes)
+	_ = c.Send(frame.Control, padding...) // fails only if the link is closed
 }
 
 // fail closes the link after a stream error.

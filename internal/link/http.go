@@ -12,6 +12,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"parley/internal/network"
+	"parley/internal/pathmtu"
 )
 
 // ErrNotSent means that no part of a request reached the peer, so it is safe to retry elsewhere
@@ -51,7 +52,7 @@ func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Request
 	cfg.KeepAlivePeriod = idleTimeout / 3 // keeps connections warm and finds dead ones
 	cfg.Allow0RTT = false                 // 0-RTT can be replayed
 	return &Requests{transport: &http3.Transport{
-		TLSClientConfig: tc, QUICConfig: cfg, MaxResponseHeaderBytes: 64 << 10,
+		TLSClientConfig: tc, QUICConfig: pathmtu.Limit(cfg), MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // the client and the cell negotiate compression end to end
 		Dial: func(ctx context.Context, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -89,9 +90,9 @@ func dialDedicated(ctx context.Context, via network.Network, addr string, tc *tl
 	return c, nil
 }
 
-// RoundTrip sends one request; see http.RoundTripper.
+// RoundTrip sends one request; see http.RoundTripper and pathmtu.WithPadding.
 func (r *Requests) RoundTrip(q *http.Request) (*http.Response, error) {
-	return r.transport.RoundTrip(q)
+	return r.transport.RoundTrip(pathmtu.PadRequest(q))
 }
 
 // Close closes all connections. In-flight requests fail.

@@ -15,6 +15,8 @@
 //	I4 Closed is called once, after the last Frames call has returned.
 //	I5 If the peer stops responding, the link closes within DeadAfter, even if the
 //	   peer's kernel or QUIC stack still acknowledges packets.
+//	I6 If the path drops full-size packets, the link closes instead of stalling a
+//	   lane, even if small packets still arrive.
 package link
 
 import (
@@ -23,6 +25,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"parley/internal/pathmtu"
 	"parley/internal/wire/frame"
 )
 
@@ -109,7 +112,7 @@ func (l Liveness) withDefaults() Liveness {
 }
 
 func quicConfig() *quic.Config {
-	return &quic.Config{
+	return pathmtu.Limit(&quic.Config{
 		HandshakeIdleTimeout:           handshakeTimeout / 2,
 		MaxIdleTimeout:                 idleTimeout,
 		KeepAlivePeriod:                idleTimeout / 3,
@@ -120,7 +123,7 @@ func quicConfig() *quic.Config {
 		MaxIncomingStreams:             lanes,
 		MaxIncomingUniStreams:          -1,
 		Allow0RTT:                      false, // 0-RTT can be replayed
-	}
+	})
 }
 
 // withALPN returns a copy of c configured for the link protocol.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"parley/internal/link"
+	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -143,6 +144,7 @@ type serverOptions struct {
 	handler  link.Handler
 	reset    *link.ResetKey
 	liveness link.Liveness
+	net      network.Network
 	accept   func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error)
 }
 
@@ -157,7 +159,7 @@ func (w *world) serve(tb testing.TB, o serverOptions) *running {
 		}
 	}
 	s, err := link.NewServer(link.ServerConfig{
-		Addr: o.addr, TLS: w.gateway.Server(pki.RoleEdge), Accept: o.accept, ResetKey: o.reset, Liveness: o.liveness,
+		Addr: o.addr, TLS: w.gateway.Server(pki.RoleEdge), Accept: o.accept, ResetKey: o.reset, Liveness: o.liveness, Net: o.net,
 	})
 	if err != nil {
 		tb.Fatal(err)

@@ -111,10 +111,10 @@ func TestImports(t *testing.T) {
 func TestOnlyLinkAndH3ImportQUIC(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
-			behind := p.ImportPath == "parley/internal/link" || p.ImportPath == "parley/internal/h3"
+			behind := p.ImportPath == "parley/internal/link" || p.ImportPath == "parley/internal/h3" || p.ImportPath == "parley/internal/pathmtu"
 			floor := under(p.ImportPath, "parley/bench/floor") // the benchmark baseline for links
 			if imp == "github.com/quic-go/quic-go" && !behind && !floor {
-				t.Errorf("%s imports quic-go: only internal/link and internal/h3 may, so that an upgrade affects only them", p.ImportPath)
+				t.Errorf("%s imports quic-go: only internal/link, internal/h3 and internal/pathmtu may, so that an upgrade affects only them", p.ImportPath)
 			}
 		}
 	}
