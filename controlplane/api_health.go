@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -54,11 +55,16 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 	if !l.observedAll(regionRows) { // a new leader needs the addresses of the gateways first
 		etcd.Wait()
 	}
+	var connectivity map[string]error
+	var checks sync.WaitGroup
+	checks.Go(func() { connectivity = l.checkAllConnectivity(ctx, l.cellIDs()) })
 	probes := l.probeCells(ctx, l.cellIDs(), probeCellTimeout)
+	checks.Wait()
 	etcd.Wait()
 	loads, inUse := l.loads(), map[string]bool{}
 	for _, c := range cells {
 		if p, ok := probes[c.ID]; ok {
+			p.connectivity = connectivity[c.ID]
 			addCellHealth(out, c, p, loads)
 			inUse[c.Region] = inUse[c.Region] || len(p.active) > 0
 		}
@@ -79,6 +85,7 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
 	a.addProtection(out, regionRows)
+	out.Warnings = append(out.Warnings, heartbeatWarnings(l.cellHealth())...)
 	return connect.NewResponse(out), nil
 }
 
@@ -133,17 +140,18 @@ func addCellHealth(out *controlv1.GetHealthResponse, c state.Cell, p cellProbe, 
 // cell needs attention.
 func judgeCell(c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load) (health, reason string, unserved []state.Workspace) {
 	load, reporting := loads[topology.CellID(c.ID)]
+	queryErr := cmp.Or(p.connectivity, p.err)
 	switch {
 	case load.StoreFault != "":
 		return conditionLost, load.StoreFault, p.active
 	case p.holdsNone():
 		return conditionLost, holdsNoneReason, p.active
-	case p.err != nil && reporting:
-		return conditionDegraded, "it reports its load, but the control plane cannot query it: " + causeText(p.err), nil
-	case p.err != nil && len(p.active) == 0 && c.State == state.CellCordoned:
+	case queryErr != nil && reporting:
+		return conditionDegraded, "it reports its load, but the control plane cannot query it: " + causeText(queryErr), nil
+	case queryErr != nil && len(p.active) == 0 && c.State == state.CellCordoned:
 		return conditionStopped, "", nil
-	case p.err != nil:
-		return conditionUnreachable, causeText(p.err), p.active
+	case queryErr != nil:
+		return conditionUnreachable, causeText(queryErr), p.active
 	case len(p.missing) > 0:
 		return conditionDegraded, fmt.Sprintf("it does not hold %d of its %d workspaces", len(p.missing), len(p.active)), p.missing
 	case len(load.Refusing) > 0:

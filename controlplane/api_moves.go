@@ -40,7 +40,7 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 		m, done, err := a.tune(ctx, r.Msg.GetMutation(), migration.Tune{Number: precopy.Number, AheadUntil: new(int64)})
 		return connect.NewResponse(&controlv1.MoveWorkspaceResponse{Migration: a.moveProto(m), Done: done}), err
 	}
-	to, decision, err := a.destination(row, r.Msg.GetToCell(), r.Msg.GetToRegion())
+	to, decision, err := a.destination(ctx, row, r.Msg.GetToCell(), r.Msg.GetToRegion())
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (a *api) precopyMove(workspace string) (m migration.Move, ok bool) {
 
 // destination chooses the target cell of a move, or returns an error that explains why no cell is
 // eligible.
-func (a *api) destination(row state.Workspace, cell, region string) (string, placement.Decision, error) {
+func (a *api) destination(ctx context.Context, row state.Workspace, cell, region string) (string, placement.Decision, error) {
 	moved := row
 	switch {
 	case (cell == "") == (region == ""):
@@ -135,7 +135,7 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	}
 	d := a.decide(moved, a.n.lead.expectedMoveLoad(row, moved.HomeRegion))
 	loads := a.n.lead.loads()
-	best, rank := -1, a.rankTargets(row, moved.HomeRegion)
+	var eligible []*placement.Verdict
 	for i := range d.Verdicts {
 		v := &d.Verdicts[i]
 		if _, ok := loads[v.Cell]; !ok && v.OK { // the target must be able to start copying immediately
@@ -144,19 +144,32 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 		if string(v.Cell) == row.Cell {
 			v.OK, v.Score, v.Reasons = false, 0, []string{"the workspace is already in it"}
 		}
-		if cell != "" && string(v.Cell) != cell || !v.OK {
-			continue
-		}
-		if best < 0 || rank(*v) > rank(d.Verdicts[best]) {
-			best = i
+		if v.OK && (cell == "" || string(v.Cell) == cell) {
+			eligible = append(eligible, v)
 		}
 	}
-	if best < 0 {
-		d.Cell = ""
+	rank := a.rankTargets(row, moved.HomeRegion)
+	slices.SortStableFunc(eligible, func(x, y *placement.Verdict) int { return cmp.Compare(rank(*y), rank(*x)) })
+	if d.Cell = a.firstReachable(ctx, eligible); d.Cell == "" {
 		return "", d, problem.New(problem.Conflict, "no cell can accept workspace %s:\n%s", row.Slug, explainRejection(d, cell))
 	}
-	d.Cell = d.Verdicts[best].Cell
+	if err := a.n.lead.cachedConnectivity(ctx, row.Cell); err != nil {
+		return "", d, problem.Wrap(err, problem.Conflict, "cannot move workspace %s, because the control plane cannot reach its cell %s: %s", row.Slug, row.Cell, causeText(err))
+	}
 	return string(d.Cell), d, nil
+}
+
+// firstReachable returns the first cell that passes the connectivity check, or "" if none does. It
+// changes the verdicts of the cells that fail it.
+func (a *api) firstReachable(ctx context.Context, verdicts []*placement.Verdict) topology.CellID {
+	for _, v := range verdicts {
+		err := a.n.lead.cachedConnectivity(ctx, string(v.Cell))
+		if err == nil {
+			return v.Cell
+		}
+		v.OK, v.Score, v.Reasons = false, 0, []string{"the control plane cannot reach it: " + causeText(err)}
+	}
+	return ""
 }
 
 // rankTargets returns a function that ranks the eligible targets of a move into a region. Between

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/internal/pathmtu"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -52,7 +53,7 @@ func (w *MoveOrders) pollGateways(ctx context.Context, cell string) (results <-c
 	for _, g := range gateways {
 		go func() {
 			r := gatewayReport{gateway: g.ID}
-			r.err = w.call(ctx, g, gatewayCall{
+			r.err = w.call(pathmtu.WithPadding(ctx), g, gatewayCall{
 				method: http.MethodGet, path: cellapi.PathReplication, feature: "standbys", timeout: commandTimeout, limit: maxBatchResponseBytes,
 			}, &r.report)
 			out <- r

@@ -15,6 +15,7 @@ import (
 
 	"parley/controlplane/failover"
 	"parley/controlplane/state"
+	"parley/internal/cache"
 	"parley/internal/ids"
 	"parley/internal/sleep"
 	"parley/internal/token"
@@ -44,6 +45,8 @@ type leader struct {
 
 	standbys atomic.Pointer[failover.Driver] // nil unless this node is the leader
 
+	connectivity *cache.Cache[string, connectivityResult] // by cell
+
 	trends   trends
 	stores   storeChecks
 	restores restores
@@ -60,7 +63,8 @@ type regionStatus struct {
 }
 
 func newLeader(n *Node) *leader {
-	l := &leader{n: n, statusChanged: make(chan struct{})}
+	const cachedCells = 1024
+	l := &leader{n: n, statusChanged: make(chan struct{}), connectivity: cache.New[string, connectivityResult](cachedCells)}
 	l.reset()
 	return l
 }

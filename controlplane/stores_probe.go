@@ -27,6 +27,8 @@ type cellProbe struct {
 	err     error             // why the cell did not list its workspaces
 	active  []state.Workspace // sorted by slug
 	missing []state.Workspace // the active workspaces that the cell does not hold
+
+	connectivity error // from checkConnectivity; set only for a health report
 }
 
 // holdsNone reports whether the cell has none of its workspaces. This detects a wiped cell that has

@@ -11,6 +11,7 @@ import (
 	"parley/edge/relay"
 	"parley/internal/link"
 	"parley/internal/network"
+	"parley/internal/pathmtu"
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -159,7 +160,7 @@ func (c *cellClient) restoreDirectPaths(ctx context.Context, interval time.Durat
 }
 
 func (c *cellClient) respondsDirectly(ctx context.Context, g regions.Gateway) bool {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), attemptTimeout)
 	defer cancel()
 	res, err := c.roundTrip(ctx, g, nil, 0, cellRequest{method: http.MethodGet, uri: cellapi.PathKeys, header: http.Header{}})
 	if err == nil {

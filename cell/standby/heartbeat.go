@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/pathmtu"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -175,7 +176,7 @@ func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
 }
 
 func (p *partner) heartbeat(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), heartbeatTimeout)
 	defer cancel()
 	began := time.Now()
 	return p.call(ctx, http.MethodGet, cellapi.PathHeartbeat, nil, func(body io.Reader) error {
