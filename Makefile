@@ -118,7 +118,7 @@ walk: build ## Run the end-to-end tests: import, posts through both edges, termi
 	$(TEST) -tags e2e -parallel 4 -timeout 15m ./test/e2e
 
 .PHONY: test-operations
-test-operations: build etcd ## Follow the manual's procedures on real processes while users post (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
+test-operations: build etcd ## Follow the manual's procedures on real processes while users post, and run the network drills (SHORT=1: one drill; PARLEY_BIN=/usr/bin/parley; RUN=pattern)
 	$(TEST) -tags e2e -p 1 -parallel 5 -timeout 30m $(if $(RUN),-run '$(RUN)') ./internal/testcluster ./test/operations
 
 .PHONY: test-adoption

@@ -40,6 +40,10 @@ type Machine struct {
 	namespace *os.File // nil = the host's
 	web       *http.Client
 
+	// In a Network:
+	mtu     int
+	sources []string // the source addresses that it has had, ending with the current one
+
 	mu    sync.Mutex
 	ports map[int]bool // in use
 }

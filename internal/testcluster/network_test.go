@@ -111,6 +111,22 @@ func TestNetwork_MTU(t *testing.T) {
 	}
 }
 
+func TestNetwork_ChangeSourceAddress(t *testing.T) {
+	t.Parallel()
+	network, addMachine := newNetwork(t)
+	a, b := startReceiver(t, addMachine(1500)), startReceiver(t, addMachine(1500))
+	source, err := network.ChangeSourceAddress(t.Context(), a.Machine)
+	testutil.Must(t, err)
+	conn, err := a.Machine.Dial(t.Context(), "udp", b.Machine.IP+receiverPort)
+	testutil.Must(t, err)
+	testutil.CloseAtEnd(t, conn)
+	if got, _, _ := net.SplitHostPort(conn.LocalAddr().String()); got != source || got == a.Machine.IP {
+		t.Errorf("machine %s connects from %s, want the new address %s", a.Machine.IP, got, source)
+	}
+	deliver(t, a.Machine, b, "from the new address", 100)
+	deliver(t, b.Machine, a, "to the listener", 100)
+}
+
 func TestNetwork_PartitionAndHeal(t *testing.T) {
 	t.Parallel()
 	network, addMachine := newNetwork(t)

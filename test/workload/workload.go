@@ -46,6 +46,12 @@ func SeedArgs(workspace string) []string {
 // Start connects the seeded users, spread over the edges, and returns once they are posting.
 func Start(tb testing.TB, seeded []byte, edges ...string) *Users {
 	tb.Helper()
+	return StartFrom(tb, nil, seeded, edges...)
+}
+
+// StartFrom is like Start, but the users connect from a machine. nil is the host.
+func StartFrom(tb testing.TB, from *testcluster.Machine, seeded []byte, edges ...string) *Users {
+	tb.Helper()
 	in, err := swarm.ReadSeeded(seeded)
 	if err != nil {
 		tb.Fatal(err)
@@ -59,7 +65,7 @@ func Start(tb testing.TB, seeded []byte, edges ...string) *Users {
 	u.workspace = people[0].Workspace
 	u.swarm, err = swarm.New(swarm.Config{
 		People: people, Script: swarm.Chatter(1, scriptLines, postsPerSecond), Speed: 1, Loop: true,
-		History: u.recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: Timeout,
+		History: u.recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: Timeout, Dial: from.Dial,
 	})
 	if err != nil {
 		tb.Fatal(err)

@@ -50,7 +50,7 @@ func ciSuites(enginePackages []string) []suite {
 	return []suite{
 		{args: "test"},
 		{args: "-j2 -O e2e-smoke linters"}, // the drills mostly wait
-		{args: "test-operations"},
+		{args: "test-operations SHORT=1"},
 		{args: "test-adoption"},
 		{args: "test-web SHORT=1"},
 		{args: "test-race SHORT=1"}, // late, because make ci compiles it in the background
