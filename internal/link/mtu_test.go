@@ -269,3 +269,31 @@ func TestRequests_PaddedRequestNeedsFullSizePackets(t *testing.T) {
 		}
 	})
 }
+
+func TestRequests_RecoverWhenTheMTUIsRaised(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, w *world, p *simulatedPath, lowerMTU func()) {
+		t.Helper()
+		w.startEcho(t, serverAddr, p.network())
+		requests := link.NewRequests(w.edge.Client(pki.RoleGateway), p.network())
+		t.Cleanup(func() { _ = requests.Close() })
+		heartbeat := func() error {
+			<-time.After(500 * time.Millisecond)
+			ctx, cancel := context.WithTimeout(pathmtu.WithPadding(t.Context()), 1500*time.Millisecond)
+			defer cancel()
+			return echo(ctx, requests, 1)
+		}
+		testutil.Must(t, heartbeat())
+		lowerMTU()
+		for range 60 {
+			if heartbeat() == nil {
+				t.Fatal("a heartbeat succeeded although the path drops full-size packets")
+			}
+		}
+		p.setMTU(1280, 1280)
+		for raised := time.Now(); heartbeat() != nil; {
+			if time.Since(raised) > recoveryTimeout {
+				t.Fatalf("heartbeats still fail %v after the MTU was raised", time.Since(raised))
+			}
+		}
+	})
+}
