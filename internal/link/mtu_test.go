@@ -85,7 +85,6 @@ func (p *simulatedPath) network() network.Network {
 // which it can set the Don't Fragment bit.
 type simulatedSocket struct{ *simnet.SimConn }
 
-//nolint:ireturn // implements syscall.Conn
 func (simulatedSocket) SyscallConn() (syscall.RawConn, error) { return ignoredOptions{}, nil }
 
 type ignoredOptions struct{ syscall.RawConn }
@@ -221,7 +220,7 @@ func forEachDirection(t *testing.T, test func(t *testing.T, w *world, p *simulat
 	}
 }
 
-// I6
+// TestLink_ClosesIfFullSizePacketsAreDropped checks I6.
 func TestLink_ClosesIfFullSizePacketsAreDropped(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, w *world, p *simulatedPath, lowerMTU func()) {
 		t.Helper()

@@ -130,33 +130,36 @@ func sendLargeRequests(ctx context.Context, user *client.Client) error {
 	return nil
 }
 
-// TestNetwork_MTUDrop lowers the MTU of the machine with the standby and the second edge while users
-// post. It then restarts that cell, and moves the workspace there.
 func TestNetwork_MTUDrop(t *testing.T) {
 	t.Parallel()
-	for name, newNetwork := range map[string]func(context.Context) (*testcluster.Network, error){"IPv4": testcluster.NewNetwork, "IPv6": testcluster.NewIPv6Network} {
-		t.Run(name, func(t *testing.T) {
-			if name == "IPv6" {
-				skipIfShort(t)
-			}
-			t.Parallel()
-			c := startNetworkCluster(t, newNetwork, shape{cells: 2, edges: 2}, byNumber)
-			users := c.startUsers()
-			c.awaitLargeRequests("at the start")
+	runMTUDrop(t, testcluster.NewNetwork)
+}
 
-			c.must(c.network.SetMTU(t.Context(), c.machines[2], requiredMTU))
-			c.awaitLargeRequests("after the MTU dropped")
-			users.AwaitPosts()
+func TestNetwork_MTUDropIPv6(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	runMTUDrop(t, testcluster.NewIPv6Network)
+}
 
-			c.must(c.Node("eu-2").Stop())
-			c.start(c.Node("eu-2"))
-			c.Eventually("status")
-			c.Eventually("workspace", "move", "acme", "--to", "eu-2")
-			c.awaitLargeRequests("after the restart and the move")
-			if n := users.Verify(); n > 0 {
-				t.Errorf("%d sockets closed", n)
-			}
-		})
+// runMTUDrop lowers the MTU of the machine with the standby and the second edge while users post. It
+// then restarts that cell, and moves the workspace there.
+func runMTUDrop(t *testing.T, newNetwork func(context.Context) (*testcluster.Network, error)) {
+	t.Helper()
+	c := startNetworkCluster(t, newNetwork, shape{cells: 2, edges: 2}, byNumber)
+	users := c.startUsers()
+	c.awaitLargeRequests("at the start")
+
+	c.must(c.network.SetMTU(t.Context(), c.machines[2], requiredMTU))
+	c.awaitLargeRequests("after the MTU dropped")
+	users.AwaitPosts()
+
+	c.must(c.Node("eu-2").Stop())
+	c.start(c.Node("eu-2"))
+	c.Eventually("status")
+	c.Eventually("workspace", "move", "acme", "--to", "eu-2")
+	c.awaitLargeRequests("after the restart and the move")
+	if n := users.Verify(); n > 0 {
+		t.Errorf("%d sockets closed", n)
 	}
 }
 
