@@ -1,16 +1,22 @@
 package channel_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"parley/cell/channel"
 	"parley/cell/eventlog"
+	"parley/cell/history"
+	"parley/cell/msglog"
 	"parley/cell/router"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 )
@@ -217,14 +223,7 @@ func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
 	for _, ref := range refs {
 		c.derived(ref)
 	}
-	testutil.Eventually(t, "nothing is dirty", func() bool {
-		for s := range topology.Shard(topology.Shards) {
-			if chs, err := c.log.Dirty(c.ctx(), s); err != nil || len(chs) > 0 {
-				return false
-			}
-		}
-		return true
-	})
+	c.awaitClean()
 	root := c.post(refs[0], "U1", "still there", "key")
 	if root.Rev != 2 || c.head(refs[1]).Rev != 1 {
 		t.Errorf("rev %d, head %+v", root.Rev, c.head(refs[1]))
@@ -232,6 +231,63 @@ func TestDerive_IdleChannelsAreCleanAndClosed(t *testing.T) {
 	if owned(a, refs) != 200 {
 		t.Error("heads of closed channels are missing")
 	}
+}
+
+func (c *cell) awaitClean() {
+	c.t.Helper()
+	testutil.Eventually(c.t, "nothing is dirty", func() bool {
+		for s := range topology.Shard(topology.Shards) {
+			if chs, err := c.log.Dirty(c.ctx(), s); err != nil || len(chs) > 0 {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// lateDirtyList returns its dirty lists once ready is closed.
+type lateDirtyList struct {
+	msglog.Store
+	ready chan struct{}
+}
+
+func (l lateDirtyList) Dirty(ctx context.Context, s topology.Shard) ([]topology.ChannelRef, error) {
+	select {
+	case <-l.ready:
+	case <-ctx.Done():
+	}
+	return l.Store.Dirty(ctx, s)
+}
+
+// noCheckpoints refuses to store checkpoints while down is set.
+type noCheckpoints struct {
+	history.Store
+	down *atomic.Bool
+}
+
+func (h noCheckpoints) SetEmitted(ctx context.Context, ch topology.ChannelRef, rev topology.Rev) error {
+	if h.down.Load() {
+		return problem.New(problem.Unavailable, "down")
+	}
+	return h.Store.SetEmitted(ctx, ch, rev)
+}
+
+func TestDerive_ChannelReopenedBeforeItsCheckpointBecomesClean(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCell(t)
+		var down atomic.Bool
+		down.Store(true)
+		log := lateDirtyList{c.log, make(chan struct{})}
+		c.start("cs-1", func(cfg *channel.Config, d *channel.Deps) {
+			cfg.ChannelsMax, d.Log, d.History = 64, log, noCheckpoints{d.History, &down}
+		})
+		c.channels(80)
+		c.Must(sleep.For(t.Context(), time.Second)) // some are evicted
+		close(log.ready)                            // recovery opens them again
+		c.Must(sleep.For(t.Context(), time.Second))
+		down.Store(false)
+		c.awaitClean()
+	})
 }
 
 func TestBeacons_RevealMissedLiveEvents(t *testing.T) {

@@ -170,16 +170,17 @@ func (sh *shard) install(c *openChannel, checkpoint history.Checkpoint, changes 
 	sh.mu.Lock()
 	_, wasDirty := sh.dirty[c.ref]
 	delete(sh.dirty, c.ref)
-	emitted := sh.pendingCheckpoints[c.ref] // progress from before the channel was evicted
+	// A pending checkpoint holds the progress from before the channel was evicted.
+	emitted := min(max(checkpoint.Emitted, sh.pendingCheckpoints[c.ref]), checkpoint.Applied)
 	if t.deleted {
 		sh.deleted = append(sh.deleted, c)
 	}
 	if wasDirty || len(changes) > 0 || !sh.dirtyLoaded {
 		sh.changed[c.ref] = t.head
-		sh.cleanCandidates[c.ref] = cleanCandidate{upTo: min(checkpoint.Emitted, checkpoint.Applied), since: time.Now()}
+		sh.cleanCandidates[c.ref] = cleanCandidate{upTo: emitted, since: time.Now()}
 	}
 	sh.mu.Unlock()
-	sh.scheduleEmit(c.ref, min(max(checkpoint.Emitted, emitted), checkpoint.Applied), checkpoint.Applied, nil)
+	sh.scheduleEmit(c.ref, emitted, checkpoint.Applied, nil)
 	if t.applied < t.head.Rev {
 		sh.lag.Add(int64(t.head.Rev - t.applied)) //nolint:gosec // far below 2^63
 		sh.lagBytes.Add(t.rangeBytes(t.applied, t.head.Rev))
