@@ -14,6 +14,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/purge"
 	"parley/internal/celltest/migrated"
+	"parley/internal/checkpoint"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -127,7 +128,8 @@ func TestCell_EngineWipedWhileRunning(t *testing.T) {
 	c.stores.messages = struct {
 		wipeable
 		purge.Channels
-	}{wipeable{c.stores.messages, c.stores.messages.(identified), &wiped}, c.stores.messages.(purge.Channels)}
+		checkpoint.Store
+	}{wipeable{c.stores.messages, c.stores.messages.(identified), &wiped}, c.stores.messages.(purge.Channels), c.stores.messages.(checkpoint.Store)}
 	c.AddWorkspace(topology.Place{Workspace: "W1", Generation: 1}, directory.User{ID: "U1", Name: "ada"})
 	api := testutil.FreeAddr(t)
 	c.run(c.config("a", pki.RoleGateway, func(cfg *Cell) {
