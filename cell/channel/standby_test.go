@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/cell/ownership"
 	"parley/cell/pace"
 	"parley/internal/problem"
 	"parley/internal/testutil"
@@ -247,9 +248,12 @@ func TestStandby_PromotionDiscardsParkedChanges(t *testing.T) {
 func TestBarrier_JoinUnderLoad(t *testing.T) {
 	t.Parallel()
 	c, f := newCell(t), newFakeStandby()
-	c.start("cs-1", f.attach)
-	c.start("cs-2", f.attach)
+	servers := map[topology.ServerID]*running{"cs-1": c.start("cs-1", f.attach), "cs-2": c.start("cs-2", f.attach)}
 	refs := c.channels(12)
+	for i, ref := range refs { // after a handover, reading a head would wait for the stalled standby
+		id, _ := ownership.Owner(ref.Shard(), []topology.ServerID{"cs-1", "cs-2"})
+		testutil.Eventually(t, "the shard has its final owner", func() bool { return owned(servers[id], refs[i:i+1]) == 1 })
+	}
 	for round := range 10 {
 		f.set(place, degraded)
 		acked := make([]atomic.Uint64, len(refs))

@@ -13,6 +13,7 @@ import (
 
 	"parley/internal/checkpoint"
 	"parley/internal/checkpoint/checkpointtest"
+	"parley/internal/sleep"
 	"parley/internal/testutil"
 )
 
@@ -70,9 +71,11 @@ func withCell(t *testing.T, do func(*cell)) {
 	})
 }
 
+func (c *cell) wait() { testutil.Must(c.t, sleep.For(c.t.Context(), time.Second)) }
+
 // start begins a run, and returns the result of its checks.
 func (c *cell) start() (*checkpoint.Writer, error) {
-	time.Sleep(time.Second)
+	c.wait()
 	w, pending, err := checkpoint.Open(c.t.Context(), c.cfg)
 	if err != nil || pending.ID != 0 {
 		c.t.Fatalf("cannot begin a run: %v; pending is %+v", err, pending)
@@ -100,7 +103,7 @@ func (c *cell) verify(w *checkpoint.Writer) error {
 
 // write returns the claim of a new checkpoint in both stores.
 func (c *cell) write(w *checkpoint.Writer) checkpoint.Claim {
-	time.Sleep(time.Second)
+	c.wait()
 	w.Tick(c.t.Context())
 	return w.Claim("b", "")
 }
@@ -212,7 +215,7 @@ func TestSnapshotOfAnEarlierRelease(t *testing.T) {
 			c.send(c.mustStart())
 			clear(c.directory)
 			clear(c.log)
-			if time.Sleep(time.Second); ranAgain {
+			if c.wait(); ranAgain {
 				c.cfg.PreviousStart = time.Now()
 			}
 			if _, err := c.start(); (err == nil) != ranAgain {

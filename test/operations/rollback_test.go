@@ -33,7 +33,7 @@ func (c *cluster) snapshot(nodes ...*node) (restore func()) {
 		c.t.Helper()
 		for _, n := range nodes {
 			c.must(n.Wipe())
-			c.must(os.Chmod(n.Path("snapshot"), 0o700)) //nolint:gosec // a directory
+			c.must(os.Chmod(n.Path("snapshot"), 0o700))
 			c.must(os.Rename(n.Path("snapshot"), n.DataDir))
 		}
 	}
