@@ -12,11 +12,13 @@ import (
 
 // checkOwnership verifies that at most one channel server writes a channel under a fencing token,
 // that tokens never decrease, that each rev identifies one change, and that every acked post was
-// confirmed. Tokens are local to a cell, but a rev identifies the same change in all cells.
+// confirmed. Tokens are local to a cell and go back with its stores, but a rev identifies the same
+// change in all cells.
 func checkOwnership(r *Run, _ Options, f *finding) {
 	type copied struct {
-		channel topology.ChannelID
-		epoch   topology.Epoch
+		channel   topology.ChannelID
+		epoch     topology.Epoch
+		rollbacks int
 	}
 	type term struct {
 		copied
@@ -28,7 +30,7 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 	newest := map[copied]*Line{}
 	for _, l := range r.appends { // by channel and rev
 		f.examined++
-		in := copied{l.Channel, l.Epoch}
+		in := copied{l.Channel, l.Epoch, l.rollbacks}
 		t := term{in, l.Token}
 		if old := servers[t]; old != nil && old.By != l.By {
 			f.violate("%s and %s both wrote channel %s under fencing token %d (%s, %s)", old.By, l.By, l.Channel, l.Token, old.at(), l.at())

@@ -332,6 +332,20 @@ func TestCheck_EachAnomalyFiresItsCheckAndNoOther(t *testing.T) {
 	}
 }
 
+// A cell that was rolled back writes the revs that it lost again, under a later token.
+func TestCheck_RolledBackCellRepeatsRevs(t *testing.T) {
+	t.Parallel()
+	rs := newGood(0).make()
+	again := rs[slices.IndexFunc(rs, func(r history.Record) bool { return r.Kind == history.Append })]
+	again.Token = 9
+	if examine(t, slices.Concat(rs, []history.Record{again})).Verdict() == check.OK {
+		t.Error("a repeated rev passed without a rollback")
+	}
+	if r := examine(t, append(rs, history.Record{Kind: history.RolledBack, Cell: again.Cell}, again)); r.Verdict() != check.OK {
+		t.Errorf("after a rollback: %+v", r)
+	}
+}
+
 func TestCheck_InsufficientDataIsInconclusive(t *testing.T) {
 	all := newGood(1).make()
 	without := func(drop func(history.Record) bool) []history.Record {

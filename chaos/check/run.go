@@ -23,6 +23,8 @@ type Line struct {
 
 	// timeline is set on a restored channel's final head, whose Rev is then the stored rev.
 	timeline topology.Timeline
+	// rollbacks is set on an append, and counts the earlier rollbacks of its cell.
+	rollbacks int
 }
 
 func (l *Line) at() string { return fmt.Sprintf("%s:%d", l.File, l.No) }
@@ -103,6 +105,7 @@ type Run struct {
 	channels   map[topology.ChannelID]*channel
 	final      map[readPositionKey]*Line
 	appends    []*Line
+	rollbacks  map[topology.CellID]int
 	placed     []*Line
 	failovers  []*Line
 	restores   []*Line
@@ -119,7 +122,10 @@ type readPositionKey struct {
 
 // Load reads the histories of one run. All records of a client must be in a single file, in order.
 func Load(files ...string) (*Run, error) {
-	r := &Run{clients: map[string]*clientLog{}, channels: map[topology.ChannelID]*channel{}, final: map[readPositionKey]*Line{}}
+	r := &Run{
+		clients: map[string]*clientLog{}, channels: map[topology.ChannelID]*channel{}, final: map[readPositionKey]*Line{},
+		rollbacks: map[topology.CellID]int{},
+	}
 	for _, f := range files {
 		no := 0
 		err := history.Read(f, func(rec history.Record) error {
@@ -147,7 +153,10 @@ func (r *Run) add(l *Line) error {
 	case history.FinalMark:
 		r.final[readPositionKey{l.User, l.Channel}] = l
 	case history.Append:
+		l.rollbacks = r.rollbacks[l.Cell]
 		r.appends = append(r.appends, l)
+	case history.RolledBack:
+		r.rollbacks[l.Cell]++
 	case history.Placed:
 		r.placed = append(r.placed, l)
 	case history.Failover:

@@ -63,6 +63,8 @@ const (
 	// Channel, Rev, Token, Server, MessageID, Epoch. Only test builds write it. State is Recovered
 	// if a previous shard owner wrote the change.
 	Append Kind = "append"
+	// RolledBack follows the Append records that a Cell wrote before its stores were rolled back.
+	RolledBack Kind = "rolled_back"
 	// Failover records that a standby has been promoted without loss: Workspace, and the Cell and Epoch
 	// under which the former primary wrote its Append records. That cell failed at SinceUS, and clients
 	// could reach it until UntilUS.

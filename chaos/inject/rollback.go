@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,11 +15,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"parley/chaos/history"
 	"parley/chaos/report"
 	"parley/chaos/scenario"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/listing"
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 // CopyProgram copies a data directory, with its owners and permissions.
@@ -96,7 +99,7 @@ func (j *injection) rollBack(ctx context.Context) error {
 	if err := j.Host.Signal(ctx, c.process, scenario.Kill); err != nil {
 		return err
 	}
-	if err := c.restore(); err != nil {
+	if err := c.restore(topology.CellID(cell.Name)); err != nil {
 		return fmt.Errorf("replace the data of %s: %w", cell, err)
 	}
 	j.evidence = fmt.Sprintf("%s exited, and its data was replaced with a copy from %s earlier", c.process, report.Duration(time.Since(c.taken)))
@@ -107,15 +110,24 @@ func (j *injection) rollBack(ctx context.Context) error {
 
 // restore exchanges the copy and the data directory. If the runner dies at any step, the cell still has a
 // complete directory, and the journal does not lead to the removal of the newer data.
-func (c *dataCopy) restore() error {
+func (c *dataCopy) restore(cell topology.CellID) error {
 	if err := os.Rename(c.path, c.replaced); err != nil {
 		return err
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, c.replaced, unix.AT_FDCWD, c.dir, unix.RENAME_EXCHANGE); err != nil {
 		return errors.Join(err, os.Rename(c.replaced, c.path))
 	}
-	if err := os.Rename(filepath.Join(c.replaced, appendLog), filepath.Join(c.dir, appendLog)); !errors.Is(err, fs.ErrNotExist) {
+	err := os.Rename(filepath.Join(c.replaced, appendLog), filepath.Join(c.dir, appendLog))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	return nil
+	log, err := os.OpenFile(filepath.Join(c.dir, appendLog), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	err = json.NewEncoder(log).Encode(history.Record{AtUS: time.Now().UnixMicro(), Kind: history.RolledBack, Cell: cell})
+	return errors.Join(err, log.Close())
 }
