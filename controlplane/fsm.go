@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -82,6 +83,12 @@ func (f *fsm) Apply(l *raft.Log) any {
 	kind, action, _ := strings.Cut(string(e.Type), ".")
 	if kind == kindStandby {
 		f.recordChange(f.standbyChanges(l.Index, e.Type, action)...)
+		return applyResult{}
+	}
+	if e.Type == state.CellRolledBack {
+		var b state.RollbackBody
+		_ = json.Unmarshal(e.Body, &b) // the state has decoded it
+		f.recordChange(append(f.standbyChanges(l.Index, e.Type, action), change{index: l.Index, kind: kind, action: action, id: b.Cell})...)
 		return applyResult{}
 	}
 	f.recordChange(change{index: l.Index, kind: kind, action: action, id: objectID(e)})
