@@ -33,11 +33,12 @@ func TestCellOnEngines(t *testing.T) {
 			unpack(t, archive, dir)
 			restoreEngines(t, filepath.Join(dir, "engines.json"))
 			d := start(t, dir, "--regions", "eu", "--cells", "1")
-			startCellProcess(t, d, "first", "mentions", "search")
-			startCellProcess(t, d, "second")
+			first := startCellProcess(t, d, "first", "mentions", "search")
+			second := startCellProcess(t, d, "second")
 			t.Run("stored data", func(t *testing.T) { checkStoredOnEngines(t, d, readJSON[stored](t, name+".json")) })
 			t.Run("presence", func(t *testing.T) { checkPresenceAcrossProcesses(t, d) })
 			t.Run("import and move", func(t *testing.T) { checkImportedAmendments(t, d) })
+			t.Run("one engine is restored", func(t *testing.T) { checkOneEngineRestored(t, d, first, second) })
 		})
 	}
 }
@@ -80,14 +81,14 @@ func expectHits(t *testing.T, c *client.Client, query string, n int) {
 }
 
 // startCellProcess adds a process of engineCell, with a gateway and a channel server, to d.
-func startCellProcess(t *testing.T, d *dev, name string, workers ...string) {
+func startCellProcess(t *testing.T, d *dev, name string, workers ...string) *testcluster.Node {
 	t.Helper()
 	postgres, err := url.Parse(engineAddress(t, "POSTGRES"))
 	testutil.Must(t, err)
 	password, _ := postgres.User.Password()
 	postgres.User = url.User(postgres.User.Username())
 	engine := func(name string) []string { return []string{engineAddress(t, name)} }
-	d.StartNode(t, time.Second, func(c *testcluster.Cluster) *testcluster.Node {
+	_, node := d.StartNode(t, time.Second, func(c *testcluster.Cluster) *testcluster.Node {
 		passwordFile, err := c.Secret("password", password)
 		testutil.Must(t, err)
 		n := c.AddCellProcess("eu", engineCell, name, 1)
@@ -101,6 +102,7 @@ func startCellProcess(t *testing.T, d *dev, name string, workers ...string) {
 		t.Cleanup(func() { _ = n.Stop() }) // leaves the engines' consumer groups
 		return n
 	})
+	return node
 }
 
 // user returns a client for the user with the given name or ID.

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gocql/gocql"
 	"github.com/jackc/pgx/v5"
 	"github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -80,11 +79,7 @@ func (d *engineDump) restorePostgres(ctx context.Context, t *testing.T) {
 
 func (d *engineDump) restoreCassandra(ctx context.Context, t *testing.T) {
 	t.Helper()
-	cluster := gocql.NewCluster(engineAddress(t, "CASSANDRA"))
-	cluster.Timeout, cluster.ConnectTimeout, cluster.ProtoVersion = stepMax, stepMax, 4
-	session, err := cluster.CreateSession()
-	testutil.Must(t, err)
-	defer session.Close()
+	session := connectCassandra(t)
 	for _, statement := range append([]string{"DROP KEYSPACE IF EXISTS " + namespace}, d.Cassandra...) {
 		testutil.Must(t, session.Query(statement).WithContext(ctx).Exec())
 	}
