@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -23,7 +24,7 @@ func (c *Client) SSO(ctx context.Context) (chat.SSOSettings, error) {
 // It needs an owner.
 func (c *Client) SetSSO(ctx context.Context, in chat.SSOSettingsRequest, dryRun bool) (chat.SSOSettings, error) {
 	var out chat.SSOSettings
-	query := url.Values{"dry_run": {strconv.FormatBool(dryRun)}}
+	query := url.Values{"dry_run": {strconv.FormatBool(dryRun)}, "origin": {cmp.Or(in.Origin, c.base.String())}}
 	err := c.do(ctx, call{method: http.MethodPut, path: ssoPath, query: query, body: in, idempotent: true}, &out)
 	return out, err
 }
@@ -54,4 +55,11 @@ func (c *Client) FinishSSO(ctx context.Context, workspace string, in chat.SSOFin
 	var out chat.LinkResponse
 	err := c.do(ctx, call{method: http.MethodPost, path: authPath(workspace, "/sso/finish"), body: in}, &out)
 	return out, err
+}
+
+// BeginSSOLink returns a token for SSOFinishRequest.LinkToken, which links the identity to the caller.
+func (c *Client) BeginSSOLink(ctx context.Context, currentPassword string) (string, error) {
+	var out chat.SSOLink
+	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/account/sso_link", body: chat.BeginTOTP{CurrentPassword: currentPassword}}, &out)
+	return out.Token, err
 }

@@ -11,6 +11,7 @@ import (
 type (
 	AcceptInvitation            = chat.AcceptInvitation
 	Account                     = chat.Account
+	AccountEmail                = chat.AccountEmail
 	AckEvent                    = chat.AckEvent
 	AdminChannel                = chat.AdminChannel
 	AdminChannelRequest         = chat.AdminChannelRequest
@@ -47,6 +48,7 @@ type (
 	Edge                        = chat.Edge
 	EdgeID                      = topology.EdgeID
 	EditRequest                 = chat.EditRequest
+	EmailAddress                = chat.EmailAddress
 	Envelope                    = chat.Envelope
 	EphemeralEvent              = chat.EphemeralEvent
 	EphemeralRequest            = chat.EphemeralRequest

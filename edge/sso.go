@@ -46,7 +46,7 @@ func (e *Edge) finishSSO(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return nil, err
 		}
-		return callCell[chat.LinkResponse](r.Context(), e, ws, cellapi.PathSSOSignIn, cellapi.SSOSignIn{Claims: claims, Invitation: in.Invitation, Address: e.clientIP(r)})
+		return callCell[chat.LinkResponse](r.Context(), e, ws, cellapi.PathSSOSignIn, cellapi.SSOSignIn{Claims: claims, Invitation: in.Invitation, LinkToken: in.LinkToken, Address: e.clientIP(r)})
 	})
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,6 +38,12 @@ func showSSO(cmd *cobra.Command, c *client.Client, s chat.SSOSettings) error {
 		t.add("client secret", secret)
 		t.add("label", orDash(s.Label))
 		t.add("join domains", orDash(strings.Join(s.JoinDomains, ", ")))
+		t.add("trust addresses", strconv.FormatBool(s.TrustAddresses))
+	}
+	if s.StaleLinks > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: users who are linked at an earlier issuer cannot use single sign-on (links: %d)\n"+
+			"if only the provider's URL has changed, run: parley sso set --links keep\n"+
+			"if it is another provider, run: parley sso set --links drop\n", s.StaleLinks)
 	}
 	return showJSON(cmd, ssoResult{s, c.SSORedirectURI(s)}, t)
 }
@@ -61,7 +68,7 @@ func ssoSet() *cobra.Command {
 		Use: "set", Short: "Check the settings with the provider and save them", Args: exactArgs(),
 		Long: "Check the settings with the identity provider and save them. A setting without a flag keeps its\n" +
 			"value. The client secret is kept only if the issuer and the client ID stay the same.",
-		Example: `  # Let everyone with a verified example.com address sign in with Google
+		Example: `  # Let everyone with an example.com account in Google Workspace sign in
   parley sso set --workspace acme --issuer https://accounts.google.com --client-id CLIENT_ID --client-secret @secret.txt --join-domain example.com
 
   # Admit only invited users
@@ -73,6 +80,9 @@ func ssoSet() *cobra.Command {
 	secret := f.String("client-secret", "", "client secret, @FILE to read it from a file, or - for standard input")
 	label := f.String("label", "", "name of the provider on the sign-in button")
 	domains := f.StringSlice("join-domain", nil, "comma-separated email domains whose users join without an invitation")
+	trust := f.Bool("trust-addresses", false, "count every address that the provider sends as verified; only if users cannot choose their address there")
+	links := f.String("links", "", "after a change of the issuer: keep the users' links if only the provider's URL has changed, or drop them")
+	skip := f.Bool("skip-check", false, "do not test the client ID and secret")
 	dry := f.Bool("dry-run", false, "check the settings with the provider without saving them")
 	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		old, err := c.SSO(cmd.Context())
@@ -82,6 +92,7 @@ func ssoSet() *cobra.Command {
 		in := chat.SSOSettingsRequest{
 			Issuer: flagOr(cmd, "issuer", *issuer, old.Issuer), ClientID: flagOr(cmd, "client-id", *id, old.ClientID),
 			Label: flagOr(cmd, "label", *label, old.Label), JoinDomains: flagOr(cmd, "join-domain", *domains, old.JoinDomains),
+			TrustAddresses: flagOr(cmd, "trust-addresses", *trust, old.TrustAddresses), Links: *links, SkipCheck: *skip,
 		}
 		if in.Issuer == "" || in.ClientID == "" {
 			return usage("--issuer and --client-id are required; to get a client ID, register %s with your provider", c.SSORedirectURI(old))
@@ -131,7 +142,8 @@ func ssoUnlink() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "unlink USER", Short: "Unlink a user from their account at the provider", Args: exactArgs("USER"),
 		Long: "Unlink a user from their account at the identity provider, for example after that account was\n" +
-			"recreated. The next account that signs in with the user's verified email address is linked instead.",
+			"recreated, and end the sessions that it began. The next account that signs in with the user's confirmed\n" +
+			"email address is linked instead.",
 		Example: "  parley sso unlink ada --workspace acme",
 	}
 	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {

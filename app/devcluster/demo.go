@@ -162,7 +162,7 @@ func (d *demo) token(ctx context.Context, workspace string, user topology.UserID
 func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	var want []chat.NewUser
 	for i, name := range ws.users {
-		want = append(want, chat.NewUser{Name: name, DisplayName: name, Email: name + "@example.com", Admin: i == 0, Owner: i == 0})
+		want = append(want, chat.NewUser{Name: name, DisplayName: name, Email: name + "@example.com", EmailConfirmed: true, Admin: i == 0, Owner: i == 0})
 	}
 	var made []chat.User
 	err := oneprocess.Retry(ctx, func(ctx context.Context) (err error) {

@@ -41,7 +41,7 @@ func (s *Service) findInvitation(ctx context.Context, r *directory.AccountReader
 		err = problem.New(problem.NotFound, "this invitation link is incomplete or was replaced by a newer one; use the whole link from the latest invitation")
 	}
 	if err == nil && v.Email != "" {
-		a, err = findByLogin(ctx, r, v.Email)
+		a, _, err = findByAddress(ctx, r, v.Email)
 	}
 	if err != nil {
 		return v, a, "", err
@@ -102,6 +102,11 @@ func (s *Service) Accept(ctx context.Context, c Caller, in chat.AcceptInvitation
 		if err := s.checkEmailFree(ctx, t, c, x); err != nil {
 			return err
 		}
+		if x.account.ID != "" {
+			if err := audit(ctx, t, x.account.ID, "user.claim", x.account.ID, x.invitation.Email); err != nil {
+				return err
+			}
+		}
 		if err := join(ctx, t, &x, in.Name == ""); err != nil {
 			return err
 		}
@@ -111,10 +116,14 @@ func (s *Service) Accept(ctx context.Context, c Caller, in chat.AcceptInvitation
 		out, err = s.afterPassword(ctx, t, ws, x.account, "invitation")
 		return err
 	})
-	if err == nil {
-		s.applyJoins(ctx, c.Place, x.invitation.Channels)
+	if err != nil {
+		return out, err
 	}
-	return out, err
+	s.applyJoins(ctx, c.Place, x.invitation.Channels)
+	if x.invitation.Email == "" {
+		s.offerConfirmation(ctx, c.Place, x.account.ID, x.account.Email)
+	}
+	return out, nil
 }
 
 func (s *Service) checkAcceptance(ctx context.Context, r *directory.AccountReader, in chat.AcceptInvitation) (acceptance, error) {
@@ -224,7 +233,12 @@ func join(ctx context.Context, t *directory.AccountTx, x *acceptance, rename boo
 	if err != nil || v.ID == "" {
 		return err
 	}
-	if err := t.Join(ctx, a.ID, v.Channels, v.Issuer.User); err != nil {
+	if v.Email != "" { // the invitation was sent to it
+		if err := t.ConfirmAddress(ctx, a.ID, v.Email); err != nil {
+			return err
+		}
+	}
+	if err := joinInvited(ctx, t, a.User, v); err != nil {
 		return err
 	}
 	v.Uses++
@@ -232,6 +246,21 @@ func join(ctx context.Context, t *directory.AccountTx, x *acceptance, rename boo
 		return err
 	}
 	return auditInvitation(ctx, t, a.ID, "invitation.accept", v)
+}
+
+// joinInvited adds a user to an invitation's channels. Like a direct addition, that is audited for a private
+// channel that the inviter is not in.
+func joinInvited(ctx context.Context, t *directory.AccountTx, u directory.User, v directory.Invitation) error {
+	for _, ch := range v.Channels {
+		outside, err := t.IsPrivateToOthers(ctx, ch, v.Issuer.User)
+		if err == nil && outside {
+			err = t.Audit(ctx, directory.AuditEntry{Actor: v.Issuer.User, Action: "channel.add_members", Target: string(ch), Detail: u.Name})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.Join(ctx, u.ID, v.Channels, v.Issuer.User)
 }
 
 // applyJoins appends a new user's joins to the channels' logs. It ignores errors, because the roster's

@@ -9,16 +9,35 @@ import (
 	"parley/internal/wire/chat"
 )
 
-func describeAccount(a directory.Account) chat.Account {
-	return chat.Account{UserID: a.ID, Email: a.Email, HasPassword: a.Password != "", SecondFactor: a.TOTPSecret != "", RecoveryCodesLeft: len(a.RecoveryCodes)}
+// describeAccounts returns accounts with all their addresses.
+func describeAccounts(ctx context.Context, r *directory.AccountReader, all ...directory.Account) ([]chat.Account, error) {
+	out, us := make([]chat.Account, len(all)), make([]topology.UserID, len(all))
+	for i, a := range all {
+		us[i] = a.ID
+	}
+	addresses, err := r.Addresses(ctx, us...)
+	emails := map[topology.UserID][]chat.AccountEmail{}
+	for _, a := range addresses {
+		emails[a.User] = append(emails[a.User], chat.AccountEmail{Email: a.Email, Confirmed: a.Confirmed})
+	}
+	for i, a := range all {
+		out[i] = chat.Account{
+			UserID: a.ID, Email: a.Email, Emails: emails[a.ID], HasPassword: a.Password != "", HasSSO: a.HasSSO,
+			SecondFactor: a.TOTPSecret != "", RecoveryCodesLeft: len(a.RecoveryCodes),
+		}
+	}
+	return out, err
 }
 
 // OwnAccount returns the caller's account.
 func (s *Service) OwnAccount(ctx context.Context, c Caller) (out chat.OwnAccount, err error) {
 	err = s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) error {
 		a, err := r.Account(ctx, c.User)
-		if err == nil {
-			out.Account = describeAccount(a)
+		if err != nil {
+			return err
+		}
+		described, err := describeAccounts(ctx, r, a)
+		if out.Account = described[0]; err == nil {
 			out.Policy, err = r.Policy(ctx)
 		}
 		return err
@@ -27,36 +46,35 @@ func (s *Service) OwnAccount(ctx context.Context, c Caller) (out chat.OwnAccount
 }
 
 // Accounts returns a page of accounts, sorted by user ID.
-func (s *Service) Accounts(ctx context.Context, p topology.Place, after topology.UserID, limit int) (chat.AccountPage, error) {
-	var rows []directory.Account
-	err := s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) (err error) {
-		rows, err = r.Accounts(ctx, after, limit+1)
+func (s *Service) Accounts(ctx context.Context, p topology.Place, after topology.UserID, limit int) (out chat.AccountPage, err error) {
+	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) error {
+		rows, err := r.Accounts(ctx, after, limit+1)
+		if out.Next = ""; len(rows) > limit {
+			rows, out.Next = rows[:limit], string(rows[limit-1].ID)
+		}
+		if err == nil {
+			out.Accounts, err = describeAccounts(ctx, r, rows...)
+		}
 		return err
 	})
-	out := chat.AccountPage{Accounts: []chat.Account{}}
-	if len(rows) > limit {
-		rows, out.Next = rows[:limit], string(rows[limit-1].ID)
-	}
-	for _, a := range rows {
-		out.Accounts = append(out.Accounts, describeAccount(a))
-	}
 	return out, err
 }
 
 // AccountsByID returns the accounts of the given users. It omits unknown users and bots.
 func (s *Service) AccountsByID(ctx context.Context, p topology.Place, us []topology.UserID) (out chat.AccountPage, err error) {
-	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) error {
-		out.Accounts = []chat.Account{}
+	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) (err error) {
+		var rows []directory.Account
 		for _, u := range us {
 			switch a, err := r.Account(ctx, u); {
 			case problem.Is(err, problem.NotFound):
 			case err != nil:
 				return err
 			case !a.Bot:
-				out.Accounts = append(out.Accounts, describeAccount(a))
+				rows = append(rows, a)
 			}
 		}
-		return nil
+		out.Accounts, err = describeAccounts(ctx, r, rows...)
+		return err
 	})
 	return out, err
 }

@@ -12,6 +12,9 @@
 //	   can retry it after a Moved error.
 //	A4 Only an owner can give access to the account of another admin or of an owner. This
 //	   is checked when a link is created, and again when it is used.
+//	A5 Only a confirmed address resets a password or links an identity to an account that
+//	   is in use. An admin cannot confirm it for the user (docs/adr/0038-email-addresses.md).
+//	A6 Every change of a user's credentials or address is reported to the user's addresses.
 package accounts
 
 import (

@@ -104,7 +104,7 @@ func errNeedsOwner() error {
 // account that has no credentials yet has the address, the invitation claims that account.
 func (s *Service) putInvitation(ctx context.Context, t *directory.AccountTx, v *issued, action string) (skip string, err error) {
 	if v.Mail = ""; v.Email != "" {
-		a, err := findByLogin(ctx, &t.AccountReader, v.Email)
+		a, _, err := findByAddress(ctx, &t.AccountReader, v.Email)
 		switch {
 		case err != nil:
 			return "", err

@@ -175,17 +175,17 @@ func TestAdmit(t *testing.T) {
 		t.Errorf("joined as %+v", u)
 	}
 
-	// Whoever typed an address into an open link loses the account when its real holder signs in.
+	// The holder of an address does not get the account of someone who typed it into an open link.
 	squatter := f.session(f.accept(f.invite(operator, chat.InvitationRequest{}).Token, "ceo@example.com"))
-	f.check(errOf(admit(accounts.External{Email: "ceo@example.com"})))
-	f.wantActive(false, squatter)
-	f.fails(errOf(f.signIn("ceo@example.com", password)), problem.Unauthentic, "wrong")
+	f.fails(errOf(admit(accounts.External{Email: "ceo@example.com"})), problem.Denied, "has not confirmed it")
+	f.wantActive(true, squatter)
 }
 
 func TestAdmit_NeedsTheExactAddress(t *testing.T) {
 	f := newFixture(t)
 	f.imported("kim", chat.RoleOwner)
-	for _, email := range []string{"'kim@example.com", "k\u0130m@example.com", "\u212aim@example.com", "x:kim@example.com"} {
+	f.fails(errOf(f.Admit(f.ctx, place, accounts.External{Email: "'kim@example.com"})), problem.Denied, "not a member")
+	for _, email := range []string{"k\u0130m@example.com", "\u212aim@example.com", "x:kim@example.com"} {
 		f.fails(errOf(f.Admit(f.ctx, place, accounts.External{Email: email})), problem.Denied, "invalid email address")
 	}
 }

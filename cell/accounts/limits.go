@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/markup"
@@ -51,9 +52,11 @@ func passwordLimits(login, address string) limits {
 	}}
 }
 
-// loginSubject folds twice, as findByLogin and the directory together do, so that all spellings that find
-// an account share a counter.
-func loginSubject(login string) string { return "login " + markup.Fold(foldLogin(login)) }
+// loginSubject normalizes at least as much as the directory does, so that all spellings that find an
+// account share a counter.
+func loginSubject(login string) string {
+	return "login " + mailaddr.Normalize(markup.Fold(foldLogin(login)))
+}
 
 func foldLogin(login string) string {
 	return markup.Fold(strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(login), "@")))
@@ -81,6 +84,10 @@ func resetMailLimits(email, address string) limits {
 		{directory.AttemptKey{Subject: "reset " + foldLogin(email)}, resetMailsPerEmail, time.Hour},
 		{directory.AttemptKey{Subject: "resets", Address: network(address)}, resetMailsPerAddress, time.Hour},
 	}}
+}
+
+func confirmationLimits(u topology.UserID) limits {
+	return limits{"confirmation emails", []limit{{directory.AttemptKey{Subject: "confirm " + string(u)}, resetMailsPerEmail, time.Hour}}}
 }
 
 func invitationLimits() limits {
@@ -158,11 +165,13 @@ func (ls limits) judge(ctx context.Context, t *directory.AccountTx, now time.Tim
 	return wrongGuess{wrong}
 }
 
-// update runs do in a transaction, which commits if do returns nil or a wrongGuess.
+// update runs do in a transaction, which commits if do returns nil or a wrongGuess. It then sends the
+// notices for what do has audited.
 func (s *Service) update(ctx context.Context, p topology.Place, do func(t *directory.AccountTx) error) error {
 	var wrong wrongGuess
+	var committed *directory.AccountTx
 	err := s.dir.UpdateAccounts(ctx, p, func(t *directory.AccountTx) error {
-		wrong = wrongGuess{}
+		wrong, committed = wrongGuess{}, t
 		if err := do(t); !errors.As(err, &wrong) {
 			return err
 		}
@@ -171,5 +180,6 @@ func (s *Service) update(ctx context.Context, p topology.Place, do func(t *direc
 	if err != nil {
 		return err
 	}
+	s.reportAudited(ctx, committed, p)
 	return wrong.error
 }

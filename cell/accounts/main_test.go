@@ -49,13 +49,16 @@ type fixture struct {
 	ctx     context.Context //nolint:containedctx // the test's context
 	dir     *directory.Cache
 	elapsed atomic.Int64
-	outbox  chan mail.Message
+	outbox  chan mail.Message // invitations and resets
+	// notices and confirmations hold the other email.
+	notices, confirmations chan mail.Message
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{t: t, ctx: t.Context(), outbox: make(chan mail.Message, 1000)}
+	f.notices, f.confirmations = make(chan mail.Message, 1000), make(chan mail.Message, 1000)
 	c := celltest.New(t, celltest.Config{Now: f.now, Cache: directory.CacheConfig{TTL: time.Hour}})
 	c.AddWorkspace(place)
 	f.dir = c.Cache
@@ -83,7 +86,14 @@ func (f *fixture) Send(_ context.Context, m mail.Message) error {
 	if strings.HasPrefix(m.ToAddress, "bounce@") {
 		return push.Errorf(push.Permanent, "no such mailbox")
 	}
-	f.outbox <- m
+	switch {
+	case strings.HasPrefix(m.Subject, "Security notice"):
+		f.notices <- m
+	case strings.HasPrefix(m.Subject, "Confirm"):
+		f.confirmations <- m
+	default:
+		f.outbox <- m
+	}
 	return nil
 }
 

@@ -26,7 +26,7 @@ func errNoMail() error {
 	return problem.New(problem.Conflict, "this server cannot send email; a workspace admin can create a password reset link and pass it on")
 }
 
-// RequestReset sends a password reset link to an address if it belongs to an account that is in use.
+// RequestReset sends a password reset link to an address if an account that is in use has confirmed it.
 // The result is the same for any address.
 func (s *Service) RequestReset(ctx context.Context, c Caller, text string) (err error) {
 	defer func() { s.metrics.countAttempt(stepResetRequest, err) }()
@@ -67,8 +67,8 @@ func (s *Service) RequestReset(ctx context.Context, c Caller, text string) (err 
 // Account. An imported account that was never used needs an invitation or an admin's link, because it
 // may belong to a former employee.
 func findResettable(ctx context.Context, r *directory.AccountReader, email string) (directory.Account, error) {
-	a, err := findByLogin(ctx, r, email)
-	if err != nil || a.Password == "" && !a.HasSSO && !a.HasSessions {
+	a, confirmed, err := findByAddress(ctx, r, email)
+	if err != nil || !confirmed || !isInUse(a) {
 		return directory.Account{}, err
 	}
 	if _, err = checkPasswordAllowed(ctx, r, a.User); problem.Is(err, problem.Denied) {
@@ -197,7 +197,7 @@ func (s *Service) openReset(ctx context.Context, r *directory.AccountReader, tok
 		valid, err = issuerMayGrant(ctx, r, k.Issuer, a.Role())
 	default: // the address may have been changed because the user lost control of it
 		var holders []directory.Account
-		holders, err = r.AccountsByEmail(ctx, k.Email)
+		holders, err = r.AccountsByConfirmedEmail(ctx, k.Email)
 		valid = slices.ContainsFunc(holders, func(h directory.Account) bool { return h.ID == a.ID })
 	}
 	if err != nil {

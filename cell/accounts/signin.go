@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -62,24 +63,14 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 	return out, err
 }
 
-// findByLogin returns the account for an email address or a user name, or the zero Account.
-func findByLogin(ctx context.Context, r *directory.AccountReader, login string) (directory.Account, error) {
-	all, err := allByLogin(ctx, r, login)
-	return preferred(all), err
-}
-
-// findWithPassword is like findByLogin, among the accounts that have a password.
+// findWithPassword returns the account with a password for an email address or a user name, or the zero Account.
 func findWithPassword(ctx context.Context, r *directory.AccountReader, login string) (directory.Account, error) {
-	all, err := allByLogin(ctx, r, login)
-	return preferred(slices.DeleteFunc(all, func(a directory.Account) bool { return a.Password == "" })), err
-}
-
-func allByLogin(ctx context.Context, r *directory.AccountReader, login string) ([]directory.Account, error) {
 	find := r.AccountsByName
-	if login = foldLogin(login); strings.Contains(login, "@") {
+	if login = foldLogin(login); strings.Contains(mailaddr.Normalize(login), "@") {
 		find = r.AccountsByEmail
 	}
-	return find(ctx, login)
+	all, err := find(ctx, login)
+	return preferred(slices.DeleteFunc(all, func(a directory.Account) bool { return a.Password == "" })), err
 }
 
 // preferred chooses among accounts that share an address or a name, as imports can cause. An admin who

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/cell/accounts"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/internal/route"
@@ -61,7 +62,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 		}
 		users[i] = directory.Person{
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive},
-			Origin: u.Origin, Email: u.Email, Is: u.UserID,
+			Origin: u.Origin, Email: u.Email, Is: u.UserID, EmailConfirmed: u.EmailConfirmed,
 		}
 	}
 	placed, err := a.directory.PutPeople(ctx, c.Place, users, in.Body.DryRun)
@@ -72,6 +73,9 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed))}
 	for i, u := range placed {
 		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
+		if mapped := users[i]; u.Outcome == directory.Joined && mapped.Is != "" && mapped.Email != "" && !in.Body.DryRun && a.accounts != nil {
+			a.accounts.AddressAdded(ctx, c.Place, u.ID, mapped.Email)
+		}
 	}
 	return route.Respond(out), nil
 }
@@ -81,6 +85,8 @@ func (a *API) checkMayPut(ctx context.Context, c route.Caller, u chat.NewUser) e
 	switch {
 	case u.Owner && !c.Owner:
 		return problem.New(problem.Denied, "only an owner can create an owner")
+	case u.EmailConfirmed && c.User != "":
+		return accounts.CheckMayConfirm(accountCaller(c))
 	case u.UserID != "" && u.Email != "": // adds the address to an existing user
 		return a.router.CheckMayChangeEmail(ctx, c, u.UserID)
 	}

@@ -18,6 +18,7 @@ import (
 	"parley/cell/export"
 	"parley/cell/files"
 	"parley/cell/inbox"
+	"parley/cell/internal/addressapi"
 	"parley/cell/internal/botsapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
@@ -169,6 +170,7 @@ func Handler(d Deps) http.Handler {
 	a.registerExport(r)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
+	addressapi.Register(r, d.Accounts, d.Notify)
 	documentEdge(r)
 
 	root.HandleFunc("GET /api/v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {

@@ -25,7 +25,7 @@ func guestRules() map[string]int {
 	for status, operations := range map[int]string{
 		200: `get-me update-profile get-away set-away get-dnd set-dnd delete-avatar get-preferences set-preferences list-sessions
 			get-notification-settings set-notification-settings list-devices send-test-notification explain-notification
-			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp get-retention get-storage
+			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp begin-sso-link get-retention get-storage
 			list-channels list-users list-presence search get-file get-file-content get-file-thumbnail
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
@@ -33,8 +33,8 @@ func guestRules() map[string]int {
 		201: `post-message create-link`,
 		204: `mark-all-read mute-channel unmute-channel save-message unsave-message`,
 		400: `set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user
-		404: `end-session remove-device`,
-		409: `close-dm delete-file disable-totp replace-recovery-codes`,
+		404: `end-session remove-device confirm-email`,
+		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
 		403: `create-channel update-channel join-channel add-members remove-member list-looks create-session-key
 			list-commands run-command post-ephemeral`,
 		// The edge serves these. An upload belongs to its uploader, and a download of an export calls get-export.

@@ -7,6 +7,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/internal/route"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -71,12 +72,27 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 		if _, err := a.router.ReadableChannel(ctx, c, ch); err != nil {
 			return nil, err
 		}
+		if err := auditDeletion(ctx, a, req); err != nil {
+			return nil, err
+		}
 	}
 	done, err := a.commitAmendment(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	return route.Respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
+}
+
+// auditDeletion audits an admin who is about to delete another user's message.
+func auditDeletion(ctx context.Context, a *API, req channel.Amendment) error {
+	m, err := a.channels.Get(ctx, req.Channel, req.Message)
+	if problem.Is(err, problem.NotFound) || err == nil && (m.IsDeleted() || m.Author == req.User) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return a.router.Audit(ctx, "channel.delete_message", string(req.Channel.Channel), "message "+string(req.Message)+" of user "+string(m.Author))
 }
 
 func (a *API) listPins(ctx context.Context, in *struct {

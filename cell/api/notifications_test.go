@@ -70,7 +70,7 @@ func TestNotifications_Settings(t *testing.T) {
 	var inChannel chat.ChannelNotifications
 	c.as("Uann", "PATCH", path, `{"keywords":[" on   call ","","ON CALL","障害"],"threads":false}`).into(200, &got)
 	c.as("Uann", "PATCH", channelPath, `{"level":"none","incident":true}`).into(200, &inChannel)
-	c.as("", "PUT", "/api/v1/admin/users/Uann/email", `{"email":" Ann <Ann@Example.com> "}`).into(200, &chat.EmailAddress{})
+	c.as("", "PUT", "/api/v1/admin/users/Uann/email", `{"email":" Ann <Ann@Example.com> ","confirmed":true}`).into(200, &chat.EmailAddress{})
 	c.as("Uann", "PATCH", path, `{"level":"all"}`).into(200, &got)
 	want := chat.NotificationSettings{
 		Level: chat.NotifyAll, Keywords: []string{"on call", "障害"}, Email: true, EmailAddress: "ann@example.com",

@@ -31,6 +31,9 @@ func accountsRights() rights {
 		"POST /api/v1/account/totp/confirm":   {`{"code":""}`, users(400)},
 		"POST /api/v1/account/totp/disable":   {`{"code":"1"}`, users(409)},
 		"POST /api/v1/account/recovery_codes": {`{"code":"1"}`, users(409)},
+		"POST /api/v1/account/email/send":     {`{"email":"ann@example.com"}`, users(409)},
+		"POST /api/v1/account/email/confirm":  {`{"token":"x","email":"x@example.com"}`, users(404)},
+		"POST /api/v1/account/sso_link":       {`{}`, users(200)},
 
 		"GET /api/v1/admin/accounts":                            {nil, admins(200)},
 		"POST /api/v1/admin/users/{user_id}/password_reset":     {`{}`, admins(200)},

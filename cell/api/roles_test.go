@@ -225,3 +225,15 @@ func TestAudit_RecordsAdministration(t *testing.T) {
 	}
 	c.as("Uroot", "GET", "/api/v1/admin/audit?since=yesterday", nil).fails(400, problem.Invalid, "since")
 }
+
+func TestAudit_AdminDeletesAnotherUsersMessage(t *testing.T) {
+	c := newCell(t)
+	ch := c.channel("town", false).ID
+	message := string(c.post(ch, "hello").MessageID)
+	for range 2 {
+		c.as("Uroot", "DELETE", "/api/v1/channels/"+string(ch)+"/messages/"+message, nil).into(200, &chat.Amended{})
+	}
+	if got := c.auditLines("action=channel.delete_message"); len(got) != 1 || !strings.Contains(got[0], message+" of user Uann") {
+		t.Errorf("the audit log has %q", got)
+	}
+}

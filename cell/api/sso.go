@@ -16,7 +16,8 @@ import (
 )
 
 type ssoSettingsIn struct {
-	DryRun bool `query:"dry_run" doc:"check the settings with the provider without saving them"`
+	DryRun bool   `query:"dry_run" doc:"check the settings with the provider without saving them"`
+	Origin string `query:"origin" doc:"origin at which users open Parley; the check sends its redirect URI"`
 	Body   chat.SSOSettingsRequest
 }
 
@@ -67,6 +68,7 @@ func (a *API) getSSO(ctx context.Context, _ *struct{}) (*route.Body[chat.SSOSett
 }
 
 func (a *API) putSSO(ctx context.Context, in *ssoSettingsIn) (*route.Body[chat.SSOSettings], error) {
+	in.Body.Origin = in.Origin
 	out, err := a.sso.Configure(ctx, route.CallerOf(ctx).Place, in.Body, in.DryRun)
 	return route.Respond(out), err
 }

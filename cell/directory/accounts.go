@@ -8,13 +8,14 @@ import (
 
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/markup"
 )
 
 // Account is a user with the credentials that the user signs in with.
 type Account struct {
 	User
 
-	Email       string // the first address in byte order; read-only
+	Email       string // the main address, which may be unconfirmed; read-only
 	HasSSO      bool   // the user is linked to an identity provider; read-only
 	HasSessions bool   // the user has a current or recent session; read-only
 
@@ -23,7 +24,7 @@ type Account struct {
 	TOTPPending     string   // a secret that the user has not confirmed yet
 	TOTPStep        int64    // time step of the last accepted code
 	RecoveryCodes   []string // hashes of the unused codes
-	UnverifiedEmail string   // an address that the user entered and has not proved to own
+	UnverifiedEmail string   // an address that the user entered for an invitation link and has not confirmed
 }
 
 // AccountReader reads the accounts, invitations and sign-in state of one workspace generation.
@@ -40,6 +41,7 @@ type AccountTx struct {
 	tx      *txn
 	changed Invalidation
 	created bool // a user was created
+	audited []AuditEntry
 }
 
 // ReadAccounts calls read, possibly more than once. Its queries do not share a snapshot.
@@ -89,7 +91,7 @@ func (t *AccountTx) exec(ctx context.Context, statement string, args ...any) err
 // ofUser joins a table to the users row of the enclosing query.
 const ofUser = ` o WHERE o.workspace = users.workspace AND o.generation = users.generation AND o.person = users.id`
 
-const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT MIN(address) FROM addresses` + ofUser + `), ''),
+const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT address FROM addresses` + ofUser + ` ORDER BY confirmed DESC, address LIMIT 1), ''),
 	EXISTS (SELECT 1 FROM sso_identities` + ofUser + `), EXISTS (SELECT 1 FROM signins` + ofUser + `),
 	COALESCE(password, ''), COALESCE(totp_secret, ''), COALESCE(totp_pending, ''), COALESCE(totp_step, 0), COALESCE(recovery_codes, ''), COALESCE(unverified_email, '')
 	FROM users LEFT JOIN accounts a ON a.workspace = users.workspace AND a.generation = users.generation AND a.person = users.id
@@ -130,29 +132,24 @@ func (r *AccountReader) Accounts(ctx context.Context, after topology.UserID, lim
 // maxSharedLogin limits the users that are returned for one address or name.
 const maxSharedLogin = 20
 
-// AccountsByEmail returns the accounts that have an address, in any letter case, sorted by user ID.
-// It omits bots.
-func (r *AccountReader) AccountsByEmail(ctx context.Context, email string) ([]Account, error) {
-	return r.accountsOf(ctx, `SELECT person FROM addresses WHERE workspace = $1 AND generation = $2 AND address = $3`, email)
-}
-
-// AccountsByName is like AccountsByEmail, for a user name.
+// AccountsByName returns the accounts with a user name, in any letter case, sorted by user ID. It omits bots.
 func (r *AccountReader) AccountsByName(ctx context.Context, name string) ([]Account, error) {
-	return r.accountsOf(ctx, `SELECT id FROM users WHERE workspace = $1 AND generation = $2 AND folded = $3`, name)
-}
-
-// accountsOf loads the users whose IDs query selects. It does not join the tables, because a
-// database without statistics may then scan the workspace.
-func (r *AccountReader) accountsOf(ctx context.Context, query, login string) (out []Account, err error) {
-	if !storable(login) {
+	if !storable(name) {
 		return nil, nil
 	}
 	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
-	us, err := queryRows(ctx, r.db, scan, query, r.args(normalizeEmail(login))...)
+	us, err := queryRows(ctx, r.db, scan, `SELECT id FROM users WHERE workspace = $1 AND generation = $2 AND folded = $3`, r.args(markup.Fold(strings.TrimSpace(name)))...)
 	if err != nil {
 		return nil, err
 	}
+	return r.accountsOf(ctx, us)
+}
+
+// accountsOf loads users that a query has selected. The query does not join the tables, because a
+// database without statistics may then scan the workspace.
+func (r *AccountReader) accountsOf(ctx context.Context, us []topology.UserID) (out []Account, err error) {
 	slices.Sort(us)
+	us = slices.Compact(us)
 	for _, u := range us[:min(len(us), maxSharedLogin)] {
 		rows, err := r.accountsWhere(ctx, `users.id = $3 AND bot = 0`, u)
 		if err != nil {
@@ -161,17 +158,6 @@ func (r *AccountReader) accountsOf(ctx context.Context, query, login string) (ou
 		out = append(out, rows...)
 	}
 	return out, nil
-}
-
-// checkEmailUnused returns Conflict if an active user other than u has an address.
-func checkEmailUnused(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, email string) error {
-	holders, err := (&AccountReader{tx, p}).AccountsByEmail(ctx, email)
-	for _, h := range holders {
-		if h.ID != u && !h.Inactive {
-			return problem.New(problem.Conflict, "the user %s already has this email address; change or remove that user's address first", h.Name)
-		}
-	}
-	return err
 }
 
 // PutAccount stores the credentials of an existing user.
@@ -183,7 +169,7 @@ func (t *AccountTx) PutAccount(ctx context.Context, a Account) error {
 		a.ID, a.Password, a.TOTPSecret, a.TOTPPending, a.TOTPStep, strings.Join(a.RecoveryCodes, " "), a.UnverifiedEmail)
 }
 
-// CreateUser creates a user with an email address, and adds the user to the default channels. If the
+// CreateUser creates a user with an unconfirmed email address, and adds the user to the default channels. If the
 // name is taken, it adds a numeric suffix if rename is set, and otherwise returns Conflict.
 func (t *AccountTx) CreateUser(ctx context.Context, u User, email string, rename bool) (User, error) {
 	t.created = true
@@ -198,10 +184,23 @@ func (t *AccountTx) Join(ctx context.Context, u topology.UserID, channels []topo
 	return joinChannels(ctx, t.tx, t.p, u, channels, by)
 }
 
+// IsPrivateToOthers reports whether a channel is private and a user is not in it.
+func (t *AccountTx) IsPrivateToOthers(ctx context.Context, ch topology.ChannelID, u topology.UserID) (bool, error) {
+	return exists(ctx, t.tx, `SELECT 1 FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3 AND private = 1
+		AND NOT EXISTS (SELECT 1 FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4)`, t.args(ch, u)...)
+}
+
 // Audit adds entries to the audit log.
 func (t *AccountTx) Audit(ctx context.Context, entries ...AuditEntry) error {
+	t.audited = append(t.audited, entries...)
 	return insertAudit(ctx, t.tx, t.p, entries...)
 }
+
+// CreatedUser reports whether CreateUser was called.
+func (t *AccountTx) CreatedUser() bool { return t.created }
+
+// Audited returns the entries that were passed to Audit.
+func (t *AccountTx) Audited() []AuditEntry { return t.audited }
 
 // PutLink stores a sign-in link. sso marks its session as authenticated by the identity provider.
 func (t *AccountTx) PutLink(ctx context.Context, secret string, l Link, sso bool) error {

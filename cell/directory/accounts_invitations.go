@@ -33,6 +33,7 @@ type Invitation struct {
 func scanInvitation(s scanner) (v Invitation, err error) {
 	var channels string
 	err = s.Scan(&v.ID, &v.Email, &v.Role, &channels, &v.Reusable, &v.Uses, &v.Person, &v.Revoked, &v.Mail, &v.Issuer.User, &v.Issuer.Owner, &v.Issuer.Created, &v.Expires)
+	v.Email = normalizeEmail(v.Email)
 	for ch := range strings.FieldsSeq(channels) {
 		v.Channels = append(v.Channels, topology.ChannelID(ch))
 	}
@@ -112,4 +113,19 @@ func (t *AccountTx) PutInvitation(ctx context.Context, secret string, v Invitati
 func (t *AccountTx) UpdateInvitation(ctx context.Context, v Invitation) error {
 	return t.exec(ctx, `UPDATE invitations SET uses = $4, revoked = $5, mail = $6 WHERE workspace = $1 AND generation = $2 AND id = $3`,
 		v.ID, v.Uses, boolToInt(v.Revoked), v.Mail)
+}
+
+// revokeIssued permanently ends the unused invitations and password reset links that a user created.
+// If adminsOnly is set, it keeps the invitations for members and guests.
+func revokeIssued(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, adminsOnly bool) error {
+	const issued = ` WHERE workspace = $1 AND generation = $2 AND created_by = $3`
+	invitations := `UPDATE invitations SET revoked = 1` + issued + ` AND revoked = 0 AND (uses = 0 OR reusable = 1)`
+	if adminsOnly {
+		invitations += ` AND role IN ('admin', 'owner')`
+	}
+	if _, err := tx.ExecContext(ctx, invitations, p.Workspace, p.Generation, u); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `DELETE FROM auth_tokens`+issued, p.Workspace, p.Generation, u)
+	return err
 }

@@ -28,6 +28,8 @@ type TokenKind string
 const (
 	ResetToken     TokenKind = "reset"     // allows setting a password
 	ChallengeToken TokenKind = "challenge" // a sign-in that waits for the second factor
+	ConfirmToken   TokenKind = "confirm"   // was sent to an address to confirm it
+	SSOLinkToken   TokenKind = "sso_link"  // allows linking an account at the identity provider
 )
 
 // AuthToken is a secret that allows one step of a sign-in.
@@ -35,7 +37,7 @@ type AuthToken struct {
 	Kind       TokenKind
 	Person     topology.UserID
 	TOTPSecret string // for a challenge, the secret that the user is enrolling
-	Email      string // for a reset that the user requested, the address that received it
+	Email      string // for a confirmation, or a reset that the user requested, the address that received it
 	Issuer     Issuer
 	Until      int64 // µs
 }

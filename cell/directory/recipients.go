@@ -1,9 +1,7 @@
 package directory
 
 import (
-	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"parley/internal/topology"
@@ -36,51 +34,6 @@ func (d *Directory) ActiveSignIns(ctx context.Context, p topology.Place, ids []s
 		return `SELECT id, ended, until` + lookupClause(&args, part, `signins`, `id`), args
 	})
 	return out, err
-}
-
-// EmailAddresses returns the address of each of the given users who has one. If imports gave a user
-// several addresses, it returns the first in byte order.
-func (d *Directory) EmailAddresses(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]string, error) {
-	scan := func(s scanner) (i identity, err error) { err = s.Scan(&i.value, &i.user); return i, err }
-	rows, err := lookupAll(ctx, d, scan, us, func(part []topology.UserID) (string, []any) {
-		args := []any{p.Workspace, p.Generation}
-		return `SELECT address, person` + lookupClause(&args, part, `addresses`, `person`), args
-	})
-	out := make(map[topology.UserID]string, len(rows))
-	for _, r := range rows {
-		if first, ok := out[r.user]; !ok || r.value < first {
-			out[r.user] = r.value
-		}
-	}
-	return out, err
-}
-
-// SetEmailAddress replaces a user's email addresses with one, or removes them if address is empty.
-func (d *Directory) SetEmailAddress(ctx context.Context, p topology.Place, u topology.UserID, address string) error {
-	if err := validateKey("email", address); err != nil {
-		return err
-	}
-	if _, err := d.User(ctx, p, u); err != nil {
-		return err
-	}
-	return d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
-			return err
-		}
-		if err := checkEmailUnused(ctx, tx, p, u, address); err != nil {
-			return err
-		}
-		if err := insertAudit(ctx, tx, p, AuditEntry{Action: "user.set_email", Target: string(u), Detail: cmp.Or(normalizeEmail(address), "removed")}); err != nil {
-			return err
-		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM addresses WHERE workspace = $1 AND generation = $2 AND person = $3`, p.Workspace, p.Generation, u)
-		if err != nil || strings.TrimSpace(address) == "" {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO addresses (workspace, generation, address, person) VALUES ($1, $2, $3, $4)`,
-			p.Workspace, p.Generation, normalizeEmail(address), u)
-		return err
-	})
 }
 
 // ChannelByNumber returns the ID of the channel whose number a message ID contains, or NotFound.

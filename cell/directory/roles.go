@@ -125,10 +125,8 @@ func setRole(ctx context.Context, tx *txn, p topology.Place, r RoleChange) (User
 	if err != nil {
 		return User{}, err
 	}
-	if old.Owner { // the sign-in policy has exceptions for owners
-		if err := enforcePolicy(ctx, tx, p, user.ID); err != nil {
-			return User{}, err
-		}
+	if err := afterDemotion(ctx, tx, p, old, user); err != nil {
+		return User{}, err
 	}
 	return user, insertAudit(ctx, tx, p, AuditEntry{
 		Actor: r.By, Action: "user.set_role", Target: string(user.ID), Detail: fmt.Sprintf("from %s to %s", old.Role(), user.Role()),
@@ -147,4 +145,15 @@ func checkNotLastOwner(ctx context.Context, tx *txn, p topology.Place, u User, v
 		return problem.New(problem.Conflict, "cannot %s %s, who is the workspace's last active owner; make another active user an owner first", verb, u.Name)
 	}
 	return err
+}
+
+// afterDemotion ends what a user's earlier role allowed and the new one does not.
+func afterDemotion(ctx context.Context, tx *txn, p topology.Place, old, user User) error {
+	if !old.Admin || user.Owner {
+		return nil
+	}
+	if err := revokeIssued(ctx, tx, p, user.ID, user.Admin); err != nil || !old.Owner {
+		return err
+	}
+	return enforcePolicy(ctx, tx, p, user.ID) // the sign-in policy has exceptions for owners
 }

@@ -343,6 +343,7 @@ func revokeOldest(ctx context.Context, tx *txn, p topology.Place, u topology.Use
 func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
 	for _, drop := range []string{
 		`DELETE FROM links WHERE workspace = $1 AND generation = $2 AND person = $3`,
+		`DELETE FROM auth_tokens WHERE workspace = $1 AND generation = $2 AND person = $3`,
 		`DELETE FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin IN (SELECT id FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3)`,
 		`DELETE FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3`,
 	} {
@@ -350,7 +351,7 @@ func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.Us
 			return err
 		}
 	}
-	return nil
+	return revokeIssued(ctx, tx, p, u, false)
 }
 
 // ForgetOver deletes a batch of expired links, sign-ins, keys, tokens, rate limit counters and

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -23,6 +24,8 @@ type Person struct {
 	Origin string
 	Email  string          // optional; used to match an existing user
 	Is     topology.UserID // optional; the existing user that an admin maps Origin to
+
+	EmailConfirmed bool // an operator vouches for Email
 }
 
 // Outcome describes whether a user was found, linked to an origin, or created.
@@ -116,7 +119,7 @@ func teamOf(origin string) string {
 }
 
 // normalizeEmail returns the form in which email addresses are compared.
-func normalizeEmail(email string) string { return markup.Fold(strings.TrimSpace(email)) }
+func normalizeEmail(email string) string { return mailaddr.Normalize(email) }
 
 // userMatcher matches a batch of input users against a workspace. It loads the relevant rows in a
 // few queries and updates them in memory as it goes.
@@ -137,6 +140,7 @@ type userMatcher struct {
 	added      []User
 	newOrigins []identity
 	newAddress []identity
+	vouched    []identity // the new addresses that are confirmed
 }
 
 // identity links an origin or an email address to a user.
@@ -330,6 +334,9 @@ func (c *userMatcher) linkIdentities(u *Person, id topology.UserID) {
 	if a := normalizeEmail(u.Email); a != "" && !slices.Contains(c.addresses[a], id) {
 		c.addresses[a] = append(c.addresses[a], id)
 		c.newAddress = append(c.newAddress, identity{a, id})
+		if u.EmailConfirmed {
+			c.vouched = append(c.vouched, identity{a, id})
+		}
 	}
 }
 
@@ -396,7 +403,11 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, identityRows(c.newOrigins), moves); err != nil {
 		return err
 	}
-	if err := c.insert(ctx, `addresses (workspace, generation, address, person)`, identityRows(c.newAddress), ``); err != nil {
+	addresses := identityRows(c.newAddress)
+	for i, a := range c.newAddress {
+		addresses[i] = append(addresses[i], boolToInt(slices.Contains(c.vouched, a)))
+	}
+	if err := c.insert(ctx, `addresses (workspace, generation, address, person, confirmed)`, addresses, ``); err != nil {
 		return err
 	}
 	for _, a := range c.newAddress {

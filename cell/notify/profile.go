@@ -122,7 +122,7 @@ func (s *Service) loadRecipients(ctx context.Context, ch topology.ChannelRef, us
 	}
 	var addresses map[topology.UserID]string
 	if s.deps.Providers.Mail != nil {
-		if addresses, err = s.dir.EmailAddresses(ctx, ch.Place, us); err != nil {
+		if addresses, err = s.dir.ConfirmedEmailAddresses(ctx, ch.Place, us); err != nil {
 			return nil, err
 		}
 	}

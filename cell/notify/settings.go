@@ -129,13 +129,13 @@ func flag(on bool) string {
 	return ""
 }
 
-// EmailAddress returns a user's email address, or "" if there is none.
+// EmailAddress returns a user's confirmed email address, or "" if there is none.
 func (s *Service) EmailAddress(ctx context.Context, p topology.Place, u topology.UserID) (string, error) {
-	addresses, err := s.dir.EmailAddresses(ctx, p, []topology.UserID{u})
+	addresses, err := s.dir.ConfirmedEmailAddresses(ctx, p, []topology.UserID{u})
 	return addresses[u], err
 }
 
-// SetEmailAddress sets a user's email address, or removes it if address is empty.
+// SetEmailAddress sets a user's confirmed email address, or removes it if address is empty.
 func (s *Service) SetEmailAddress(ctx context.Context, p topology.Place, u topology.UserID, address string) error {
 	if address = strings.TrimSpace(address); address != "" {
 		parsed, err := netmail.ParseAddress(address)
@@ -144,6 +144,14 @@ func (s *Service) SetEmailAddress(ctx context.Context, p topology.Place, u topol
 		}
 		address = parsed.Address
 	}
+	if err := s.BeforeAddressChange(ctx, p, u); err != nil {
+		return err
+	}
+	return s.dir.SetEmailAddress(ctx, p, u, address)
+}
+
+// BeforeAddressChange keeps a user's first confirmed address from getting digests of earlier messages.
+func (s *Service) BeforeAddressChange(ctx context.Context, p topology.Place, u topology.UserID) error {
 	if _, err := s.dir.User(ctx, p, u); err != nil {
 		return err
 	}
@@ -154,8 +162,5 @@ func (s *Service) SetEmailAddress(ctx context.Context, p topology.Place, u topol
 			return nil
 		})
 	}
-	if err != nil {
-		return err
-	}
-	return s.dir.SetEmailAddress(ctx, p, u, address)
+	return err
 }

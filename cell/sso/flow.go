@@ -27,6 +27,11 @@ import (
 // flowLife is how long a user has to authenticate at the provider.
 const flowLife = 15 * time.Minute
 
+// linkedUserInfoTimeout limits the wait for the claims of a linked identity, which only update its address.
+const linkedUserInfoTimeout = time.Second
+
+const googleIssuer = "https://accounts.google.com"
+
 // flow is one sign-in attempt. Its state, nonce and PKCE verifier are derived from the browser's
 // secret, which includes the expiry time, and from the workspace and its provider. If any of them
 // changes, the provider's response no longer matches.
@@ -149,12 +154,18 @@ func (s *Service) exchange(ctx context.Context, p topology.Place, f flow, callba
 	if err != nil {
 		return cellapi.SSOClaims{}, err
 	}
-	if !c.verified() && prov.UserInfoEndpoint() != "" && !s.isLinked(ctx, p, f.cfg.Issuer, id.Subject) {
-		if c, err = prov.completeClaims(ctx, token, id.Subject, c); err != nil {
+	if !c.verified(f.cfg) && prov.UserInfoEndpoint() != "" {
+		linked := s.isLinked(ctx, p, f.cfg.Issuer, id.Subject)
+		if linked {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, linkedUserInfoTimeout)
+			defer cancel()
+		}
+		if c, err = prov.completeClaims(ctx, token, id.Subject, c); err != nil && !linked {
 			return cellapi.SSOClaims{}, err
 		}
 	}
-	return cellapi.SSOClaims{Issuer: f.cfg.Issuer, Subject: id.Subject, Email: c.Email, EmailVerified: c.verified(), Name: c.Name}, nil
+	return cellapi.SSOClaims{Issuer: f.cfg.Issuer, Subject: id.Subject, Email: c.Email, EmailVerified: c.verified(f.cfg), Name: c.Name}, nil
 }
 
 // isLinked reports whether an identity is known to belong to a user, and so needs no email address.
@@ -200,14 +211,23 @@ type claims struct {
 	Email           string `json:"email"`
 	EmailVerified   any    `json:"email_verified"`
 	DomainVerified  any    `json:"xms_edov"` // Microsoft Entra ID sends this instead of email_verified
+	HostedDomain    string `json:"hd"`       // Google sends this for accounts that an organization manages
 	Name            string `json:"name"`
 	AuthorizedParty string `json:"azp"`
 }
 
 // verified reports whether the provider vouches for the email address. Some providers, such as
 // Amazon Cognito, send the flag as a string.
-func (c claims) verified() bool {
-	return c.Email != "" && slices.ContainsFunc([]any{c.EmailVerified, c.DomainVerified}, func(v any) bool { return v == true || v == "true" || v == "1" })
+func (c claims) verified(cfg directory.SSOProvider) bool {
+	switch {
+	case c.Email == "":
+		return false
+	case cfg.TrustAddresses:
+		return true
+	case cfg.Issuer == googleIssuer && c.HostedDomain == "" && !strings.HasSuffix(strings.ToLower(c.Email), "@gmail.com"):
+		return false // a personal account with a work address, which was verified once and outlives the job
+	}
+	return slices.ContainsFunc([]any{c.EmailVerified, c.DomainVerified}, func(v any) bool { return v == true || v == "true" || v == "1" })
 }
 
 // completeClaims adds the UserInfo endpoint's claims to those of the ID token. An address and its

@@ -27,7 +27,7 @@ const DefaultTimeout = 8 * time.Second
 
 // Accounts finds or creates the users whom a provider has authenticated.
 type Accounts interface {
-	// Admit returns the user with a verified email address, and creates one if it is invited or may join.
+	// Admit returns the user for an identity. At its first sign-in, it links it or creates a user.
 	Admit(ctx context.Context, p topology.Place, x accounts.External) (topology.UserID, error)
 	// IssueSSOLink returns a sign-in link for an active user.
 	IssueSSOLink(ctx context.Context, p topology.Place, u topology.UserID) (chat.LinkResponse, error)
@@ -73,9 +73,7 @@ func (s *Service) settings(ctx context.Context, p topology.Place) (directory.SSO
 	return cfg, err
 }
 
-// SignIn returns a sign-in link for the user whom the claims identify. At an identity's first
-// sign-in, it links the identity to the user with the same verified email address, or creates a
-// user. It is safe to repeat.
+// SignIn returns a sign-in link for the user whom the claims identify. It is safe to repeat.
 func (s *Service) SignIn(ctx context.Context, p topology.Place, in cellapi.SSOSignIn) (chat.LinkResponse, error) {
 	cfg, err := s.settings(ctx, p)
 	if err != nil {
@@ -85,35 +83,14 @@ func (s *Service) SignIn(ctx context.Context, p topology.Place, in cellapi.SSOSi
 		return chat.LinkResponse{}, problem.New(problem.Conflict, "the workspace's identity provider was changed during your sign-in; sign in again")
 	}
 	ctx = directory.WithActor(ctx, "", in.Address)
-	id := directory.SSOIdentity{Issuer: in.Claims.Issuer, Subject: in.Claims.Subject}
-	user, err := s.directory.SSOUser(ctx, p, id)
-	if err == nil && user == "" {
-		user, err = s.link(ctx, p, cfg, id, in)
-	}
+	email := strings.TrimSpace(in.Claims.Email)
+	user, err := s.accounts.Admit(ctx, p, accounts.External{
+		Identity: directory.SSOIdentity{Issuer: in.Claims.Issuer, Subject: in.Claims.Subject}, LinkToken: in.LinkToken,
+		Email: email, Unverified: !in.Claims.EmailVerified, DisplayName: in.Claims.Name, Invitation: in.Invitation,
+		MayJoin: slices.Contains(cfg.JoinDomains, normalizeDomain(email[strings.LastIndexByte(email, '@')+1:])),
+	})
 	if err != nil {
 		return chat.LinkResponse{}, err
 	}
 	return s.accounts.IssueSSOLink(ctx, p, user)
-}
-
-// link finds or creates the user for a new identity, and links the two.
-func (s *Service) link(ctx context.Context, p topology.Place, cfg directory.SSOProvider, id directory.SSOIdentity, in cellapi.SSOSignIn) (topology.UserID, error) {
-	email := strings.TrimSpace(in.Claims.Email)
-	at := strings.LastIndexByte(email, '@')
-	if at < 1 {
-		return "", problem.New(problem.Denied, "the identity provider sent no email address for your account; "+
-			"add one there, or ask its administrator to release the email claim")
-	}
-	if !in.Claims.EmailVerified {
-		return "", problem.New(problem.Denied, "the identity provider has not verified your email address %.320s; "+
-			"verify it there and sign in again, or ask its administrator to send the email_verified claim", email)
-	}
-	user, err := s.accounts.Admit(ctx, p, accounts.External{
-		Email: email, DisplayName: in.Claims.Name, Invitation: in.Invitation,
-		MayJoin: slices.Contains(cfg.JoinDomains, normalizeDomain(email[at+1:])),
-	})
-	if err != nil {
-		return "", err
-	}
-	return user, s.directory.LinkSSO(ctx, p, id, user, email)
 }

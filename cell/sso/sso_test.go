@@ -125,7 +125,7 @@ func TestSignIn_IdentifiesUsersByIssuerAndSubject(t *testing.T) {
 	if bob.Name != "bob" || bob.DisplayName != "Name of 2" || bob.Admin {
 		t.Errorf("joined as %+v", bob)
 	}
-	f.provider.Intercept(ssotest.PathUserInfo, ssotest.Hang) // a linked identity does not need it
+	f.provider.Intercept(ssotest.PathUserInfo, ssotest.Hang) // a linked identity does not depend on it
 	for _, changed := range []ssotest.Claims{ssotest.User("2", "ann@other.test"), {"sub": "2"}} {
 		if u := f.signIn(changed); u.ID != bob.ID {
 			t.Errorf("%v signed in %+v", changed, u)

@@ -72,7 +72,7 @@ func (c *conversation) setUp(ctx context.Context) error {
 		return err
 	}
 	defer admin.Close()
-	users, err := admin.PutUsers(ctx, []chat.NewUser{{Name: "from-" + c.recipientName}, {Name: c.recipientName, Email: c.address()}})
+	users, err := admin.PutUsers(ctx, []chat.NewUser{{Name: "from-" + c.recipientName}, {Name: c.recipientName, Email: c.address(), EmailConfirmed: true}})
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func (s *installation) createWorkspace(slug string, users ...string) (chat.Admin
 	general := chat.AdminChannelRequest{Name: "general"}
 	var clients []*client.Client
 	for i, name := range users {
-		made, err := admin.PutUsers(s.t.Context(), []chat.NewUser{{Name: name, Email: name + "@example.com", Admin: i == 0, Owner: i == 0}})
+		made, err := admin.PutUsers(s.t.Context(), []chat.NewUser{{Name: name, Email: name + "@example.com", EmailConfirmed: true, Admin: i == 0, Owner: i == 0}})
 		testutil.Must(s.t, err)
 		general.Members = append(general.Members, made[0].ID)
 		clients = append(clients, s.client(slug, string(made[0].ID)))

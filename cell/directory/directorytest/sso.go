@@ -53,6 +53,15 @@ func ssoIdentities(t *testing.T, w *fixture) {
 	testutil.Must(t, w.Directory().UnlinkSSO(bg(), w.place, "U1"))
 	testutil.Must(t, link("a", "2", "U1"))
 	want(t, "users after unlinking", []topology.UserID{"", "U2", "U1"}, []topology.UserID{user("a", "1"), user("b", "1"), user("a", "2")})
+
+	resolve := func(issuer string, keep bool) error {
+		return w.Directory().UpdateAccounts(bg(), w.place, func(tx *directory.AccountTx) error { return tx.ResolveStaleLinks(bg(), issuer, keep) })
+	}
+	wantKind(t, "keeping the links of two issuers", resolve("c", true), problem.Conflict)
+	testutil.Must(t, resolve("b", true))
+	want(t, "users after keeping", []topology.UserID{"U2", "U1", ""}, []topology.UserID{user("b", "1"), user("b", "2"), user("a", "2")})
+	testutil.Must(t, resolve("c", false))
+	want(t, "users after dropping", []topology.UserID{"", ""}, []topology.UserID{user("b", "1"), user("c", "1")})
 }
 
 // terminalLogins checks that an approved code becomes one sign-in link, and only for its secret.

@@ -32,15 +32,6 @@ type explainIn struct {
 	Channel topology.ChannelID `query:"channel_id" doc:"the message's channel; optional"`
 }
 
-type emailIn struct {
-	User topology.UserID `path:"user_id"`
-}
-
-type setEmailIn struct {
-	User topology.UserID `path:"user_id"`
-	Body chat.EmailAddress
-}
-
 type handlers struct {
 	router *route.Router
 	notify *notify.Service
@@ -53,7 +44,6 @@ func Register(r *route.Router, s *notify.Service) {
 		settings = "/api/v1/notifications/settings"
 		channel  = "/api/v1/channels/{channel_id}/notifications"
 		policy   = "/api/v1/admin/notifications"
-		email    = "/api/v1/admin/users/{user_id}/email"
 		// The caller registers devices for push notifications here.
 		devices = "/api/v1/devices"
 	)
@@ -63,8 +53,6 @@ func Register(r *route.Router, s *notify.Service) {
 	route.Add(r, route.Guests, http.MethodPatch, channel, "set-channel-notifications", "Set the caller's level for a channel, or mark it as an incident channel", http.StatusOK, chat.BodyBytesMax, h.setChannelNotifications)
 	route.Add(r, route.Admins, http.MethodGet, policy, "get-notification-policy", "Get the workspace's notification policy", http.StatusOK, 0, h.getNotificationPolicy)
 	route.Add(r, route.Admins, http.MethodPut, policy, "set-notification-policy", "Set the workspace's notification policy", http.StatusOK, chat.BodyBytesMax, h.setNotificationPolicy)
-	route.Add(r, route.Admins, http.MethodGet, email, "get-user-email", "Get a user's email address", http.StatusOK, 0, h.getUserEmail)
-	route.Add(r, route.Admins, http.MethodPut, email, "set-user-email", "Set or remove a user's email address", http.StatusOK, chat.BodyBytesMax, h.setUserEmail)
 	route.Add(r, route.Guests, http.MethodGet, devices, "list-devices", "List the caller's devices", http.StatusOK, 0, h.listDevices)
 	route.Add(r, route.Guests, http.MethodPost, devices, "add-device", "Register a device for push notifications", http.StatusCreated, chat.BodyBytesMax, h.addDevice)
 	route.Add(r, route.Guests, http.MethodDelete, devices+"/{device_id}", "remove-device", "Remove one of the caller's devices", http.StatusNoContent, 0, h.removeDevice)
@@ -164,27 +152,6 @@ func (h *handlers) setNotificationPolicy(ctx context.Context, in *route.Body[cha
 		return nil, err
 	}
 	return in, h.router.Audit(ctx, "notifications.set_policy", "", string(chat.Encode(in.Body)))
-}
-
-func (h *handlers) getUserEmail(ctx context.Context, in *emailIn) (*route.Body[chat.EmailAddress], error) {
-	c := route.CallerOf(ctx)
-	if _, err := h.router.Directory.User(ctx, c.Place, in.User); err != nil {
-		return nil, err
-	}
-	address, err := h.notify.EmailAddress(ctx, c.Place, in.User)
-	return route.Respond(chat.EmailAddress{Email: address}), err
-}
-
-func (h *handlers) setUserEmail(ctx context.Context, in *setEmailIn) (*route.Body[chat.EmailAddress], error) {
-	c := route.CallerOf(ctx)
-	if err := h.router.CheckMayChangeEmail(ctx, c, in.User); err != nil {
-		return nil, err
-	}
-	if err := h.notify.SetEmailAddress(ctx, c.Place, in.User, in.Body.Email); err != nil {
-		return nil, err
-	}
-	h.router.Log.Info("email address changed", "workspace", c.Place.Workspace, "user", in.User, "by", c.User)
-	return h.getUserEmail(ctx, &emailIn{User: in.User})
 }
 
 func (h *handlers) listDevices(ctx context.Context, _ *struct{}) (*route.Body[chat.DeviceList], error) {

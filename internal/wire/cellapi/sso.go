@@ -24,5 +24,6 @@ type SSOClaims struct {
 type SSOSignIn struct {
 	Claims     SSOClaims `json:"claims"`
 	Invitation string    `json:"invitation"`
+	LinkToken  string    `json:"link_token,omitempty"`
 	Address    string    `json:"address"` // the client's IP address
 }

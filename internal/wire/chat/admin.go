@@ -33,6 +33,8 @@ type NewUser struct {
 	Origin string          `json:"origin,omitempty" maxLength:"200" doc:"external user ID in the form slack:TEAM/USER; matches the user in later requests regardless of name"`
 	Email  string          `json:"email,omitempty" maxLength:"320" doc:"with origin: links the origin to the only user with this email address, unless that user is already linked to another account of the same TEAM"`
 	UserID topology.UserID `json:"user_id,omitempty" doc:"existing user to link the origin to; requires origin"`
+
+	EmailConfirmed bool `json:"email_confirmed,omitempty" doc:"the address needs no confirmation by the user; only a service token can set it"`
 }
 
 // CheckOrigin validates Origin, Email and UserID.

@@ -22,6 +22,7 @@ const AuthPrefix = "/api/v1/auth"
 const (
 	InvitationFragment = "/#invite="
 	ResetFragment      = "/#reset="
+	ConfirmFragment    = "/#confirm=" // the token is followed by &email= and the address
 )
 
 // Length limits of a password, in characters after Unicode normalization.
@@ -74,7 +75,7 @@ type TokenRequest struct {
 	Token string `json:"token" doc:"the token, or the whole URL that contains it"`
 }
 
-// ResetMailRequest asks for a password reset email. The response is the same for every address.
+// ResetMailRequest asks for an email with a link. For a password reset, the response is the same for every address.
 type ResetMailRequest struct {
 	Email string `json:"email" maxLength:"320"`
 }
@@ -101,6 +102,9 @@ type ResetPassword struct {
 //	POST /api/v1/account/totp/confirm    CodeRequest → RecoveryCodes; ends the other sessions
 //	POST /api/v1/account/totp/disable    CodeRequest → 204
 //	POST /api/v1/account/recovery_codes  CodeRequest → RecoveryCodes; replaces the earlier codes
+//	POST /api/v1/account/email/send      ResetMailRequest → 204; sends a confirmation link
+//	POST /api/v1/account/email/confirm   ConfirmEmail → 204
+//	POST /api/v1/account/sso_link        BeginTOTP → SSOLink
 //
 // A wrong password or code results in 400 with its field. The routes for admins follow. Only an
 // owner can reset another admin or an owner, or change the policy.
@@ -116,6 +120,25 @@ type Account struct {
 	HasPassword       bool            `json:"has_password"`
 	SecondFactor      bool            `json:"second_factor"`
 	RecoveryCodesLeft int             `json:"recovery_codes_left"`
+	HasSSO            bool            `json:"has_sso" doc:"true if the user is linked to an account at an identity provider"`
+	Emails            []AccountEmail  `json:"emails,omitempty" doc:"all of the user's addresses; the first is email"`
+}
+
+// AccountEmail is an address of a user.
+type AccountEmail struct {
+	Email     string `json:"email"`
+	Confirmed bool   `json:"confirmed" doc:"only a confirmed address receives message text and password resets"`
+}
+
+// ConfirmEmail confirms an address of the caller with the link that was sent to it.
+type ConfirmEmail struct {
+	Token string `json:"token" maxLength:"320"`
+	Email string `json:"email" maxLength:"320"`
+}
+
+// SSOLink allows linking the caller to an account at the identity provider.
+type SSOLink struct {
+	Token string `json:"token" doc:"pass it as link_token when finishing a single sign-on; valid once, for 15 minutes"`
 }
 
 // OwnAccount is the caller's account and the policy that applies to it.
@@ -137,7 +160,7 @@ type ChangePassword struct {
 	Password        string `json:"password"`
 }
 
-// BeginTOTP starts the enrollment of an authenticator app.
+// BeginTOTP starts the enrollment of an authenticator app, or the linking of an identity.
 type BeginTOTP struct {
 	CurrentPassword string `json:"current_password,omitempty" doc:"required if the user has a password"`
 }

@@ -64,7 +64,9 @@ type NotificationPolicy struct {
 
 // EmailAddress is the body and the response of GET and PUT /api/v1/admin/users/{user_id}/email.
 type EmailAddress struct {
-	Email string `json:"email" maxLength:"320" doc:"where the user's digests are sent; empty if there is no address"`
+	Email string `json:"email" maxLength:"320" doc:"the user's main address; empty if there is none"`
+
+	Confirmed bool `json:"confirmed,omitempty" doc:"true if the user has proved the address; in a request, only a service token can set it"`
 }
 
 // Kinds of device.

@@ -13,6 +13,9 @@ type SSOSettings struct {
 	Label        string   `json:"label" doc:"name of the provider on the sign-in button"`
 	JoinDomains  []string `json:"join_domains" doc:"users with a verified email address in one of these domains join without an invitation"`
 	RedirectPath string   `json:"redirect_path" doc:"append this to the URL at which users open Parley, and register the result with the provider as the redirect URI"`
+
+	TrustAddresses bool `json:"trust_addresses" doc:"true if every address that the provider sends counts as verified"`
+	StaleLinks     int  `json:"stale_links" doc:"users who are linked at an earlier issuer, and cannot use single sign-on until an owner keeps or drops those links"`
 }
 
 // SSOSettingsRequest is the body of PUT /api/v1/admin/sso. The cell contacts the provider before it
@@ -23,7 +26,19 @@ type SSOSettingsRequest struct {
 	ClientSecret string   `json:"client_secret,omitempty" doc:"omit it to keep the stored secret if issuer and client_id are unchanged, or for a public client"`
 	Label        string   `json:"label,omitempty" doc:"name of the provider on the sign-in button; up to 40 characters"`
 	JoinDomains  []string `json:"join_domains,omitempty" doc:"email domains whose users join without an invitation; up to 100"`
+
+	TrustAddresses bool   `json:"trust_addresses,omitempty" doc:"count every address that the provider sends as verified; set it only if users cannot choose their address there"`
+	Links          string `json:"links,omitempty" enum:"keep,drop" doc:"for links at an earlier issuer: keep if only the provider's URL has changed; drop links users again by their confirmed address"`
+	SkipCheck      bool   `json:"skip_check,omitempty" doc:"do not test the client ID and secret"`
+	// Origin is where users open Parley. It is sent as a query parameter, which earlier releases ignore.
+	Origin string `json:"-"`
 }
+
+// Values of SSOSettingsRequest.Links.
+const (
+	SSOLinksKeep = "keep"
+	SSOLinksDrop = "drop"
+)
 
 // SSORedirectPath returns the path of the web page to which a workspace's provider sends users
 // back. Each workspace has its own, so that one workspace's provider cannot obtain an authorization
@@ -49,4 +64,5 @@ type SSOFinishRequest struct {
 	Flow       string `json:"flow"`
 	Callback   string `json:"callback" doc:"full URL to which the provider redirected the browser"`
 	Invitation string `json:"invitation,omitempty" doc:"invitation to accept with this sign-in"`
+	LinkToken  string `json:"link_token,omitempty" doc:"from POST /api/v1/account/sso_link; links the identity to that user"`
 }
