@@ -1,9 +1,14 @@
 <script lang="ts">
-  let { label, hint, checked = $bindable() }: { label: string; hint?: string; checked: boolean } = $props()
+  let {
+    label,
+    hint,
+    disabled,
+    checked = $bindable(),
+  }: { label: string; hint?: string; disabled?: boolean; checked: boolean } = $props()
 </script>
 
 <label>
-  <input type="checkbox" bind:checked />
+  <input type="checkbox" {disabled} bind:checked />
   <span>
     {label}{#if hint}<small>{hint}</small>{/if}
   </span>

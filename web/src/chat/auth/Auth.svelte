@@ -6,6 +6,7 @@
   import { t } from '../t'
   import { post, type AuthResult } from './api'
   import Callback from './Callback.svelte'
+  import ConfirmEmail from './ConfirmEmail.svelte'
   import Enroll from './Enroll.svelte'
   import Invitation from './Invitation.svelte'
   import Links from './Links.svelte'
@@ -61,7 +62,8 @@
 
   function restart() {
     // An invitation or a reset link has been used by now, and the new password works.
-    if (step && screen && 'secret' in screen) goTo(`${signInPath}?workspace=${step.workspace}`, { replace: true })
+    if (step && (screen?.kind === 'invite' || screen?.kind === 'reset'))
+      goTo(`${signInPath}?workspace=${step.workspace}`, { replace: true })
     step = undefined
   }
 
@@ -94,6 +96,8 @@
       <Callback workspace={screen.workspace} onlink={enter} />
     {:else if screen?.kind === 'terminal' && current}
       <Terminal workspace={current} />
+    {:else if screen?.kind === 'confirm' && current}
+      <ConfirmEmail workspace={current} token={screen.secret} email={screen.email} />
     {:else}
       {const notice = $derived(expired ? s.tooSlow : ended && !screen ? s.sessionEnded : undefined)}
       <Welcome {wanted} remember={active.length === 0} {notice} onresult={advance} />

@@ -18,7 +18,7 @@
   const pending = takePending(callback)
   const intent: Intent = $derived(
     pending?.workspace === workspace
-      ? { workspace, returnTo: pending.returnTo, invitation: pending.invitation }
+      ? { workspace, returnTo: pending.returnTo, invitation: pending.invitation, linkToken: pending.linkToken }
       : { workspace, returnTo: '/' },
   )
   let problem = $state('')
@@ -27,7 +27,12 @@
     history.replaceState(null, '', callback.pathname) // keep the code out of the history
     if (pending?.workspace !== workspace) return void (problem = s.otherBrowser)
     try {
-      const body = { flow: pending.flow, callback: callback.href, invitation: pending.invitation }
+      const body = {
+        flow: pending.flow,
+        callback: callback.href,
+        invitation: pending.invitation,
+        link_token: pending.linkToken,
+      }
       const { link } = await post<{ link: string }>(workspace, 'sso/finish', body)
       await onlink(link, pending.returnTo)
     } catch (err) {

@@ -6,32 +6,35 @@
   import { toApiError } from '../model/problem'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
-  import { timeoutMs, type Enrollment, type Policy } from './api'
+  import { authInfo, timeoutMs, type Enrollment, type Policy } from './api'
   import CodeField from './CodeField.svelte'
   import Enroll from './Enroll.svelte'
   import Form from './Form.svelte'
   import Hint from './Hint.svelte'
+  import { currentPath } from './location'
   import PasswordField from './PasswordField.svelte'
   import RecoveryCodes from './RecoveryCodes.svelte'
+  import { startSso } from './sso'
   import { s } from './strings'
 
   interface Account {
     email?: string
+    emails?: { email: string; confirmed: boolean }[]
+    has_sso: boolean
     has_password: boolean
     second_factor: boolean
     recovery_codes_left: number
     policy: Policy
   }
 
-  type Task =
-    | { kind: 'password' | 'begin' | 'disable' | 'renew' }
-    | { kind: 'enroll'; totp: Enrollment }
-    | { kind: 'codes'; codes: string[] }
+  type Step = 'password' | 'begin' | 'disable' | 'renew' | 'link'
+  type Task = { kind: Step } | { kind: 'enroll'; totp: Enrollment } | { kind: 'codes'; codes: string[] }
 
-  /** The password and second factor settings. `onchange` reports a change that may have ended other sessions. */
+  /** The address, password, second factor and single sign-on settings. `onchange` reports a change that may have ended other sessions. */
   let { workspace, onchange }: { workspace: Workspace; onchange: () => void } = $props()
 
   let account = $state.raw<Account>()
+  let offersSso = $state(false)
   let problem = $state('')
   let done = $state('')
   let task = $state.raw<Task>()
@@ -40,6 +43,7 @@
   let password = $state('')
   let code = $state('')
 
+  const workspaceId = $derived(workspace.id.split('.')[0] ?? '')
   const login = $derived(account?.email ?? workspace.me.name)
   const required = $derived(account?.policy.require_second_factor)
   const ssoOnly = $derived(account?.policy.require_sso && !workspace.me.owner)
@@ -48,6 +52,7 @@
     try {
       account = await workspace.api.get<Account>('/api/v1/account')
       problem = ''
+      offersSso = !!(await authInfo(workspaceId))?.sso
     } catch (err) {
       problem = toApiError(err).message
     }
@@ -75,6 +80,20 @@
     await finish(s.passwordChanged)
   }
 
+  async function sendConfirmation(email: string) {
+    try {
+      await send('email/send', { email })
+      done = s.confirmSent(email)
+    } catch (err) {
+      problem = toApiError(err).message
+    }
+  }
+
+  async function link() {
+    const { token } = await send<{ token: string }>('sso_link', { current_password: current })
+    await startSso({ workspace: workspaceId, returnTo: currentPath(), linkToken: token })
+  }
+
   const begin = async () => open({ kind: 'enroll', totp: await send('totp', { current_password: current }) })
   const disable = () => send('totp/disable', { code }).then(() => finish(s.turnedOff))
 
@@ -88,16 +107,30 @@
   <PasswordField label={s.currentPassword} name="current_password" username={login} {error} bind:value={current} />
 {/snippet}
 
-{#snippet row(
-  title: string,
-  state: string,
-  action?: string,
-  kind: 'password' | 'begin' | 'disable' | 'renew' = 'begin',
-)}
+{#snippet row(title: string, state: string, action?: string, kind: Step = 'begin')}
   <div class="line">
     <div>{title}<Hint>{state}</Hint></div>
     {#if action}<Button small aria-label="{action}: {title}" onclick={() => open({ kind })}>{action}</Button>{/if}
   </div>
+{/snippet}
+
+{#snippet addresses(account: Account)}
+  {#each account.emails ?? [] as { email, confirmed } (email)}
+    <div class="line">
+      <div>{email}<Hint>{confirmed ? s.confirmed : s.unconfirmed}</Hint></div>
+      {#if !confirmed}
+        <Button small aria-label="{s.sendConfirmation}: {email}" onclick={() => sendConfirmation(email)}>
+          {s.sendConfirmation}
+        </Button>
+      {/if}
+    </div>
+  {/each}
+  {#if offersSso}{@render row(
+      s.sso,
+      account.has_sso ? s.linked : s.notLinked,
+      account.has_sso ? undefined : s.link,
+      'link',
+    )}{/if}
 {/snippet}
 
 <h3 tabindex="-1" bind:this={heading}>{s.security}</h3>
@@ -109,7 +142,16 @@
   </Notice>
 {:else if !account}
   <Progress label={t.loading} />
+{:else if task?.kind === 'link'}
+  {const asks = $derived(account.has_password)}
+  <Form action={s.link} onsubmit={link} oncancel={() => open()}>
+    {#snippet children(errorOf)}
+      <p>{s.linkHelp}</p>
+      {#if asks}{@render currentPassword(errorOf('current_password'))}{/if}
+    {/snippet}
+  </Form>
 {:else if ssoOnly}
+  {@render addresses(account)}
   <Hint>{s.managedBySso}</Hint>
 {:else if task?.kind === 'password'}
   {const change = $derived(account.has_password)}
@@ -147,6 +189,7 @@
     {/snippet}
   </Form>
 {:else}
+  {@render addresses(account)}
   {#if account.has_password}{@render row(s.password, s.signInWith(login), s.change, 'password')}
   {:else}{@render row(s.password, s.noPassword, s.setUp, 'password')}{/if}
   {#if account.second_factor}

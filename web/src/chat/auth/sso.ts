@@ -7,6 +7,8 @@ export interface Intent {
   readonly workspace: string
   readonly returnTo: string
   readonly invitation?: string
+  /** Links the provider's account to the user who got this token. */
+  readonly linkToken?: string
   /** Set if this attempt automatically replaces one that failed. */
   readonly restarted?: boolean
 }

@@ -121,6 +121,22 @@ const en = {
   replace: 'Replace',
 
   // Terminal
+  confirmed: 'Confirmed',
+  unconfirmed: 'Not confirmed. It gets no notifications and can’t reset your password.',
+  sendConfirmation: 'Send link',
+  confirmSent: (email: string) => `A confirmation link is on its way to ${email}.`,
+  confirmTitle: 'Confirm your email address',
+  confirmHelp: (email: string, name: string, workspace: string) =>
+    `This confirms ${email} for ${name} in ${workspace}.`,
+  confirmWarning:
+    'Continue only if this mailbox is yours. It will get the text of your messages and can reset your password.',
+  confirmAction: 'Confirm address',
+  confirmDone: (email: string) => `${email} is confirmed.`,
+  sso: 'Single sign-on',
+  linked: 'Linked',
+  notLinked: 'Not linked',
+  link: 'Link account',
+  linkHelp: 'Sign in at your identity provider next. That account can then sign in as you.',
   terminalTitle: 'Sign in a terminal',
   terminalHelp: (user: string, workspace: string) =>
     `Enter the code that “parley login” shows. The terminal gets full access to ${workspace} as ${user}.`,
@@ -254,6 +270,21 @@ const de: typeof en = {
   setUp: 'Einrichten',
   replace: 'Ersetzen',
 
+  confirmed: 'Bestätigt',
+  unconfirmed: 'Nicht bestätigt. Sie erhält keine Benachrichtigungen und kann dein Passwort nicht zurücksetzen.',
+  sendConfirmation: 'Link senden',
+  confirmSent: (email) => `Ein Bestätigungslink ist an ${email} unterwegs.`,
+  confirmTitle: 'E-Mail-Adresse bestätigen',
+  confirmHelp: (email, name, workspace) => `Damit bestätigst du ${email} für ${name} in ${workspace}.`,
+  confirmWarning:
+    'Fahre nur fort, wenn dieses Postfach dir gehört. Es erhält den Text deiner Nachrichten und kann dein Passwort zurücksetzen.',
+  confirmAction: 'Adresse bestätigen',
+  confirmDone: (email) => `${email} ist bestätigt.`,
+  sso: 'Single Sign-on',
+  linked: 'Verknüpft',
+  notLinked: 'Nicht verknüpft',
+  link: 'Konto verknüpfen',
+  linkHelp: 'Melde dich als Nächstes bei deinem Identitätsanbieter an. Dieses Konto kann sich dann als du anmelden.',
   terminalTitle: 'Terminal anmelden',
   terminalHelp: (user, workspace) =>
     `Gib den Code ein, den „parley login“ anzeigt. Das Terminal erhält als ${user} vollen Zugriff auf ${workspace}.`,

@@ -414,7 +414,8 @@ export const chat: typeof en.chat = {
   email: 'E-Mail',
   emailHint: (address) => `Sendet eine Zusammenfassung verpasster Nachrichten an ${address}.`,
   emailUnavailable: 'Auf diesem Server ist kein E-Mail-Versand eingerichtet.',
-  emailNoAddress: 'Dein Konto hat keine E-Mail-Adresse. Bitte deinen Admin, eine einzutragen.',
+  emailNoAddress:
+    'Dein Konto hat keine bestätigte E-Mail-Adresse. Bestätige sie unter „Sicherheit“, oder bitte deinen Admin, eine einzutragen.',
   textHidden: 'In diesem Workspace enthalten Benachrichtigungen keinen Nachrichtentext.',
   devices: 'Geräte',
   noDevices: 'Kein Gerät empfängt Push-Nachrichten.',

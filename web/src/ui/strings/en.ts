@@ -399,7 +399,8 @@ export const chat = {
   email: 'Email',
   emailHint: (address: string) => `Sends a digest of missed messages to ${address}.`,
   emailUnavailable: 'This server isn’t set up to send email.',
-  emailNoAddress: 'Your account has no email address. Ask your admin to add one.',
+  emailNoAddress:
+    'Your account has no confirmed email address. Confirm it under Security, or ask your admin to add one.',
   textHidden: 'This workspace keeps message text out of notifications.',
   devices: 'Devices',
   noDevices: 'No device receives push notifications.',

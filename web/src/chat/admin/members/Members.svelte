@@ -91,7 +91,11 @@
       <Avatar user={workspace.user(member.id)} size={32} />
       <Summary
         title={nameOf(member)}
-        details={[`@${member.name}`, member.email, member.account?.second_factor && a.hasSecondFactor]}
+        details={[
+          `@${member.name}`,
+          ...(member.account?.emails ?? []).map((e) => (e.confirmed ? e.email : a.unconfirmed(e.email))),
+          member.account?.second_factor && a.hasSecondFactor,
+        ]}
       >
         <Tag text={t.roles[roleOf(member)]} />
         {#if member.id === workspace.me.id}<Tag text={t.you} />{/if}

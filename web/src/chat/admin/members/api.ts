@@ -15,6 +15,7 @@ interface Account {
   user_id: string
   has_password: boolean
   second_factor: boolean
+  emails?: { email: string; confirmed: boolean }[]
 }
 
 export interface MemberFilter {

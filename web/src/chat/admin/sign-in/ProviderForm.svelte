@@ -1,5 +1,6 @@
 <script lang="ts">
   import Button from '../../../ui/Button.svelte'
+  import Checkbox from '../../../ui/Checkbox.svelte'
   import CopyField from '../../../ui/CopyField.svelte'
   import Field from '../../../ui/Field.svelte'
   import Notice from '../../../ui/Notice.svelte'
@@ -25,6 +26,8 @@
   let clientId = $derived(settings.client_id)
   let label = $derived(settings.label)
   let domains = $derived(settings.join_domains?.join(', ') ?? '')
+  let trust = $derived(settings.trust_addresses)
+  let skipCheck = $state(false)
   let secret = $state('')
   let busy = $state(false)
   let problem = $state.raw<Problem>()
@@ -45,8 +48,11 @@
         client_secret: secret.trim() || undefined,
         label: label.trim(),
         join_domains: domains.match(/[^\s,;]+/g) ?? [],
+        trust_addresses: trust,
+        skip_check: skipCheck || undefined,
       })
       secret = ''
+      skipCheck = false
       await onchange()
       toast(a.saved)
     } catch (err) {
@@ -56,12 +62,28 @@
     }
   }
 
+  function resolveLinks(links: 'keep' | 'drop') {
+    const { issuer, client_id, label, join_domains, trust_addresses } = settings
+    const change = { issuer, client_id, label, join_domains, trust_addresses, links, skip_check: true }
+    const run = () => setProvider(workspace, change).then(onchange)
+    nav.confirm({ title: a.links[links], text: a.confirmLinks[links], action: a.links[links], run })
+  }
+
   function remove() {
     const run = () => removeProvider(workspace).then(onchange)
     nav.confirm({ title: a.removeProvider, text: a.confirmRemoveProvider, action: a.removeProvider, run })
   }
 </script>
 
+{#if settings.stale_links > 0}
+  <Notice kind="warn">{a.staleLinks(settings.stale_links)}</Notice>
+  {#if !disabled}
+    <div>
+      <Button onclick={() => resolveLinks('keep')}>{a.links.keep}</Button>
+      <Button onclick={() => resolveLinks('drop')}>{a.links.drop}</Button>
+    </div>
+  {/if}
+{/if}
 <CopyField label={a.redirectUri} value={location.origin + settings.redirect_path} hint={a.redirectUriHint} />
 <form onsubmit={save}>
   <Field
@@ -83,6 +105,7 @@
     error={errorOf('client_secret')}
     bind:value={secret}
   />
+  {#if skipCheck || errorOf('client_secret')}<Checkbox label={a.skipCheck} bind:checked={skipCheck} />{/if}
   <Field
     label={a.providerName}
     hint={a.providerNameHint}
@@ -98,6 +121,7 @@
     error={errorOf('join_domains')}
     bind:value={domains}
   />
+  <Checkbox label={a.trustAddresses} hint={a.trustAddressesHint} {disabled} bind:checked={trust} />
   {#if problem && !fields.includes(problem.field ?? '')}<Notice kind="bad">{problem.message}</Notice>{/if}
   {#if !disabled}
     <div>

@@ -19,9 +19,13 @@ export interface Provider {
   label: string
   join_domains: string[] | null
   redirect_path: string
+  trust_addresses: boolean
+  stale_links: number
 }
 
-export type ProviderChange = Pick<Provider, 'issuer' | 'client_id' | 'label' | 'join_domains'> & {
+export type ProviderChange = Pick<Provider, 'issuer' | 'client_id' | 'label' | 'join_domains' | 'trust_addresses'> & {
+  links?: 'keep' | 'drop'
+  skip_check?: boolean
   client_secret?: string
 }
 
@@ -49,7 +53,12 @@ export function getProvider({ api }: Workspace): Promise<Provider> {
 }
 
 export function setProvider({ api }: Workspace, body: ProviderChange): Promise<Provider> {
-  return api.call('PUT', providerPath, { body, timeoutMs: providerTimeoutMs, idempotent: false })
+  return api.call('PUT', providerPath, {
+    body,
+    query: { origin: location.origin },
+    timeoutMs: providerTimeoutMs,
+    idempotent: false,
+  })
 }
 
 export function removeProvider({ api }: Workspace): Promise<unknown> {

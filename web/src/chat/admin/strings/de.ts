@@ -37,6 +37,7 @@ export const de: typeof en = {
   findMembersHint: 'Name oder E-Mail-Adresse',
   noMembers: 'Keine Mitglieder gefunden',
   statuses: { active: 'Aktiv', deactivated: 'Deaktiviert' },
+  unconfirmed: (email) => `${email} (nicht bestätigt)`,
   hasSecondFactor: 'Zweiter Faktor aktiv',
   manageIntegrations: 'Integrationen verwalten',
   role: 'Rolle',
@@ -177,6 +178,17 @@ export const de: typeof en = {
   joinDomains: 'Domains, die ohne Einladung beitreten dürfen',
   joinDomainsHint:
     'Optional. Alle mit einer bestätigten E-Mail-Adresse in diesen Domains können beitreten. Trenne sie mit Kommas.',
+  trustAddresses: 'Den E-Mail-Adressen des Anbieters vertrauen',
+  trustAddressesHint:
+    'Für einen Anbieter, der Adressen nicht als bestätigt kennzeichnet. Aktiviere das nur, wenn dort niemand die eigene Adresse frei wählen kann.',
+  skipCheck: 'Speichern, ohne Client-ID und Secret zu prüfen',
+  staleLinks: (n) =>
+    `Der Aussteller hat sich geändert. Bisher verknüpfte Personen können Single Sign-on erst nutzen, wenn ein Inhaber ihre Verknüpfungen (${n}) behält oder verwirft.`,
+  links: { keep: 'Verknüpfungen behalten', drop: 'Verknüpfungen verwerfen' },
+  confirmLinks: {
+    keep: 'Wähle das nur, wenn sich lediglich die URL des Anbieters geändert hat. Bei einem anderen Anbieter gehören dieselben IDs anderen Personen.',
+    drop: 'Jede Person wird bei der nächsten Anmeldung mit dem Konto verknüpft, das ihre bestätigte E-Mail-Adresse hat.',
+  },
   checkingProvider: 'Anbieter wird geprüft …',
   removeProvider: 'Anbieter entfernen',
   confirmRemoveProvider:

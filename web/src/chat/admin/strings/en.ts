@@ -37,6 +37,7 @@ export const en = {
   findMembersHint: 'Name or email address',
   noMembers: 'No members found',
   statuses: { active: 'Active', deactivated: 'Deactivated' },
+  unconfirmed: (email: string) => `${email} (not confirmed)`,
   hasSecondFactor: 'Second factor on',
   manageIntegrations: 'Manage integrations',
   role: 'Role',
@@ -177,6 +178,17 @@ export const en = {
   joinDomains: 'Domains that can join without an invitation',
   joinDomainsHint:
     'Optional. Anyone with a verified email address in these domains can join. Separate them with commas.',
+  trustAddresses: 'Trust the provider’s email addresses',
+  trustAddressesHint:
+    'For a provider that doesn’t mark addresses as verified. Turn this on only if users can’t choose their own address there.',
+  skipCheck: 'Save without testing the client ID and secret',
+  staleLinks: (n: number) =>
+    `The issuer has changed. Users who were linked before can’t use single sign-on until an owner keeps or drops their links (${n}).`,
+  links: { keep: 'Keep links', drop: 'Drop links' },
+  confirmLinks: {
+    keep: 'Choose this only if the provider is the same and its URL has changed. At another provider, the same user IDs belong to other people.',
+    drop: 'Each user is linked again at the next sign-in, to the provider’s account with their confirmed email address.',
+  },
   checkingProvider: 'Checking the provider…',
   removeProvider: 'Remove provider',
   confirmRemoveProvider: 'Single sign-on stops working. People without a password will need a password reset link.',
