@@ -53,6 +53,7 @@ func (r *request) post(ctx context.Context, ch chat.Channel, c content, files []
 	if err != nil {
 		return nil, rename(contentError(err), problem.NotFound, "channel_not_found")
 	}
+	r.sent = c
 	return r.slackMessage(chat.Message{
 		MessageID: posted.MessageID, TS: posted.TS, UserID: r.User, Text: p.Text, Rich: p.Rich, ThreadRoot: p.ThreadRoot, Broadcast: p.Broadcast,
 	}, refs), nil
@@ -98,7 +99,7 @@ func chatUpdate(ctx context.Context, r *request) (object, error) {
 	if r.args["text"]+r.args["markdown_text"]+r.args["blocks"]+r.args["attachments"] == "" {
 		return nil, errNoText()
 	}
-	previous := chat.Rich{Text: mrkdwn.FromText(m.Text, nil)}
+	previous := chat.Rich{Text: mrkdwn.ForBot(m.Text, nil)}
 	if m.Rich != nil {
 		previous = *m.Rich
 	}
@@ -114,6 +115,7 @@ func chatUpdate(ctx context.Context, r *request) (object, error) {
 	if _, err := r.client.Edit(ctx, ch.ID, m.MessageID, chat.EditRequest{Text: c.text, Rich: c.rich}); err != nil {
 		return nil, rename(rename(contentError(err), problem.NotFound, "message_not_found"), problem.Conflict, "cant_update_message")
 	}
+	r.sent = c
 	return object{"channel": conversationID(ch), "ts": formatTS(m.TS), "text": messages[0]["text"], "message": messages[0]}, nil
 }
 

@@ -199,5 +199,6 @@ func chatPostEphemeral(ctx context.Context, r *request) (object, error) {
 	if err != nil {
 		return nil, rename(contentError(err), problem.NotFound, "channel_not_found")
 	}
+	r.sent = c
 	return object{"message_ts": formatTS(e.TS)}, nil
 }

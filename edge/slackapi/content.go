@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
-	"unicode/utf8"
 
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
@@ -16,6 +15,8 @@ import (
 type content struct {
 	text string
 	rich *chat.Rich // nil if the message has only text
+
+	truncated bool // the text that the bot sent was too long
 }
 
 // content converts the arguments of a new message. Without the scope chat:write.customize it ignores
@@ -51,14 +52,14 @@ func (a args) compose(in chat.Rich) (c content, err error) {
 			return c, err
 		}
 	}
-	c.text, c.rich, err = mrkdwn.Compose(in, mrkdwn.Options{
-		Literal: a["mrkdwn"] != "" && !a.flag("mrkdwn"), LinkNames: a.flag("link_names") || a["parse"] == "full",
-	})
+	options := mrkdwn.Options{Literal: a["mrkdwn"] != "" && !a.flag("mrkdwn"), LinkNames: a.flag("link_names") || a["parse"] == "full"}
+	if c.truncated = mrkdwn.Truncate(&in, options); c.truncated && a["markdown_text"] != "" {
+		in.Text = "" // the block has the whole text, and the derived text must not repeat its beginning
+	}
+	c.text, c.rich, err = mrkdwn.Compose(in, options)
 	switch {
 	case err != nil:
 		return c, contentError(err)
-	case utf8.RuneCountInString(c.text) > chat.TextRunesMax:
-		return c, fail("msg_too_long", "the text has more than %d characters; split the message or upload a file", chat.TextRunesMax)
 	case markup.IsBlank(c.text) && len(in.Blocks)+len(in.Attachments) == 0:
 		return c, errNoText()
 	default:

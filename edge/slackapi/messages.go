@@ -150,7 +150,7 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 func addContent(out object, m chat.Message, refs references) {
 	rich := m.Rich
 	if rich == nil {
-		out["text"] = mrkdwn.FromText(m.Text, refs.userID)
+		out["text"] = mrkdwn.ForBot(m.Text, refs.userID)
 		return
 	}
 	out["text"] = rich.Text

@@ -31,6 +31,7 @@ type method struct {
 type request struct {
 	*bot // nil if the method needs no token
 	args args
+	sent content // the message that the call posted or updated, for its warnings
 }
 
 func (a *Adapter) methodTable() map[string]method {
@@ -40,8 +41,8 @@ func (a *Adapter) methodTable() map[string]method {
 		"auth.test":                    {token, "", authTest},
 		"bots.info":                    {token, "users:read", botsInfo},
 		"chat.delete":                  {token, "chat:write", chatDelete},
-		"chat.postMessage":             {token, "chat:write", chatPostMessage},
-		"chat.update":                  {token, "chat:write", chatUpdate},
+		"chat.postMessage":             {token, "chat:write", withWarnings(chatPostMessage)},
+		"chat.update":                  {token, "chat:write", withWarnings(chatUpdate)},
 		"conversations.history":        {token, "", conversationsHistory},
 		"conversations.info":           {token, "", conversationsInfo},
 		"conversations.join":           {token, "channels:join", conversationsJoin},
@@ -50,7 +51,7 @@ func (a *Adapter) methodTable() map[string]method {
 		"conversations.open":           {token, "", conversationsOpen},
 		"conversations.replies":        {token, "", conversationsReplies},
 		"conversations.setTopic":       {token, "", conversationsSetTopic},
-		"files.completeUploadExternal": {token, "files:write", filesCompleteUpload},
+		"files.completeUploadExternal": {token, "files:write", withWarnings(filesCompleteUpload)},
 		"files.getUploadURLExternal":   {token, "files:write", filesGetUploadURL},
 		"reactions.add":                {token, "reactions:write", reactionsAdd},
 		"reactions.remove":             {token, "reactions:write", reactionsRemove},

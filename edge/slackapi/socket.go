@@ -46,7 +46,7 @@ func (m *socketMode) route(mux *http.ServeMux) {
 func (m *socketMode) methods() map[string]method {
 	return map[string]method{
 		"apps.connections.open": {cellapi.AppToken, "", m.connectionsOpen},
-		"chat.postEphemeral":    {cellapi.BotToken, "chat:write", chatPostEphemeral},
+		"chat.postEphemeral":    {cellapi.BotToken, "chat:write", withWarnings(chatPostEphemeral)},
 	}
 }
 

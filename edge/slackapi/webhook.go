@@ -18,11 +18,14 @@ import (
 // because clients compare it.
 const headerErrorDetail = "X-Parley-Error"
 
+// headerWarning reports a problem with a message that a webhook posted. It appears once per warning.
+const headerWarning = "X-Parley-Warning"
+
 func (a *Adapter) serveWebhook(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	err := a.receiveWebhook(r.WithContext(ctx))
+	err := a.receiveWebhook(w.Header(), r.WithContext(ctx))
 	if err == nil {
 		a.observe(w, "webhook", start, nil)
 		writeText(w, http.StatusOK, "ok") // Alertmanager and Grafana reject even a trailing newline
@@ -30,8 +33,13 @@ func (a *Adapter) serveWebhook(w http.ResponseWriter, r *http.Request) {
 	}
 	f := webhookFailure(err)
 	a.observe(w, "webhook", start, f)
-	w.Header().Set(headerErrorDetail, strings.Trim(strconv.QuoteToASCII(strings.ReplaceAll(f.detail, `"`, "'")), `"`))
+	w.Header().Set(headerErrorDetail, headerValue(f.detail))
 	writeText(w, f.status, f.name)
+}
+
+// headerValue escapes the characters of s that are not printable ASCII.
+func headerValue(s string) string {
+	return strings.Trim(strconv.QuoteToASCII(strings.ReplaceAll(s, `"`, "'")), `"`)
 }
 
 func writeText(w http.ResponseWriter, status int, text string) {
@@ -41,7 +49,8 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	_, _ = io.WriteString(w, text) //nolint:gosec // plain text; fails only if the client has disconnected
 }
 
-func (a *Adapter) receiveWebhook(r *http.Request) error {
+// receiveWebhook posts the payload of r, and adds any warnings to the header of the reply.
+func (a *Adapter) receiveWebhook(reply http.Header, r *http.Request) error {
 	if r.Method != http.MethodPost {
 		return fail("invalid_payload", "send the payload with POST, not %.20s", r.Method)
 	}
@@ -67,8 +76,13 @@ func (a *Adapter) receiveWebhook(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	_, err = call.post(r.Context(), ch, c, nil)
-	return err
+	if _, err := call.post(r.Context(), ch, c, nil); err != nil {
+		return err
+	}
+	for _, w := range call.warnings(r.Context()) {
+		reply.Add(headerWarning, headerValue(w.name+": "+w.detail))
+	}
+	return nil
 }
 
 // parsePayload parses a webhook's body: JSON, or a form with the JSON in its payload field.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"parley/internal/wire/markup"
 )
 
 // Paragraphs converts the text of blocks to paragraphs of mrkdwn. It omits buttons.
@@ -37,13 +39,41 @@ var (
 	markdownEmphasis = regexp.MustCompile(`\*(\*[^*\n]+\*)\*|~(~[^~\n]+~)~`)
 )
 
-// fromMarkdown converts the links, bold text and struck text of Markdown outside code to mrkdwn.
+// fromMarkdown converts the links, bold text and struck text of Markdown to mrkdwn. Code is literal in
+// Markdown, so it is escaped.
 func fromMarkdown(s string) string {
-	parts := strings.Split(s, "`")
-	for i := 0; i < len(parts); i += 2 {
-		parts[i] = markdownEmphasis.ReplaceAllString(markdownLink.ReplaceAllString(parts[i], "<$2|$1>"), "$1$2")
+	var out, prose strings.Builder
+	flush := func() {
+		out.WriteString(markdownEmphasis.ReplaceAllString(markdownLink.ReplaceAllStringFunc(prose.String(), fromMarkdownLink), "$1$2"))
+		prose.Reset()
 	}
-	return strings.Join(parts, "`")
+	for span := range markup.Spans(s) {
+		if span.Kind != markup.Code {
+			prose.WriteString(span.Raw)
+			continue
+		}
+		flush()
+		out.WriteString(Escape(span.Raw))
+	}
+	flush()
+	return out.String()
+}
+
+// fromMarkdownLink converts a match of markdownLink. Without a URL, as in handlers[i](event), it is text.
+func fromMarkdownLink(s string) string {
+	m := markdownLink.FindStringSubmatch(s)
+	if link := Link(Unescape(m[2]), m[1]); isReference(link) {
+		return link
+	}
+	return s
+}
+
+// elementText returns the text of a context element or a table cell, which is itself a text object.
+func (b Block) elementText() string {
+	if b.Type == "plain_text" || b.Type == "raw_text" {
+		return textObject{Type: "plain_text", Text: b.Text.Text}.markup()
+	}
+	return b.Text.markup()
 }
 
 // paragraphs returns the text of a block, from top to bottom.
@@ -58,7 +88,7 @@ func (b Block) paragraphs() (out []string) {
 	case "context":
 		var line []string
 		for _, e := range b.Elements {
-			if s := e.Text.markup(); s != "" {
+			if s := e.elementText(); s != "" {
 				line = append(line, s)
 			}
 		}
@@ -67,7 +97,7 @@ func (b Block) paragraphs() (out []string) {
 		for _, row := range b.Rows {
 			var cells []string
 			for _, c := range row {
-				cells = append(cells, strings.TrimSpace(c.Text.markup()+c.richText()))
+				cells = append(cells, strings.TrimSpace(c.elementText()+c.richText()))
 			}
 			out = append(out, strings.Join(cells, " | "))
 		}
@@ -172,16 +202,4 @@ func (s textStyle) apply(text string) string {
 		}
 	}
 	return before + core + after
-}
-
-// Link formats a link in mrkdwn. It omits a label that is empty or equal to the address.
-func Link(address, label string) string {
-	address = escaper.Replace(address)
-	switch {
-	case address == "":
-		return label
-	case label == "" || label == address:
-		return "<" + address + ">"
-	}
-	return "<" + address + "|" + label + ">"
 }

@@ -60,7 +60,7 @@ func normalize(s string) string {
 		s = flattenReferences(s)
 	}
 	fields := strings.FieldsFunc(unescaper.Replace(s), func(r rune) bool {
-		return unicode.IsSpace(r) || strings.ContainsRune("*_~`<>|•◦▪", r)
+		return unicode.IsSpace(r) || strings.ContainsRune("*_~`>|•◦▪", r)
 	})
 	out := fields[:0]
 	for _, f := range fields {
@@ -76,14 +76,13 @@ func normalize(s string) string {
 func flattenReferences(s string) string {
 	var out strings.Builder
 	for {
-		before, rest, found := strings.Cut(s, "<")
+		before, ref, after := cutReference(s)
 		out.WriteString(before)
-		if !found {
+		if ref == "" {
 			return out.String()
 		}
-		ref, after, _ := strings.Cut(rest, ">")
 		id, label, _ := strings.Cut(ref, "|")
-		if label == "" || strings.ContainsAny(id[:min(len(id), 1)], "@#!") {
+		if label == "" || strings.ContainsAny(id[:1], "@#!") {
 			label = id
 		}
 		out.WriteString(label)

@@ -18,6 +18,14 @@ func FromText(text string, userID func(name string) string) string {
 	return fromText(text, nil, false)
 }
 
+// ForBot is like FromText, but removes the word joiners that keep text from being parsed as a
+// reference. Programs compare the text that they read, and mrkdwn has escapes for that purpose.
+func ForBot(text string, userID func(name string) string) string {
+	return joinerRemover.Replace(fromText(text, userID, true))
+}
+
+var joinerRemover = strings.NewReplacer("&lt;"+joiner, "&lt;", "@"+joiner, "@", joiner+"`", "`", "`"+joiner, "`") //nolint:gochecknoglobals // constant
+
 // fromText is FromText. If bracketURLs is true, it encloses bare URLs in brackets, as Slack does.
 // Otherwise it writes each URL in a form that Convert leaves as it is.
 func fromText(text string, userID func(name string) string, bracketURLs bool) string {
@@ -52,7 +60,9 @@ func linkName(s markup.Span, userID func(name string) string) string {
 
 // linkKeywords converts a typed @here, @channel or @everyone in mrkdwn to a reference.
 func linkKeywords(s string) string {
-	return markup.Rewrite(s, func(s markup.Span) string {
-		return linkName(s, func(string) string { return "" })
-	})
+	var out strings.Builder
+	for span := range sourceSpans(s) {
+		out.WriteString(linkName(span, func(string) string { return "" }))
+	}
+	return out.String()
 }

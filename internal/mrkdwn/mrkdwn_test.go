@@ -1,6 +1,7 @@
 package mrkdwn_test
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -22,7 +23,7 @@ func TestToText(t *testing.T) {
 		{in: "<https://a.example/?x=1&amp;y=2|docs> <https://a.example>", want: "<https://a.example/?x=1&y=2|docs> https://a.example"},
 		{in: "<@U1> <#C1|ops> <!here|here> <!subteam^S1|@sre>", want: "<@U1> <#C1|ops> <!here> @" + joiner + "sre"},
 		{in: "<!date^1700000000^{date_num} {time}|soon> <!date^1700000000^{date_num} {time}>", want: "soon 2023-11-14 22:13"},
-		{in: "<javascript:alert(1)|run>", want: "run"},
+		{in: "<javascript:alert(1)|run>", want: "<javascript:alert(1)|run>"},
 		{in: "&lt;!channel&gt;", want: "<" + joiner + "!channel>"},
 		{in: "@here ann@example.com", want: "@" + joiner + "here ann@example.com"},
 		{in: "@here @ann", want: "@here @ann", options: mrkdwn.Options{LinkNames: true}},
@@ -31,6 +32,26 @@ func TestToText(t *testing.T) {
 		if got := mrkdwn.ToText(c.in, c.options); got != c.want {
 			t.Errorf("ToText(%q, %+v) = %q, want %q", c.in, c.options, got, c.want)
 		}
+	}
+}
+
+// The web client's tests render both forms of each case, and expect the same result.
+func TestToText_AgreesWithWebClient(t *testing.T) {
+	var cases []struct{ Mrkdwn, Text string }
+	if err := json.Unmarshal([]byte(sample(t, "references")), &cases); err != nil || len(cases) == 0 {
+		t.Fatal(len(cases), err)
+	}
+	for _, c := range cases {
+		if got := mrkdwn.ToText(c.Mrkdwn, mrkdwn.Options{}); got != c.Text {
+			t.Errorf("ToText(%q) = %q, want %q", c.Mrkdwn, got, c.Text)
+		}
+	}
+}
+
+func TestForBot_RemovesJoiners(t *testing.T) {
+	const sent = "&lt;@U1&gt; &lt;!here&gt; @ann"
+	if got := mrkdwn.ForBot(mrkdwn.ToText(sent, mrkdwn.Options{}), func(string) string { return "U2" }); got != sent {
+		t.Errorf("got %q, want %q", got, sent)
 	}
 }
 
@@ -73,7 +94,7 @@ func checkText(t interface{ Fatalf(string, ...any) }, s string) {
 
 func TestText_Properties(t *testing.T) {
 	tokens := rapid.SampledFrom(strings.Split("<,>,&lt;,&gt;,&amp;,&,|,@,#,!,`,```,*,_, ,\n,(,),.,a,é,ann,U1,here,<@U1>,<#C1|x>,<!here>,<!subteam^S|@ann>,"+
-		"<!date^1^{date}>,https://a.b,<https://a.b>,<https://a.b|c>,<mailto:a@b|c>,?t=xoxe-1,"+joiner, ","))
+		"<!date^1^{date}>,https://a.b,<https://a.b>,<https://a.b|c>,<mailto:a@b|c>,<tel:1|c>,<!date^1^{date}^https://a.b>,<https://a.b/ c|d>,?t=xoxe-1,"+joiner, ","))
 	rapid.Check(t, func(t *rapid.T) { checkText(t, strings.Join(rapid.SliceOfN(tokens, 0, 12).Draw(t, "tokens"), "")) })
 }
 

@@ -3,6 +3,7 @@ package mrkdwn
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"parley/internal/wire/chat"
@@ -10,20 +11,26 @@ import (
 )
 
 // Compose converts the content of a Slack post or update to the Text and Rich of a Parley request.
-// in.Text is the mrkdwn that the bot sent. The result has no Rich if Parley's text can express the
-// content. The text is blank if the message has no content. The error is that of Validate.
+// in.Text is the mrkdwn that the bot sent. The result has a Rich unless ForBot can restore in.Text
+// from the text, or in.Text is too large to be stored as well. The text is blank if the message has no
+// content. The error is that of Validate.
 func Compose(in chat.Rich, o Options) (text string, rich *chat.Rich, err error) {
 	in.Blocks, in.Attachments = normalizeList(in.Blocks), normalizeList(in.Attachments)
 	in.Literal, in.LinkNames = o.Literal, o.LinkNames
-	if len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL) == 0 {
-		if text = ToText(in.Text, o); text == Convert(in.Text, noNames{}) {
-			return text, nil, nil
-		}
+	err = Validate(&in)
+	if text = ToText(in.Text, o); !needsRich(&in, text) && (err != nil || ForBot(text, nil) == in.Text) {
+		return text, nil, nil
 	}
-	if err := Validate(&in); err != nil {
+	if err != nil {
 		return "", nil, err
 	}
 	return Fallback(&in), &in, nil
+}
+
+// needsRich reports whether in has content or options that text, the conversion of in.Text, cannot
+// express.
+func needsRich(in *chat.Rich, text string) bool {
+	return len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL) > 0 || text != Convert(in.Text, noNames{})
 }
 
 // normalizeList returns nil for an empty or null list. It also unwraps a list that was sent as a
@@ -45,14 +52,42 @@ const textlessBlocks = "This message has no text. Open it in the web client."
 
 // Fallback returns all text of r as Parley's text, shortened to the length limit of a message.
 func Fallback(r *chat.Rich) string {
+	text := ToText(source(r), Options{LinkNames: r.LinkNames})
+	return shorten(text, markup.Spans(text), chat.TextRunesMax)
+}
+
+// GroupIDs returns the IDs of the user groups that r mentions outside code. r may be nil.
+func GroupIDs(r *chat.Rich) (groups []string) {
+	if r == nil {
+		return nil
+	}
+	marked, refs := extractReferences(source(r))
+	for s := range markup.Spans(marked) {
+		if s.Kind == markup.Code {
+			continue
+		}
+		expandReferences(&strings.Builder{}, s.Raw, refs, func(r reference, _ string) string {
+			if id, ok := strings.CutPrefix(r.id, "!subteam^"); ok {
+				groups = append(groups, id)
+			}
+			return ""
+		})
+	}
+	return groups
+}
+
+// source returns all text of r as mrkdwn.
+func source(r *chat.Rich) string {
 	var blocks []Block
 	var attachments []attachment
 	// Unmarshal skips a field of an unexpected type and still decodes the others.
 	_, _ = json.Unmarshal(r.Blocks, &blocks), json.Unmarshal(r.Attachments, &attachments)
 	var w Builder
-	if r.Literal {
+	switch {
+	case slices.ContainsFunc(blocks, func(b Block) bool { return b.isMarkdownOf(r.Text) }):
+	case r.Literal:
 		w.Add(withoutFormatting(r.Text))
-	} else {
+	default:
 		w.Add(r.Text)
 	}
 	w.addBlocks(blocks)
@@ -62,7 +97,13 @@ func Fallback(r *chat.Rich) string {
 	if w.IsEmpty() && len(blocks) > 0 {
 		return textlessBlocks
 	}
-	return shorten(ToText(w.String(), Options{LinkNames: r.LinkNames}))
+	return w.String()
+}
+
+// isMarkdownOf reports whether b is a markdown block that text repeats, as it does for markdown_text.
+// Builder would not detect that duplicate, because only the block's Markdown is converted.
+func (b Block) isMarkdownOf(text string) bool {
+	return b.Type == "markdown" && (text == b.Text.Text || text == Escape(b.Text.Text))
 }
 
 func (w *Builder) addBlocks(blocks []Block) {
@@ -101,35 +142,6 @@ func (a *attachment) content() string {
 	w.addLinks(Block{Type: "actions", Elements: a.Actions}.links())
 	w.Add(a.Footer.Text)
 	return w.String()
-}
-
-// shorten cuts text to the length limit of a message. It keeps the mentions that it cuts off, so
-// that they still notify.
-func shorten(text string) string {
-	runes := []rune(text)
-	if len(runes) <= chat.TextRunesMax {
-		return text
-	}
-	const reserved = 4000 // characters for the mentions
-	head := string(runes[:chat.TextRunesMax-reserved])
-	end, at, seen := "…", 0, map[string]bool{}
-	for s := range markup.Spans(text) {
-		start := at
-		if at += len(s.Raw); at <= len(head) {
-			continue
-		}
-		if start < len(head) && s.Kind != markup.Plain && s.Kind != markup.Code {
-			head = head[:start]
-		}
-		isMention := s.Kind == markup.Person || s.Kind == markup.Everyone || s.Kind == markup.Name
-		if isMention && !seen[s.Raw] && len(end)+len(s.Raw) < reserved-len(codeFence) {
-			end, seen[s.Raw] = end+" "+s.Raw, true
-		}
-	}
-	if strings.Count(head, codeFence)%2 == 1 {
-		head += codeFence
-	}
-	return head + end
 }
 
 const codeFence = "```"

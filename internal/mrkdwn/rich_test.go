@@ -4,13 +4,17 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
+	"pgregory.net/rapid"
+
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
 )
 
 func compose(t *testing.T, payload string) (string, *chat.Rich, error) {
@@ -72,6 +76,79 @@ func TestCompose_Text(t *testing.T) {
 		text, rich, err := compose(t, c.payload)
 		if err != nil || !strings.HasSuffix(text, c.suffix) || (rich != nil) != c.rich || utf8.RuneCountInString(text) > chat.TextRunesMax {
 			t.Errorf("%.100s: got %.100q, rich %t, %v", c.payload, text, rich != nil, err)
+		}
+	}
+}
+
+func TestCompose_DerivedText(t *testing.T) {
+	for payload, want := range map[string]string{
+		`{"attachments":[{"title":"x < 5","text":"x > 5","footer":"in <module>"}]}`:                          "x < 5\nx > 5\nin <module>",
+		`{"attachments":[{"title":"Logs","title_link":"https://a.example/?q=a|b c"}]}`:                       "<https://a.example/?q=a%7Cb%20c|Logs>",
+		`{"attachments":[{"title":"Logs","title_link":"/logs"},{"title":"Ask","title_link":"!here"}]}`:       "Logs (/logs)\nAsk (!here)",
+		`{"blocks":[{"type":"markdown","text":"f[i](x) [Vec<T>](https://a.example)"}]}`:                      "f[i](x) <https://a.example|Vec‹T›>",
+		`{"blocks":[{"type":"markdown","text":"\u0060&amp; <https://a.example|b>\u0060"}]}`:                  "`&amp; <https://a.example|b>`",
+		`{"text":"[a](https://a.example)","blocks":[{"type":"markdown","text":"[a](https://a.example)"}]}`:   "<https://a.example|a>",
+		`{"blocks":[{"type":"section","text":{"type":"mrkdwn","text":"&lt;@here&gt; <!subteam^S|@here>"}}]}`: "<@here> @here",
+		`{"blocks":[{"type":"context","elements":[{"type":"plain_text","text":"<!here>"}]}]}`:                "<!here>",
+		`{"blocks":[{"type":"table","rows":[[{"type":"raw_text","text":"<@U1>"}]]}]}`:                        "<@U1>",
+	} {
+		text, _, err := compose(t, payload)
+		if err != nil || strings.ReplaceAll(text, joiner, "") != want || len(mentions(text)) > 0 {
+			t.Errorf("%s: got %q, %v; want %q without mentions", payload, text, err, want)
+		}
+	}
+}
+
+// mentions returns the spans of text that can notify.
+func mentions(text string) (out []string) {
+	for s := range markup.Spans(text) {
+		if s.Kind == markup.Person || s.Kind == markup.Everyone || s.Kind == markup.Name {
+			out = append(out, s.Raw)
+		}
+	}
+	return out
+}
+
+// Text reads back as it was sent, and no escaped mention in it notifies.
+func TestCompose_RoundTrip(t *testing.T) {
+	tokens := rapid.SampledFrom(strings.Split("<,>,&lt;,&gt;,&amp;,&,|,#,`,```,*,_, ,\n,(,é,x,Vec<T>,https://a.b,<https://a.b>,<https://a.b|*c*>,<tel:1|c>,"+
+		"<!date^1^{date}|then>,<!subteam^S|@ann>,<#C1>,<@U1>,&lt;@U2&gt;,&lt;@ann&gt;,&lt;@here&gt;,&lt;!here&gt;,&lt;!channel|x&gt;,"+joiner, ","))
+	rapid.Check(t, func(t *rapid.T) {
+		sent := strings.Join(rapid.SliceOfN(tokens, 0, 12).Draw(t, "tokens"), "")
+		o := mrkdwn.Options{Literal: rapid.Bool().Draw(t, "literal"), LinkNames: rapid.Bool().Draw(t, "link_names")}
+		text, rich, err := mrkdwn.Compose(chat.Rich{Text: sent}, o)
+		read := mrkdwn.ForBot(text, func(string) string { return "U3" })
+		if rich != nil {
+			read = rich.Text
+		}
+		if err != nil || read != sent || slices.ContainsFunc(mentions(text), func(m string) bool { return m != "<@U1>" }) {
+			t.Fatalf("%q was stored as %q and read as %q, %v", sent, text, read, err)
+		}
+	})
+}
+
+func TestTruncate(t *testing.T) {
+	long := strings.Repeat("word ", 9000)
+	for name, c := range map[string]struct {
+		in        chat.Rich
+		truncated bool
+		mentions  string
+	}{
+		"at the limit":            {in: chat.Rich{Text: strings.Repeat("x", chat.TextRunesMax)}},
+		"fits when unescaped":     {in: chat.Rich{Text: strings.Repeat("&amp;", chat.TextRunesMax)}},
+		"too large to keep twice": {in: chat.Rich{Text: strings.Repeat("<", chat.TextRunesMax)}},
+		"too long":                {chat.Rich{Text: long + "<@U1> &lt;@U2&gt; <!subteam^S|@ann>"}, true, "<@U1>"},
+		"too long when converted": {chat.Rich{Text: strings.Repeat("<@a b>", 6000)}, true, ""},
+		"too many bytes":          {chat.Rich{Text: strings.Repeat("<>", 15_000), Username: "CI"}, true, ""},
+		"in inline code":          {chat.Rich{Text: "`&lt;!here&gt; @ann " + long + "`"}, true, ""},
+		"in a code block":         {chat.Rich{Text: "```\n<@U1> " + long + "``` <!here>"}, true, "<!here>"},
+	} {
+		o := mrkdwn.Options{LinkNames: true}
+		truncated := mrkdwn.Truncate(&c.in, o)
+		text, _, err := mrkdwn.Compose(c.in, o)
+		n := utf8.RuneCountInString(text)
+		if got := strings.Join(mentions(text), " "); err != nil || truncated != c.truncated || got != c.mentions || n > chat.TextRunesMax || n < 10_000 {
+			t.Errorf("%s: truncated %t to %d characters with the mentions %.80q, %v", name, truncated, n, got, err)
 		}
 	}
 }

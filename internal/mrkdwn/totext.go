@@ -11,7 +11,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Slack escapes user input, so every < starts a reference (a mention or link). Parley escapes
+// In mrkdwn, text that looks like a reference (see referencePattern) is escaped. Parley escapes
 // nothing and recognizes references by the syntax in package markup. Conversion therefore has three
 // steps:
 //  1. Replace references with placeholders that users cannot type, and unescape the remaining text.
@@ -22,12 +22,6 @@ const (
 	placeholderEnd   = "\uFDD1"
 	joiner           = "\u2060"
 )
-
-// reference is a mention or link, which Slack encloses in < and >.
-type reference struct {
-	id, label string // id is a URL or includes its prefix: @U1, #C1, !here
-	bracketed bool   // the label is present but empty, so a URL keeps its brackets
-}
 
 var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
 
@@ -98,21 +92,15 @@ func extractReferences(text string) (string, []reference) {
 	var out strings.Builder
 	var refs []reference
 	for {
-		before, rest, found := strings.Cut(text, "<")
+		before, inner, after := cutReference(text)
 		_, _ = unescaper.WriteString(&out, before) // writes to a strings.Builder cannot fail
-		if !found {
+		if inner == "" {
 			return out.String(), refs
 		}
-		end := strings.IndexAny(rest, "<>")
-		if end < 1 || rest[end] != '>' || rest[0] == '|' {
-			out.WriteByte('<')
-			text = rest
-			continue
-		}
-		id, label, hasLabel := strings.Cut(rest[:end], "|")
+		id, label, hasLabel := strings.Cut(inner, "|")
 		out.WriteString(placeholderStart + strconv.Itoa(len(refs)) + placeholderEnd)
 		refs = append(refs, reference{unescaper.Replace(id), unescaper.Replace(label), hasLabel && label == ""})
-		text = rest[end+1:]
+		text = after
 	}
 }
 
@@ -143,21 +131,24 @@ func expandReferences(out *strings.Builder, text string, refs []reference, rende
 func (r reference) toMarkup(before, next string, n Names) string {
 	sign, id := r.id[:1], SanitizeLabel(r.id[1:])
 	switch {
-	case (sign == "@" || sign == "#") && id != "":
+	case sign == "@" || sign == "#":
 		if label := strings.TrimPrefix(SanitizeLabel(r.label), sign); label != "" {
 			return "<" + sign + id + "|" + label + ">"
 		}
 		return "<" + sign + id + ">"
-	case sign == "!" && (markup.IsEveryone(id) || id == "group"):
+	case sign == "!" && isEveryone(id):
 		return "<!" + strings.Replace(strings.ToLower(id), "group", "channel", 1) + ">"
 	case sign == "!":
 		words := r.displayText(n)
+		if date := strings.SplitN(r.id, "^", 4); len(date) == 4 && markup.IsAddress(date[3]) {
+			return reference{id: date[3], label: words}.toMarkup(before, next, n)
+		}
 		if name, ok := strings.CutPrefix(words, "@"); ok && n.IsMention(name) {
 			return "@" + joiner + name
 		}
 		return words
 	}
-	address := WithoutToken(strings.ReplaceAll(r.id, "`", "%60"))
+	address := WithoutToken(encodeAddress(strings.TrimSpace(r.id)))
 	label := SanitizeLabel(r.label)
 	switch {
 	case !markup.IsAddress(address):
@@ -191,21 +182,29 @@ func (r reference) displayText(n Names) string {
 		}
 	case "!":
 		kind, more, _ := strings.Cut(id, "^")
-		switch {
-		case label != "" && !markup.IsEveryone(kind):
+		switch kind = strings.ToLower(kind); {
+		case isEveryone(kind):
+			return "@" + strings.Replace(kind, "group", "channel", 1)
+		case label != "":
 			return label
 		case kind == "date":
 			return SanitizeLabel(formatDate(more))
-		case kind == "subteam":
-			return "@" + SanitizeLabel(more)
 		}
-		return "@" + SanitizeLabel(kind)
+		return "@" + more // a user group
 	}
-	if label != "" {
+	address := SanitizeLabel(WithoutToken(r.id))
+	_, target, _ := strings.Cut(address, ":")
+	switch {
+	case label == "" || label == address:
+		return address
+	case label == target || markup.IsAddress(encodeAddress(r.id)):
 		return label
 	}
-	return SanitizeLabel(WithoutToken(r.id))
+	return label + " (" + address + ")" // clients do not link to this scheme, so readers copy the address
 }
+
+// isEveryone reports whether <!word> mentions all members. Slack's old name for channel is group.
+func isEveryone(word string) bool { return markup.IsEveryone(word) || strings.EqualFold(word, "group") }
 
 // SanitizeLabel replaces characters that would terminate a reference or a code span.
 func SanitizeLabel(s string) string {

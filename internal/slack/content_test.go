@@ -33,16 +33,17 @@ func TestText_References(t *testing.T) {
 		"everybody":           {`"text":"<!here> <!here|here> <!channel|@channel> <!everyone> <!group>"`, "<!here> <!here> <!channel> <!everyone> <!channel>"},
 		"groups":              {`"text":"<!subteam^S1|@night-watch> <!subteam^S1>"`, "@night-watch @S1"},
 		"a group named so":    {`"text":"<!subteam^S1|@Bob>"`, "@\u2060Bob"},
-		"dates":               {`"text":"<!date^1600000000^{date_short}|13 Sep> <!date^1600000000^{date_num} {time}^https://x.org>"`, "13 Sep 2020-09-13 12:26"},
+		"dates":               {`"text":"<!date^1600000000^{date_short}|13 Sep> <!date^1600000000^{date_num} {time}^https://x.org>"`, "13 Sep <https://x.org|2020-09-13 12:26>"},
 		"links":               {`"text":"<https://x.org/?a=1&amp;b=2> <https://x.org|the page>, <http://x.org|x.org>, <mailto:a@x.org|a@x.org>"`, "https://x.org/?a=1&b=2 <https://x.org|the page>, <http://x.org|x.org>, <mailto:a@x.org|a@x.org>"},
 		"links among letters": {`"text":"see<https://x.org>now <https://x.org>."`, "see<https://x.org>now https://x.org."},
-		"other schemes":       {`"text":"<tel:+4930|call> <slack://open>"`, "call slack://open"},
+		"other schemes":       {`"text":"<tel:+4930|call> <slack://open>"`, "call (tel:+4930) slack://open"},
 		"a key in a link":     {`"text":"<https://f.example.org/a.pdf?t=xoxe-123|a> <https://f.example.org/a.pdf?t=xoxe-123&amp;x=1>"`, "<https://f.example.org/a.pdf|a> https://f.example.org/a.pdf?x=1"},
 		"marks in words":      {`"text":"<https://x.org|a &lt;b&gt; ` + "`c`" + `>"`, "<https://x.org|a ‹b› 'c'>"},
 		"in code":             {"\"text\":\"`<https://x.org|x.org> &lt;@U2&gt; <@U2>` ```a &amp;&amp; b\\n<https://x.org>```\"", "`x.org <@U2> @bobby` ```a && b\nhttps://x.org```"},
 		"typed, not meant":    {`"text":"&lt;@U2&gt; &lt;!here&gt; &lt;#C1|x&gt; &lt;b&gt; &lt;https://x.org|y&gt;"`, "<\u2060@\u2060U2> <\u2060!here> <\u2060#C1|x> <b> <\u2060https://x.org|y>"},
 		"put together":        {`"text":"&lt;<!subteam^S1|@U2>&gt;"`, "<\u2060@U2>"},
 		"unfinished":          {`"text":"a < b <> <|x> <@U2"`, "a < b <> <|x> <@U2"},
+		"not escaped":         {`"text":"disk < 10% and load > 8 in Vec<String>","attachments":[{"text":"in <module>"}]`, "disk < 10% and load > 8 in Vec<String>\nin <module>"},
 	})
 }
 
