@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/markup"
@@ -130,6 +131,9 @@ func (s *Service) mentionName(ctx context.Context, in topology.ChannelRef, span 
 		return "@" + cmp.Or(nameOf(u), span.Label, span.ID), err
 	}
 	ch, err := s.dir.Channel(ctx, in.Place, topology.ChannelID(span.ID))
+	if problem.Is(err, problem.NotFound) && !ids.Valid(ids.Channel, span.ID) { // such as a channel's ID in Slack
+		return "#" + cmp.Or(span.Label, span.ID), err
+	}
 	if err != nil || ch.Private || ch.Importing || forGuests && ch.ID != in.Channel {
 		return "#" + cmp.Or(span.Label, "private-channel"), err
 	}

@@ -226,6 +226,7 @@ func TestContent(t *testing.T) {
 		title, body string
 	}{
 		{ch, channel.Post{Text: "<@bob> see <#merger> and <https://example.com|this>"}, false, "Ann in #general", "@bob see #private-channel and this"},
+		{ch, channel.Post{Text: "<@bob> <@U0OLD> see <#C0OLD>"}, false, "Ann in #general", "@bob @U0OLD see #C0OLD"},
 		{dm.ID, channel.Post{Files: files}, false, "Ann", "Attached: payroll.pdf"},
 		{dm.ID, channel.Post{Text: "salaries", Files: files}, true, "Ann", "New message"},
 	} {

@@ -44,6 +44,10 @@ async function open(width: keyof typeof widths) {
 
 async function post(name: string) {
   const rich = readFileSync(new URL(`../../internal/mrkdwn/testdata/${name}.json`, import.meta.url), 'utf8')
+  await postRich(rich)
+}
+
+async function postRich(rich: string) {
   await page.evaluate((rich) => {
     const room = demo.workspaces[0]?.open('C0000')
     room?.post('plain form')
@@ -69,6 +73,16 @@ test.for(['laptop', 'phone'] as const)('alerts and blocks, %s', async (width) =>
   const attachment = row('Grafana').locator('.attachment')
   expect(await attachment.evaluate((e) => getComputedStyle(e).borderLeftColor)).toBe('rgb(214, 50, 50)')
   expect(await defects(page, `rich-${width}`)).toEqual([])
+})
+
+test('text with a date, a formatted link and unresolved mentions', async () => {
+  await open('laptop')
+  const text = '<@U0BOB12345> in <#C0OLD12345>: disk < 10% and load > 8 since <!date^1790000000^{date}|then>'
+  await postRich(JSON.stringify({ username: 'Gatus', text: `${text} <https://a.example|*Title*>` }))
+  await row('Gatus')
+    .getByText(/^@U0BOB12345 in #C0OLD12345: disk < 10% and load > 8 since 2\d September 2026/)
+    .waitFor()
+  await row('Gatus').getByRole('link', { name: 'Title', exact: true }).locator('strong').waitFor()
 })
 
 test('the plain text is shown if the renderer cannot be loaded', async () => {

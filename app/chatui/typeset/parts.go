@@ -1,10 +1,12 @@
 package typeset
 
 import (
+	"cmp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"parley/internal/ids"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -47,10 +49,10 @@ func (n *Names) parts(text string, links bool) []part {
 		case markup.Channel:
 			name, ok := n.Channel(topology.ChannelID(s.ID))
 			switch {
-			case !ok && s.Label == "":
+			case !ok && s.Label == "" && ids.Valid(ids.Channel, s.ID):
 				name = "#private-channel"
 			case !ok:
-				name = "#" + s.Label
+				name = "#" + cmp.Or(s.Label, s.ID)
 			}
 			whole.text, whole.style, whole.exact = name, Call, false
 		case markup.Link:

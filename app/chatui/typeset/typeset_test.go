@@ -80,7 +80,9 @@ func TestSet(t *testing.T) {
 		"请@ida看 me@ida.example":        "请«call me @ida»看 me@ida.example",
 		"<!here> @Channel @channels":   "«call me @here» «call me @Channel» @channels",
 		"<#C1|old-name> <#C9|board>":   "«call #ops» «call #board»",
-		"<#C9>":                        "«call #private-channel»",
+		"<#C0OLD12345>":                "«call #C0OLD12345»",
+		// A channel that the user cannot see.
+		"<#C01ARZ3NDEKTSV4RRFFQ69G5FAV>": "«call #private-channel»",
 		// Links.
 		"<https://x.org/a|the *plan*>":           "«link the *plan*»",
 		"<https://x.org/a|x.org/a>":              "«link x.org/a»",

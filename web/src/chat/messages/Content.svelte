@@ -17,7 +17,10 @@
   /** Renders a message's rich content, or `body` if it has none or the renderer has not loaded yet. */
   let { body, rich, edited = 0 }: { body: readonly Block[]; rich?: Rich; edited?: number } = $props()
 
-  const needsRenderer = $derived(!!(rich?.blocks?.length || rich?.attachments?.length || rich?.literal))
+  // Only the renderer shows a date in the reader's time zone.
+  const needsRenderer = $derived(
+    !!(rich?.blocks?.length || rich?.attachments?.length || rich?.literal || rich?.text?.includes('<!date^')),
+  )
 
   $effect(() => {
     if (needsRenderer) void load()

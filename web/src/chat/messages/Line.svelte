@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Inline } from '../model/types'
+  import { isOwnId } from '../model/body'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import Line from './Line.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
@@ -14,13 +15,15 @@
   const user = (id: string, label: string, typed?: string) => {
     if (typed) return typed
     const known = id ? nav.workspace?.user(id) : undefined
-    return known?.known ? known.label : label
+    if (known?.known) return known.label
+    // The label of a user who is missing says so, and is empty until the lookup ends.
+    return label || (isOwnId(id) ? known?.label || '…' : id)
   }
 </script>
 
 <!-- prettier-ignore -->
 {#each content as part, i (i)}{#if part.type === 'text'}{#if part.hit}<mark>{shown(part.text)}</mark>{:else}{shown(part.text)}{/if}
-{:else if part.type === 'code'}<code dir="ltr" class={{ hit: part.hit }}>{part.text}</code>
+{:else if part.type === 'code'}<code dir="ltr" class={{ hit: part.hit }}>{shown(part.text)}</code>
 {:else if part.type === 'bold'}<strong><Line content={part.content} {inLink} /></strong>
 {:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>

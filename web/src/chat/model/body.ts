@@ -38,17 +38,25 @@ export function mentionsUser(text: string, userId: string, resolveUser: ResolveU
   })
 }
 
-/** Renders blocks as one line of plain text, for example for a notification. */
-export function toPlainText(blocks: readonly Block[], user: (id: string) => string): string {
-  const line = (i: Inline): string => {
-    if ('content' in i) return i.content.map(line).join('')
-    if (i.type === 'person') return `@${(i.typed ?? user(i.id)) || i.label}`
+/** Renders inline content as plain text. `user` returns the name of a user, or '' if it is unknown. */
+export function lineText(content: readonly Inline[], user: (id: string) => string = () => ''): string {
+  const text = (i: Inline): string => {
+    if ('content' in i) return lineText(i.content, user)
+    if (i.type === 'person') return `@${(i.typed ?? user(i.id)) || i.label || i.id}`
     if (i.type === 'channel') return `#${i.label}`
     return i.type === 'emoji' ? `:${i.name}:` : i.text
   }
+  return content.map(text).join('')
+}
+
+/** Reports whether an ID has the form of Parley's own. A mention with another ID, such as Slack's, shows that ID. */
+export const isOwnId = (id: string) => /^[A-Z][0-9A-Z]{26}$/.test(id)
+
+/** Renders blocks as one line of plain text, for example for a notification. */
+export function toPlainText(blocks: readonly Block[], user: (id: string) => string): string {
   const of = (b: Block): string => {
     if (b.type === 'code') return b.text
-    return b.type === 'quote' ? b.content.map(of).join(' ') : b.content.map(line).join('')
+    return b.type === 'quote' ? b.content.map(of).join(' ') : lineText(b.content, user)
   }
   return blocks.map(of).join(' ').replace(/\s+/g, ' ').trim()
 }
@@ -104,8 +112,10 @@ function tokenize(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, r
       const label = s.label.replace(/^@/, '')
       return [fixed({ type: 'person', id: s.id, label, hit }, `@${label || s.id}`)]
     }
-    case 'channel':
-      return [fixed({ type: 'channel', id: s.id, label: s.label || 'private-channel', hit }, `#${s.label}`)]
+    case 'channel': {
+      const label = s.label || (isOwnId(s.id) ? 'private-channel' : s.id)
+      return [fixed({ type: 'channel', id: s.id, label, hit }, `#${s.label}`)]
+    }
     case 'link':
       return [link(s, at, hits)]
     case 'name': {
@@ -130,9 +140,21 @@ function everyone(word: string, hit: true | undefined): Token {
 function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Token {
   const words = s.label.trim() ? s.label : s.id
   const from = at + s.raw.lastIndexOf(words)
-  const content = marked(words, hits.within(from, from + words.length))
-  const hidden = words.includes('.') && bare(words) !== bare(s.id)
+  const isAddress = bare(words) === bare(s.id)
+  const content = isAddress ? marked(words, hits.within(from, from + words.length)) : formattedLabel(words, from, hits)
+  const hidden = words.includes('.') && !isAddress
   return fixed({ type: 'link', href: s.id, content, ...(hidden ? { address: s.id } : {}) }, words)
+}
+
+/** Parses the label of a link, in which emphasis, code and emoji have their usual meaning. */
+function formattedLabel(label: string, at: number, hits: Hits): Inline[] {
+  const tokens = spans(label).flatMap((s) => {
+    const from = at
+    at += s.raw.length
+    const isCode = s.kind === 'code' && !s.raw.startsWith('```')
+    return isCode ? tokenize(s, from, hits, () => undefined) : plainTokens(s.raw, hits.within(from, at))
+  })
+  return nested(emphasized(tokens), 0)
 }
 
 function bare(address: string): string {

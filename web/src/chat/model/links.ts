@@ -8,8 +8,11 @@ export interface Link {
 }
 
 const linkify = new LinkifyIt({ urlAuth: true })
-/** The longest text that could be a URL. Invisible formatting characters, such as direction overrides, end it. */
-const candidate = /(?:https?:\/\/|www\.)[^\s<>`"\p{Cf}]{1,4096}/iuy
+/**
+ * The longest text that could be a URL. Invisible formatting characters, such as direction overrides, end it. So
+ * does U+FDD0, which stands for `<` in `mrkdwn`.
+ */
+const candidate = /(?:https?:\/\/|www\.)[^\s<>`"\p{Cf}\ufdd0]{1,4096}/iuy
 const mailbox = /(?<![\w.%+@/-])_?([a-z\d][\w.%+-]{0,63})$/i
 const mailHost = /@[a-z\d-]{1,63}(?:\.[a-z\d-]{1,63}){0,4}\.[a-z]{2,24}(?![a-z\d]|:\S)/iy
 /** How far back to look for a formatting marker that a URL's last character could close. */

@@ -1,6 +1,7 @@
 /** Parses the common subset of Markdown that Slack's `markdown` block uses. Other syntax stays visible as text. */
-import { mrkdwn } from './mrkdwn'
+import { escape, isReference, mrkdwn } from './mrkdwn'
 import type { RichNode } from './rich-types'
+import { spans } from './spans'
 import type { Block } from './types'
 
 const listItem = /^( *)(?:[-*+]|(\d{1,9})[.)]) +(.*)$/
@@ -54,9 +55,11 @@ function inline(source: string): Block[] {
   const markers: Record<string, string> = { '*': '_', '**': '*', '***': '*_', __: '*', '~~': '~' }
   const convert = (s: string): string =>
     s.replace(syntax, (all, label?: string, href?: string, marker?: string, text?: string) => {
-      if (href) return `<${href}|${label}>`
+      // Without a URL, as in handlers[i](event), it is text.
+      if (href) return /^[a-z]/i.test(href) && isReference(href) ? `<${href}|${label?.replace(/[<>]/g, escape)}>` : all
       const sign = markers[marker ?? '']
       return sign ? sign + convert(text ?? '') + [...sign].reverse().join('') : all
     })
-  return mrkdwn(convert(source))
+  const withLiteralCode = spans(source).map(({ kind, raw }) => (kind === 'code' ? escape(raw) : raw))
+  return mrkdwn(convert(withLiteralCode.join('')))
 }

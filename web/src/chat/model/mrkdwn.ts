@@ -1,27 +1,55 @@
 /** Parses Slack's text formats into the tree that `parseBody` returns. */
-import { parseBody } from './body'
+import { lineText, parseBody } from './body'
 import { isAddress, isEveryone, spans } from './spans'
 import type { Block, Inline } from './types'
 
-/** Unicode noncharacters that stand for `<`, `>` and `@` while `parseBody` runs, so that they stay text. */
-const hidden: Record<string, string> = { '<': '\ufdd0', '>': '\ufdd1', '@': '\ufdd2' }
-const hide = (s: string) => s.replace(/[<>@]/g, (c) => hidden[c] ?? c)
-const restore = (s: string) => s.replace(/[\ufdd0-\ufdd2]/g, (c) => '<>@'.charAt(c.charCodeAt(0) - 0xfdd0))
+/** Unicode noncharacters stand for these characters while `parseBody` runs, so that they stay text. */
+const special = '<>@*_~`'
+const hideOne = (c: string) => String.fromCharCode(0xfdd0 + special.indexOf(c))
+const hide = (s: string) => s.replace(/[<>@]/g, hideOne)
+const restore = (s: string) => s.replace(/[\ufdd0-\ufdd6]/g, (c) => special.charAt(c.charCodeAt(0) - 0xfdd0))
 
 const entities: Record<string, string> = { '&lt;': '<', '&gt;': '>', '&amp;': '&' }
 export const unescape = (s: string) => s.replace(/&(?:lt|gt|amp);/g, (e) => entities[e] ?? e)
 
+export const escape = (s: string) => s.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
+
+/**
+ * Matches the text between the brackets of a reference. Everything else stays text. The server has the same pattern in
+ * internal/mrkdwn, whose testdata/references.json tests both.
+ */
+const referencePattern = new RegExp(
+  String.raw`^(?:[@#][\p{L}\p{N}\p{M}._-]+` +
+    String.raw`|!(?:here|channel|everyone|group|subteam\^[\w-]+|date\^[^|\n]+)` +
+    String.raw`|(?:[a-z][a-z0-9+.-]*://|(?:mailto|tel|sms|sips?|callto|facetime|skype|xmpp):)[^| \t\n\f\r]+)(?:\||$)` +
+    String.raw`|^https?://[^| \t\n\f\r][^|\n]*\|`,
+  'iu',
+)
+
+/** Reports whether `<inner>` is a mention, a date or a link. */
+export const isReference = (inner: string) => referencePattern.test(inner)
+
 /** Splits mrkdwn so that the parts at odd indexes are the contents of `<…>` references. */
-const splitReferences = (s: string) => s.split(/<([^<>|\s][^<>]*)>/)
+function splitReferences(s: string): string[] {
+  const parts: string[] = []
+  let at = 0
+  for (const { 0: all, 1: inner = '', index } of s.matchAll(/<([^<>]+)>/g)) {
+    if (!isReference(inner)) continue
+    parts.push(s.slice(at, index), inner)
+    at = index + all.length
+  }
+  return [...parts, s.slice(at)]
+}
 
 /** Parses mrkdwn. A typed `@here` is a mention only if `linkNames` is true. */
 export function mrkdwn(source: string, linkNames = false): Block[] {
   const text = splitReferences(source)
-    .map((part, i) => (i % 2 ? reference(part) : unescape(part).replaceAll('<', hide)))
+    .map((part, i) => (i % 2 ? reference(part) : unescape(part).replace(/<(?:@(?=[^<>\n]+>))?/g, hide)))
     .join('')
     .replace(/^>(?=[^\s>])/gm, '> ')
   const parts = spans(text).map(({ kind, raw }) => {
-    if (kind === 'code') return raw.replace(/<([^<>|]*)\|?([^<>]*)>/g, (_, id: string, label: string) => label || id)
+    if (kind === 'code')
+      return raw.replace(/<([^<>|]*)\|?([^<>]*)>/g, (_, id: string, label: string) => inCode(id, label))
     if (kind === 'name' && !linkNames) return hide(raw)
     // Grafana's default template uses Markdown's bold.
     return kind === 'plain' ? raw.replace(/\*(\*[^*\n]+\*)\*/g, '$1') : raw
@@ -29,21 +57,31 @@ export function mrkdwn(source: string, linkNames = false): Block[] {
   return parseBody(parts.join('')).map(restoreBlock)
 }
 
+/** Returns the text that a reference has in code. */
+function inCode(id: string, label: string): string {
+  const sign = /^[@#!]/.exec(id)?.[0] ?? ''
+  return sign.replace('!', '@') + (label || id.slice(sign.length))
+}
+
 /** Converts the content of a reference to Parley's text. */
 function reference(inner: string): string {
   const bar = inner.indexOf('|')
   const id = unescape(bar < 0 ? inner : inner.slice(0, bar))
   const label = hide(unescape(bar < 0 ? '' : inner.slice(bar + 1)).replaceAll('\n', ' '))
-  const [keyword = '', ...args] = id.slice(1).split('^')
-  if (/^[@#][\w-]+$/.test(id)) return `<${id}|${restore(label).replace(/^[@#]|[<>]/g, '')}>`
+  if (/^[@#]/.test(id)) return `<${id}|${restore(label).replace(/^[@#]|[<>]/g, '')}>`
   if (id[0] !== '!') {
     const href = safeHref(id)
     if (href) return `<${href}|${label}>`
-    return label ? `${label} (${hide(id)})` : hide(`<${id}>`)
+    const address = hide(id)
+    return !label || label === address || label === address.replace(/^.*?:/, '')
+      ? label || address
+      : `${label} (${address})`
   }
+  const [word = '', ...args] = id.slice(1).split('^')
+  const keyword = word.toLowerCase().replace('group', 'channel')
   if (isEveryone(keyword)) return `<!${keyword}>`
-  if (keyword !== 'date') return label || hide(`@${args[0] ?? keyword}`)
-  const date = hide(formatDate(args[0], args[1] ?? '')) || label
+  if (keyword !== 'date') return label || hide(`@${args[0]}`)
+  const date = hide(formatDate(args[0], args[1] ?? '')) || label || hide(args[1] ?? '')
   const href = safeHref(args[2] ?? '')
   return href ? `<${href}|${date}>` : date
 }
@@ -85,8 +123,9 @@ function restoreBlock(b: Block): Block {
 
 function restoreInline(i: Inline): Inline {
   if (i.type === 'link') {
-    const label = i.content.map((part) => (part.type === 'text' ? restore(part.text) : '')).join('')
-    return link(restore(i.href), label)[0] ?? i
+    const content = i.content.map(restoreInline)
+    const restored = link(restore(i.href), lineText(content))[0] ?? i
+    return restored.type === 'link' ? { ...restored, content } : restored
   }
   if ('content' in i) return { ...i, content: i.content.map(restoreInline) }
   return i.type === 'text' || i.type === 'code' ? { ...i, text: restore(i.text) } : i
@@ -106,7 +145,10 @@ export function plain(source: string): Inline[] {
 /** Parses mrkdwn without formatting: references, URLs and emoji keep their meaning. */
 export function literal(source: string): Inline[] {
   return splitReferences(source).flatMap((part, i) => {
-    if (i % 2) return mrkdwn(`<${part}>`).flatMap((b) => (b.type === 'paragraph' ? b.content : []))
+    if (i % 2) {
+      const source = part.replace(/\|.*/s, (label) => label.replace(/[*_~`]/g, hideOne))
+      return mrkdwn(`<${source}>`).flatMap((b) => (b.type === 'paragraph' ? b.content : []))
+    }
     const words = unescape(part).split(/\b(https?:\/\/[^\s<>]*[^\s<>.,;:!?)])/)
     return words.flatMap((s, n) => (n % 2 ? link(s, '') : plain(s)))
   })

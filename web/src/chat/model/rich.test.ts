@@ -1,8 +1,12 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { applyChange } from './amend'
+import { parseBody } from './body'
 import { markdown } from './markdown'
 import { mrkdwn } from './mrkdwn'
 import { parseRich } from './rich'
+import type { Block, Inline } from './types'
 import type { Amendment, WireMessage } from './wire'
 
 /** Returns the values of all fields with the given name in a tree. */
@@ -13,6 +17,18 @@ function collect(tree: unknown, name: string): unknown[] {
 
 const text = (tree: unknown) => collect(tree, 'text').join('')
 
+/** Serializes a tree, with «…» around everything but text. */
+function shown(nodes: readonly (Block | Inline)[]): string {
+  const one = (n: Block | Inline): string => {
+    if (n.type === 'text') return n.text.replaceAll('\u2060', '')
+    if (n.type === 'paragraph') return shown(n.content)
+    if ('content' in n) return `«${n.type === 'link' ? n.href : n.type} ${shown(n.content)}»`
+    if (n.type === 'emoji') return `:${n.name}:`
+    return `«${n.type} ${n.type === 'person' ? n.id : n.type === 'channel' ? n.label : n.text}»`
+  }
+  return nodes.map(one).join('')
+}
+
 describe('mrkdwn', () => {
   it.each([
     ['a &lt; b &amp;&amp; c &gt; d &amp;lt;', 'a < b && c > d &lt;', 'text'],
@@ -22,7 +38,7 @@ describe('mrkdwn', () => {
     ['<!date^1790000000^{date_long}|soon>', '2026', 'text'],
     ['<!date^never^{date}|soon>', 'soon', 'text'],
     ['<https://a.example/?a=1&amp;b=2|x &gt; y>', 'x > y', 'link'],
-    ['<javascript:alert(1)|run>', 'run (javascript:alert(1))', 'text'],
+    ['<javascript:alert(1)|run>', '<javascript:alert(1)|run>', 'text'],
     ['**Firing**', 'Firing', 'bold'],
     ['&gt;quoted', 'quoted', 'quote'],
     ['```<https://a.example> &lt;b&gt;```', 'https://a.example <b>', 'code'],
@@ -30,6 +46,18 @@ describe('mrkdwn', () => {
     const body = mrkdwn(source)
     expect(text(body)).toContain(shown)
     expect(collect(body, 'type').filter((t) => t !== 'paragraph')[0]).toBe(type)
+  })
+
+  // The server's tests check that it converts each case's mrkdwn to its text.
+  const file = join(import.meta.dirname, '../../../../internal/mrkdwn/testdata/references.json')
+  const cases = JSON.parse(readFileSync(file, 'utf8')) as { mrkdwn: string; text: string; shown: string }[]
+
+  it.each(cases)('shows $mrkdwn like the text that the server derives', (c) => {
+    expect([shown(mrkdwn(c.mrkdwn)), shown(parseBody(c.text))]).toEqual([c.shown, c.shown])
+  })
+
+  it('does not link the name in an escaped mention', () => {
+    expect(shown(mrkdwn('&lt;@here&gt; @here', true))).toBe('<@here> «everyone @here»')
   })
 
   it('shows the address of a link only if its label names another host', () => {
@@ -49,11 +77,16 @@ it('parses the blocks and inline syntax of Markdown', () => {
   expect(text(nodes)).toBe('Titleb i lonetwoa1**x**')
 })
 
+it('keeps code and brackets without a URL in Markdown', () => {
+  expect(text(markdown('f[i](x) `&amp; <@U1>` [Vec<T>](https://a.example)'))).toBe('f[i](x) &amp; <@U1> Vec<T>')
+})
+
 describe('rich content', () => {
   it('shows the text with attachments, and hides it with blocks', () => {
     expect(text(parseRich({ text: 'top', attachments: [{ fallback: 'below' }] }))).toBe('topbelow')
     expect(text(parseRich({ text: 'top', blocks: [{ type: 'header', text: 'head' }] }))).toBe('head')
     expect(text(parseRich({ text: '*a* `b` &amp;', literal: true }))).toBe('*a* `b` &')
+    expect(text(parseRich({ text: '<https://a.example|*a* `b`>', literal: true }))).toBe('*a* `b`')
   })
 
   it('shows the text of an unknown block and a notice', () => {

@@ -150,9 +150,9 @@ function richInline(e: Json): Inline[] {
     case 'emoji':
       return [{ type: 'emoji', name: string(e.name) }]
     case 'user':
-      return [{ type: 'person', id: string(e.user_id), label: string(e.user_id) }]
+      return literal(`<@${string(e.user_id)}>`)
     case 'channel':
-      return [{ type: 'channel', id: string(e.channel_id), label: '' }]
+      return literal(`<#${string(e.channel_id)}>`)
     case 'broadcast':
       return literal(`<!${string(e.range)}>`)
     case 'usergroup':
