@@ -55,10 +55,7 @@ func (n Notifications) providers() (p notify.Providers, closeClients func(), err
 	// Users choose Web Push endpoints, whereas the operator chooses the URLs of APNs and FCM.
 	guarded := push.NewClient(push.ClientOptions{Policy: policy})
 	trusted := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: true}})
-	contact := n.Push.Contact
-	if contact == "" && webpush.CheckContact(n.PublicURL) == nil {
-		contact = n.PublicURL
-	}
+	contact, _ := n.pushContact()
 	p.WebPush, err = webpush.New(guarded, contact)
 	err = errors.Join(
 		inSection("push.contact", err),

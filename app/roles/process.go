@@ -111,7 +111,7 @@ func (c Control) Risks() []string {
 
 // Risks returns the configuration warnings shown at startup and by --check-config.
 func (c Cell) Risks() []string {
-	out := append(c.risks(), c.Stores.risks()...)
+	out := slices.Concat(c.risks(), c.Stores.risks(), c.Notifications.Risks())
 	if len(c.Gateways) == 0 {
 		return out
 	}

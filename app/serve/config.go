@@ -263,7 +263,7 @@ func (c Config) Risks() (out []string) {
 	if c.Admin != "" && !local(c.Admin) {
 		out = append(out, "admin: "+c.Admin+" is reachable from other machines, and any client can read the memory of this process; bind it to 127.0.0.1 and use metrics_listen for monitoring")
 	}
-	return out
+	return append(out, c.notifications().Risks()...)
 }
 
 // AllowsCoreDumps reports false, because a core dump would contain the CA's key.

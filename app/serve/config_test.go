@@ -38,6 +38,7 @@ func TestConfig_DerivesListenersFromTheURL(t *testing.T) {
 		{"--url http://127.0.0.1:8080 --smtp localhost:25", "http://127.0.0.1:8080", "127.0.0.1:8080", "", false, 0},
 		{"--url http://[::1]:80 --smtp localhost:25", "http://[::1]", "[::1]:80", "", false, 0},
 		{"--url http://localhost:8080", "http://localhost:8080", "127.0.0.1:8080", "", false, 0},
+		{"--url https://chat.corp.local --public-cert-dir c", "https://chat.corp.local", ":443", ":80", false, 1},
 		{"--url http://chat.lan", "http://chat.lan", ":80", "", false, 1},
 	} {
 		got := configFrom(t, "", "--data d "+c.args)

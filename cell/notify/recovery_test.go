@@ -76,8 +76,8 @@ func TestCrash_RepeatHasSameID(t *testing.T) {
 	c.expect("bob", m, "sent", "mention")
 
 	c.wantPushes("bob", m, m)
-	if got := c.service.Received(); got[0].Header.Get("Topic") == "" || got[0].Header.Get("Topic") != got[1].Header.Get("Topic") {
-		t.Errorf("the topics differ: %v and %v", got[0].Header, got[1].Header)
+	if got := c.pushes("bob"); got[0].ID == "" || got[0].ID != got[1].ID {
+		t.Errorf("pushes = %+v, want two with the same ID", got)
 	}
 	if got := c.mail.messages(); len(got) != 2 || got[0].ID != got[1].ID {
 		t.Errorf("emails = %+v, want two with the same ID", got)

@@ -18,7 +18,7 @@ type deliveries map[string]delivered
 
 // delivered lists the copies of one mention's notifications.
 type delivered struct {
-	pushIDs  []string // the payload's ID and the Topic header of every attempt
+	pushIDs  []string // the payload's ID in every attempt
 	accepted bool     // whether the push service accepted an attempt
 	digests  []digest // every email that contains the mention
 }
@@ -45,7 +45,7 @@ func (c *conversation) notifications(ctx context.Context) (deliveries, error) {
 		}
 		d := all[c.mentions[at].marker]
 		if i < len(attempts) {
-			d.pushIDs = append(d.pushIDs, payload.ID+" "+p.Header.Get("Topic"))
+			d.pushIDs = append(d.pushIDs, payload.ID)
 		} else {
 			d.accepted = true
 		}

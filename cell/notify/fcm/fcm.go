@@ -118,6 +118,8 @@ func (s *Sender) Send(ctx context.Context, deviceToken string, m push.Message) e
 	return e
 }
 
+// requestBody returns a data message, because FCM keeps only the last notification message for an
+// Android device that is offline. On iOS, only an alert is shown while the app is not running.
 func requestBody(deviceToken string, m push.Message) ([]byte, error) {
 	payload, data, err := m.Encode()
 	if err != nil {
@@ -125,18 +127,19 @@ func requestBody(deviceToken string, m push.Message) ([]byte, error) {
 	}
 	type object = map[string]any
 	return push.Marshal(object{"message": object{
-		"token":        deviceToken,
-		"notification": object{"title": payload.Title, "body": payload.Body},
-		"data":         json.RawMessage(data), // FCM requires string values, and the payload has no others
+		"token": deviceToken,
+		"data":  json.RawMessage(data), // FCM requires string values, and the payload has no others
 		"android": object{
-			"priority":     "HIGH", // Android delays a normal message while the device sleeps
-			"ttl":          strconv.Itoa(int(m.Lifetime()/time.Second)) + "s",
-			"notification": object{"tag": m.CollapseKey()},
+			"priority": "HIGH", // Android delays a normal message while the device sleeps
+			"ttl":      strconv.Itoa(int(m.Lifetime()/time.Second)) + "s",
 		},
-		"apns": object{"headers": object{
-			"apns-collapse-id": m.CollapseKey(),
-			"apns-expiration":  strconv.FormatInt(time.Now().Add(m.Lifetime()).Unix(), 10),
-		}},
+		"apns": object{
+			"headers": object{
+				"apns-collapse-id": m.CollapseKey(),
+				"apns-expiration":  strconv.FormatInt(time.Now().Add(m.Lifetime()).Unix(), 10),
+			},
+			"payload": object{"aps": object{"alert": object{"title": payload.Title, "body": payload.Body}}},
+		},
 	}}), nil
 }
 

@@ -67,17 +67,25 @@ func TestSend(t *testing.T) {
 			Message struct {
 				Token              string
 				Data, Notification map[string]string
-				Android            struct {
-					TTL          string
-					Notification struct{ Tag string }
+				Android            map[string]any
+				APNs               struct {
+					Payload struct {
+						APS struct{ Alert map[string]string }
+					}
 				}
 			}
 		}
 		err := json.NewDecoder(r.Body).Decode(&body)
 		got := body.Message
-		if err != nil || got.Token != "device" || got.Data["path"] != "/c/1" || got.Notification["title"] != "Ann" || got.Android.TTL != "3600s" ||
-			got.Android.Notification.Tag != m.CollapseKey() || len(push.Marshal(got.Data))+len(push.Marshal(got.Notification)) > 4096 {
+		alert := got.APNs.Payload.APS.Alert
+		if err != nil || got.Token != "device" || got.Data["path"] != "/c/1" || got.Data["title"] != "Ann" || alert["title"] != "Ann" ||
+			got.Android["ttl"] != "3600s" || len(push.Marshal(got.Data))+len(push.Marshal(alert)) > 4096 {
 			t.Errorf("got %+v, error %v", got, err)
+		}
+		// Firebase's documentation, "Collapsible messages": notification messages always collapse, and
+		// data messages do if they have a collapse key.
+		if got.Notification != nil || got.Android["notification"] != nil || got.Android["collapse_key"] != nil {
+			t.Error("the message would replace an earlier one while an Android device is offline")
 		}
 		if r.Header.Get("Authorization") != "Bearer access-1" {
 			t.Errorf("concurrent requests do not share a token: %s", r.Header.Get("Authorization"))

@@ -2,6 +2,7 @@ package push
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -80,6 +81,8 @@ type Response struct {
 	Status     int
 	RetryAfter time.Duration
 	Body       []byte
+
+	description string // Microsoft's service explains an error in a header
 }
 
 // Post sends one request. It returns an *Error if no response arrives.
@@ -96,7 +99,10 @@ func (c *Client) Post(ctx context.Context, endpoint string, header http.Header, 
 	defer func() { _ = resp.Body.Close() }()
 	// The status decides the outcome, so a body that is cut off does not matter.
 	data, _ := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
-	return Response{Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header.Get("Retry-After")), Body: data}, nil
+	return Response{
+		Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header.Get("Retry-After")), Body: data,
+		description: resp.Header.Get("X-WNS-Error-Description"),
+	}, nil
 }
 
 func transportError(err error) *Error {
@@ -119,8 +125,8 @@ func (r Response) Failure(service string) *Error {
 	if r.Status == http.StatusRequestTimeout || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError {
 		e.Class, e.RetryAfter = Retry, r.RetryAfter
 	}
-	if len(r.Body) > 0 {
-		e.Cause = fmt.Errorf("%q", r.Body[:min(len(r.Body), loggedBytesMax)])
+	if detail := cmp.Or(r.description, string(r.Body)); detail != "" {
+		e.Cause = fmt.Errorf("%q", detail[:min(len(detail), loggedBytesMax)])
 	}
 	return e
 }

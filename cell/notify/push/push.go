@@ -41,8 +41,8 @@ func (m Message) Lifetime() time.Duration {
 	return max(m.TTL, time.Second)
 }
 
-// CollapseKey returns 32 base64url characters derived from the payload's ID. A provider replaces an
-// undelivered message with a later one that has the same key.
+// CollapseKey returns 32 base64url characters derived from the payload's ID. APNs shows only the
+// latest of the notifications that have the same key.
 func (m Message) CollapseKey() string {
 	sum := sha256.Sum256([]byte(m.Payload.ID))
 	return base64.RawURLEncoding.EncodeToString(sum[:24])

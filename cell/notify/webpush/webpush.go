@@ -6,8 +6,12 @@ import (
 	"context"
 	"crypto/ecdh"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,6 +51,25 @@ func CheckContact(contact string) error {
 	return fmt.Errorf("the Web Push contact %q must be a mailto: or https: URL, such as mailto:ops@example.com", contact)
 }
 
+// IsPrivateContact reports whether a valid contact names a host that cannot exist in the public DNS.
+// Apple's service rejects such a subject.
+func IsPrivateContact(contact string) bool {
+	u, err := url.Parse(contact)
+	if err != nil {
+		return true
+	}
+	host := u.Hostname()
+	if u.Scheme == "mailto" {
+		host = u.Opaque[strings.LastIndex(u.Opaque, "@")+1:]
+	}
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return !push.Policy{}.Allows(addr)
+	}
+	labels := strings.Split(strings.ToLower(strings.TrimSuffix(host, ".")), ".")
+	private := []string{"local", "localhost", "localdomain", "invalid", "internal", "lan", "home", "corp", "arpa", "test"}
+	return len(labels) == 1 || slices.Contains(private, labels[len(labels)-1])
+}
+
 // Check validates a subscription before it is stored. The error is an invalid-field problem that
 // names the cause. A host name is checked against the address policy later, at each connection.
 func (s *Sender) Check(sub Subscription) error {
@@ -83,20 +106,34 @@ func (s *Sender) Send(ctx context.Context, key *Key, sub Subscription, m push.Me
 	if m.Urgent {
 		urgency = "high"
 	}
+	// There is no Topic header, because Chrome's push service treats it as a collapse key and throttles
+	// such messages. The service worker merges repeats by their ID.
 	resp, err := s.client.Post(ctx, sub.Endpoint, http.Header{
 		"Authorization":    {authorization},
 		"Content-Encoding": {"aes128gcm"},
 		"Content-Type":     {"application/octet-stream"},
 		"Ttl":              {strconv.Itoa(int(m.Lifetime() / time.Second))},
-		"Topic":            {m.CollapseKey()},
 		"Urgency":          {urgency},
 	}, body)
 	if err != nil || resp.OK() {
 		return err
 	}
-	failure := resp.Failure("the push service")
-	if resp.Status == http.StatusNotFound || resp.Status == http.StatusGone {
-		failure.Class, failure.Reason = push.Gone, "the browser's subscription has expired"
+	return failure(resp)
+}
+
+func failure(resp push.Response) *push.Error {
+	var body struct {
+		Reason string `json:"reason"`
 	}
-	return failure
+	_ = json.Unmarshal(resp.Body, &body) // only Apple's service sends this field
+	e := resp.Failure("the push service")
+	switch {
+	case resp.Status == http.StatusNotFound || resp.Status == http.StatusGone:
+		e.Class, e.Reason = push.Gone, "the browser's subscription has expired"
+	case resp.Status == http.StatusNotAcceptable: // Microsoft's service throttles with this status
+		e.Class, e.RetryAfter = push.Retry, resp.RetryAfter
+	case body.Reason == "BadJwtToken":
+		e.Reason += " (BadJwtToken); the operator must check push.contact and the server's clock"
+	}
+	return e
 }

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"encoding/base64"
 	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,10 +61,7 @@ func TestSend(t *testing.T) {
 		}
 	}
 	got := f.service.Received()
-	first, repeat, other := got[0].Header, got[1].Header, got[2].Header
-	if first.Get("Topic") != repeat.Get("Topic") || first.Get("Topic") == other.Get("Topic") {
-		t.Error("the topic does not follow the notification's ID")
-	}
+	first, other := got[0].Header, got[2].Header
 	if first.Get("TTL") != "86400" || first.Get("Urgency") != "normal" || other.Get("TTL") != "60" || other.Get("Urgency") != "high" {
 		t.Errorf("headers %v and %v", first, other)
 	}
@@ -84,6 +84,72 @@ func TestSend_ClassifiesResponses(t *testing.T) {
 	otherKey, _ := webpush.GenerateKey()
 	if err := f.sender.Send(t.Context(), otherKey, f.sub, message("one")); err == nil || len(f.service.Invalid()) != 1 {
 		t.Errorf("a push signed with another key: got %v", err)
+	}
+}
+
+// The mock copies FCM, which serves Chrome. It takes Topic as a collapse key, and allows a device a burst
+// of 20 collapsible messages (Firebase's documentation, "Throttling and quotas").
+func TestSend_IsNotThrottledAsCollapsible(t *testing.T) {
+	f := newFixture(t)
+	var collapsible atomic.Int32
+	f.service.Respond(func(p pushtest.Push) int {
+		if p.Header.Get("Topic") != "" && collapsible.Add(1) > 20 {
+			return http.StatusTooManyRequests
+		}
+		return http.StatusCreated
+	})
+	for i := range 25 {
+		if err := f.sender.Send(t.Context(), f.key, f.sub, message(strconv.Itoa(i))); err != nil {
+			t.Fatalf("push %d: %v", i+1, err)
+		}
+	}
+}
+
+// sendTo sends a push to a mock service and returns the failure.
+func sendTo(t *testing.T, service http.HandlerFunc) *push.Error {
+	t.Helper()
+	f, server := newFixture(t), httptest.NewServer(service)
+	defer server.Close()
+	f.sub.Endpoint = server.URL
+	e := push.Classify(f.sender.Send(t.Context(), f.key, f.sub, message("one")))
+	if e == nil {
+		t.Fatal("the push succeeded")
+	}
+	return e
+}
+
+// The mock copies WNS, which serves Edge (Microsoft's documentation, "Push notification service request
+// and response headers").
+func TestSend_RetriesWhenWNSThrottles(t *testing.T) {
+	e := sendTo(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "90")
+		w.Header().Set("X-WNS-Error-Description", "Throttle limit exceeded")
+		w.WriteHeader(http.StatusNotAcceptable)
+	})
+	if e.Class != push.Retry || e.RetryAfter != 90*time.Second || !strings.Contains(e.Error(), "Throttle limit") || strings.Contains(e.Reason, "Throttle limit") {
+		t.Errorf("got %#v", e)
+	}
+}
+
+// The mock copies Apple's response to a subject at localhost (web-push-libs/web-push, issue 947).
+func TestSend_ExplainsARejectedContact(t *testing.T) {
+	e := sendTo(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"reason":"BadJwtToken"}`, http.StatusForbidden)
+	})
+	if e.Class != push.Permanent || !strings.Contains(e.Reason, "BadJwtToken") || !strings.Contains(e.Reason, "push.contact") {
+		t.Errorf("got %#v", e)
+	}
+}
+
+func TestIsPrivateContact(t *testing.T) {
+	for contact, want := range map[string]bool{
+		"https://chat.corp.local": true, "https://LocalHost:8443": true, "https://chat": true, "https://10.0.0.1": true, "https://[::1]": true,
+		"mailto:ops@localhost": true, "mailto:ops@parley.INVALID.": true, "mailto:ops@corp.local?subject=push": true,
+		"https://chat.example.com:8443": false, "https://local.example.com": false, "mailto:ops.local@example.com": false, webpush.DefaultContact: false,
+	} {
+		if got := webpush.IsPrivateContact(contact); got != want {
+			t.Errorf("%s: got %t", contact, got)
+		}
 	}
 }
 
