@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -149,6 +150,11 @@ func (a *acmeCert) explain(err error) error {
 	case !refused || refusal.Type == acme.ProblemTypeServerInternal:
 		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
 			"acme_ca: cannot get a certificate for %s from %s: %v. Check that this machine can reach the CA and trusts it (acme_ca_file), or set public_cert_dir", a.host, a.ca, err)}
+	// Let's Encrypt sheds load with status 503 and the type rateLimited. If that document omits the
+	// status, the client fills it in except after a GET request that failed with 5xx.
+	case refusal.Status >= http.StatusInternalServerError || refusal.Type == acme.ProblemTypeRateLimited && refusal.Status == 0:
+		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
+			"acme_ca: cannot get a certificate for %s, because %s is temporarily unavailable: %s", a.host, a.ca, refusal.Detail)}
 	case refusal.Type == acme.ProblemTypeRateLimited:
 		return problem.Field("url", "the CA's rate limit for %s is reached: %s. Try again later, or set public_cert_dir", a.host, refusal.Detail)
 	default:

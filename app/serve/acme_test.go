@@ -1,0 +1,76 @@
+package serve
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"parley/internal/credential/credentialtest"
+	"parley/internal/problem"
+	"parley/internal/testutil"
+)
+
+// refusingCA starts an ACME server that responds to the requests for path with a rateLimited problem. It
+// copies Let's Encrypt, which uses that type with status 429 for a rate limit, and with 503 and "Service
+// busy; retry later" when it sheds load.
+func refusingCA(t *testing.T, path string, status int) (c Config, addr string) {
+	t.Helper()
+	ca := credentialtest.New(t)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Replay-Nonce", "nonce")
+		if r.URL.Path == path {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(status)
+			fmt.Fprint(w, `{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "Service busy; retry later."}`)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"newNonce": "https://%s/nonce", "newAccount": "https://%[1]s/account", "newOrder": "https://%[1]s/order"}`, r.Host)
+	}))
+	server.TLS = ca.Server("127.0.0.1", "ca.test")
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	c = Default()
+	c.Data, c.URL, c.ACMECA, c.ACMECAFile, c.ACMEEmail = t.TempDir(), "https://chat.test", server.URL+"/directory", ca.File(), "ops@example.com"
+	c.Listen, c.HTTPListen = testutil.FreeAddr(t), off
+	return c, server.Listener.Addr().String()
+}
+
+// firstCertificate returns the result of the first attempt to get a certificate.
+func firstCertificate(t *testing.T, c Config) error {
+	t.Helper()
+	a, err := newACMECert(c, testutil.Logger())
+	testutil.Must(t, err)
+	defer a.cache.Stop()
+	_ = a.magic.ObtainCertSync(t.Context(), a.host) // unlike start, it leaves no retries running
+	select {
+	case err = <-a.results:
+	default:
+		t.Fatal("the attempt reported no result")
+	}
+	return err
+}
+
+// systemd restarts the process after a temporary error, but not after a configuration error.
+func TestACME_TreatsABusyCAAsTemporary(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		path   string
+		status int
+		want   problem.Kind
+	}{
+		{"/directory", http.StatusServiceUnavailable, problem.Unavailable},
+		{"/account", http.StatusServiceUnavailable, problem.Unavailable},
+		{"/account", http.StatusTooManyRequests, problem.Invalid},
+	} {
+		t.Run(fmt.Sprint(c.status, c.path), func(t *testing.T) {
+			t.Parallel()
+			config, _ := refusingCA(t, c.path, c.status)
+			if err := firstCertificate(t, config); !problem.Is(err, c.want) || !strings.Contains(problem.Show(err), "Service busy") {
+				t.Errorf("got %v, want the kind %s", err, c.want)
+			}
+		})
+	}
+}
