@@ -29,11 +29,15 @@ import (
 
 const apiPrefix = "/api/v1/"
 
+// keepAliveTimeout exceeds the 600 s for which Google Cloud's load balancers reuse an idle connection. If
+// the edge closed it first, a request that was already on its way would fail.
+const keepAliveTimeout = 620 * time.Second
+
 // newServer returns the client-facing HTTP server.
 func (e *Edge) newServer(ctx context.Context) *http.Server {
 	s := &http.Server{
 		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withLocalClaims,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: keepAliveTimeout,
 		MaxHeaderBytes: 32 << 10, ErrorLog: slog.NewLogLogger(e.log.Handler(), slog.LevelDebug),
 		// An upload that waits for its cell must not use up the window that the client's posts need.
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 20, MaxReceiveBufferPerConnection: 4<<20 - 1},
