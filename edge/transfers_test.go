@@ -60,7 +60,7 @@ func (c *fileCell) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPut && r.URL.RawQuery == "":
 		_ = json.Unmarshal(body, &c.request)
 	}
-	state := cellapi.Upload{Size: c.request.Size, Offset: int64(len(c.data))}
+	state := cellapi.Upload{Name: c.request.Name, Size: c.request.Size, Offset: int64(len(c.data))}
 	if state.Offset == state.Size {
 		state.File = &chat.File{Name: c.request.Name, Size: state.Size}
 	}
@@ -193,7 +193,8 @@ func TestTus(t *testing.T) {
 	conn := sendPartly(t, e.Addr(), "PATCH "+path+" HTTP/1.1\r\nTus-Resumable: 1.0.0\r\nUpload-Offset: 0\r\nContent-Type: "+octets, auth, 10, []byte("0123"))
 	_ = conn.CloseWrite()
 	_, _ = io.Copy(io.Discard, conn)
-	if h := tus(200, "HEAD", path, ""); h.Get("Upload-Offset") != "4" || h.Get("Upload-Length") != "10" || h.Get("Cache-Control") != "no-store" {
+	if h := tus(200, "HEAD", path, ""); h.Get("Upload-Offset") != "4" || h.Get("Upload-Length") != "10" || h.Get("Cache-Control") != "no-store" ||
+		h.Get("Upload-Metadata") != "filename 5pel5pysLnR4dA==" {
 		t.Errorf("after a cut-off PATCH: %v", h)
 	}
 	tus(415, "PATCH", path, "456789", "Upload-Offset", "4")

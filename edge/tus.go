@@ -19,7 +19,7 @@ const (
 	tusContentType = "application/offset+octet-stream"
 	// CORS headers that tus and range requests need.
 	transferRequestHeaders  = "Tus-Resumable, Upload-Length, Upload-Offset, Upload-Metadata, X-HTTP-Method-Override, X-Request-ID, Range, If-Range, If-None-Match"
-	transferResponseHeaders = "Location, Tus-Resumable, Tus-Version, Tus-Extension, Upload-Length, Upload-Offset, Upload-Expires, " +
+	transferResponseHeaders = "Location, Tus-Resumable, Tus-Version, Tus-Extension, Upload-Length, Upload-Offset, Upload-Metadata, Upload-Expires, " +
 		"Accept-Ranges, Content-Range, Content-Disposition, ETag"
 )
 
@@ -72,10 +72,14 @@ func (t *transfer) tusCreate(w http.ResponseWriter, r *http.Request) error {
 
 func (t *transfer) tusHead(w http.ResponseWriter, r *http.Request) error {
 	state, err := t.status(r.Context())
-	if err == nil {
-		t.tusRespond(w, http.StatusOK, state)
+	if err != nil {
+		return err
 	}
-	return err
+	if state.Name != "" {
+		w.Header().Set("Upload-Metadata", "filename "+base64.StdEncoding.EncodeToString([]byte(state.Name)))
+	}
+	t.tusRespond(w, http.StatusOK, state)
+	return nil
 }
 
 func (t *transfer) tusPatch(w http.ResponseWriter, r *http.Request) error {

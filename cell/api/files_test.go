@@ -188,7 +188,9 @@ func TestUpload_Chunks(t *testing.T) {
 	c := newCell(t)
 	var state cellapi.Upload
 	id, created := c.createUpload("Uann", "digits", -1)
-	created.into(200, &state)
+	if created.into(200, &state); state.Name != "digits" {
+		t.Errorf("the new upload has the state %+v", state)
+	}
 	var work sync.WaitGroup
 	work.Go(func() { c.sendChunk("Uann", id, 4, "456", "").into(200, &cellapi.Upload{}) }) // may overtake the first
 	c.sendChunk("Uann", id, 0, "0123", "").into(200, &state)

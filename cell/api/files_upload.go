@@ -59,7 +59,7 @@ func (a *API) appendChunk(r *http.Request, ref files.Ref) (directory.File, error
 }
 
 func toUpload(f *directory.File) cellapi.Upload {
-	out := cellapi.Upload{Size: f.Size, Offset: f.Received}
+	out := cellapi.Upload{Name: f.Name, Size: f.Size, Offset: f.Received}
 	if !f.SizeKnown {
 		out.Size = -1
 	}
