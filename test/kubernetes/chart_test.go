@@ -133,6 +133,18 @@ func TestChartServiceAccount(t *testing.T) {
 	}
 }
 
+// OpenShift's restricted-v2 constraint rejects a pod whose user or fsGroup is outside the namespace's range.
+func TestChartSecurityContext(t *testing.T) {
+	n := newNamespace(t, "security")
+	n.write("values.yaml", fmt.Sprintf(values, n.name))
+	args := []string{"template", "parley", chart(), "--values", "values.yaml"}
+	pods := strings.Count(n.run("helm", args...), "runAsUser: 10001")
+	out := n.run("helm", append(args, "--set", "pod.securityContext.runAsNonRoot=true")...)
+	if pods == 0 || strings.Count(out, "runAsNonRoot: true") != pods || strings.Contains(out, "runAsUser") || strings.Contains(out, "fsGroup") {
+		t.Errorf("want %d pods with only runAsNonRoot:\n%s", pods, out)
+	}
+}
+
 // checkRendered checks the values of a role's config file outside a pod.
 func (n *namespace) checkRendered(file, config string) {
 	n.t.Helper()

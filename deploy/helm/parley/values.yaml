@@ -65,6 +65,8 @@ pod:
   # Service account of the pods: an existing one, or a key of serviceAccounts. If empty, the
   # namespace's default.
   serviceAccountName: ""
+  # Replaces the pods' security context, also in Jobs. If empty, pods run as user and group 10001.
+  securityContext: {}
   labels: {}
   annotations: {}
   nodeSelector: {}

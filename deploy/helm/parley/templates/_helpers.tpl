@@ -35,12 +35,16 @@ metadata:
 {{- $ := index . 0 -}}
 enableServiceLinks: false {{/* their variables could collide with PARLEY_* */}}
 securityContext:
+  {{- with (index . 1).securityContext }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   runAsNonRoot: true
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+  {{- end }}
 {{- range $key, $value := merge (pick (index . 1) "nodeSelector" "tolerations" "affinity" "priorityClassName") (pick $.Values "imagePullSecrets") }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
