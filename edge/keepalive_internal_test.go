@@ -29,7 +29,7 @@ func (l *channelListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (l *channelListener) Close() error   { l.once.Do(func() { close(l.conns) }); return nil }
+func (l *channelListener) Close() error { l.once.Do(func() { close(l.conns) }); return nil }
 func (*channelListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // The client copies Google Cloud's Application Load Balancer, whose backend keepalive timeout is fixed at

@@ -13,6 +13,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/replica"
 	"parley/internal/lifecycle"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -24,6 +25,8 @@ type Backup struct {
 	BaseInterval time.Duration `yaml:"base_interval" doc:"age at which a workspace that has changed gets a new full backup, at least interval; 0 selects 168h"`
 	Retention    time.Duration `yaml:"retention" doc:"how far back a workspace can be restored, and how long a deleted workspace's backups are kept, at least interval; 0 selects 720h"`
 	S3           BackupS3      `yaml:"s3" doc:"access to the bucket. Empty settings come from the AWS environment variables"`
+
+	proxy *outbound.Proxy
 }
 
 // BackupS3 configures the access to the bucket that receives backups.
@@ -53,7 +56,7 @@ func (b Backup) bucket() s3.Config {
 	c := b.S3
 	return s3.Config{
 		Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, AccessKey: c.AccessKey, AccessKeyFile: c.AccessKeyFile, SecretKeyFile: c.SecretKeyFile, CAFile: c.CAFile,
-		RoleCredentials: c.RoleCredentials,
+		RoleCredentials: c.RoleCredentials, Proxy: b.proxy,
 	}
 }
 

@@ -36,6 +36,7 @@ import (
 	"parley/internal/h3"
 	"parley/internal/lifecycle"
 	"parley/internal/link"
+	"parley/internal/outbound"
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/internal/tracing"
@@ -67,6 +68,8 @@ type Cell struct {
 	Backup        Backup        `yaml:"backup" doc:"continuous backup of the workspaces that this cell serves"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
 	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers"`
+
+	Outbound outbound.Config `yaml:",inline"`
 
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
@@ -109,6 +112,7 @@ func (c Cell) Validate() error {
 	c.Stores.validate(&f)
 	c.validateFiles(&f)
 	c.validateBackup(&f)
+	f.list = append(f.list, c.Outbound.Validate())
 	c.Notifications.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
@@ -193,6 +197,9 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error 
 // runCell opens the cell's stores and serves from them. It returns errReopenStores or
 // checkpoint.ErrReopen if it must be called again.
 func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
+	if c, err = c.withOutboundProxy(log); err != nil {
+		return err
+	}
 	w := &cell{
 		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
 		gateways: map[topology.GatewayID]*gateway.Gateway{}, localServers: map[topology.ServerID]*channel.Server{},

@@ -48,6 +48,10 @@ func (c Cell) Check(ctx context.Context) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
+	c, err := c.withOutboundProxy(nil)
+	if err != nil {
+		return err
+	}
 	identity, err := c.loadIdentity()
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)

@@ -10,6 +10,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/notify/mail"
 	"parley/cell/notify/webpush"
+	"parley/internal/outbound"
 )
 
 // Notifications configures push and email notifications. Every process of a cell that runs gateways
@@ -30,6 +31,8 @@ type Push struct {
 	AllowedNetworks []string      `yaml:"allowed_networks" doc:"private networks in CIDR notation that may contain Web Push endpoints"`
 	APNs            APNs          `yaml:"apns" doc:"Apple Push Notification service, for the operator's own app; disabled unless key_file is set"`
 	FCM             FCM           `yaml:"fcm" doc:"Firebase Cloud Messaging, for the operator's own app; disabled unless credentials_file is set"`
+
+	proxy *outbound.Proxy
 }
 
 // APNs configures the Apple Push Notification service.
@@ -73,6 +76,8 @@ type SMTPOAuth struct {
 	ClientSecretFile string   `yaml:"client_secret_file" doc:"file containing the client secret"`
 	RefreshTokenFile string   `yaml:"refresh_token_file" doc:"file containing a refresh token; empty selects the client credentials grant"`
 	Scopes           []string `yaml:"scopes" doc:"scopes to request"`
+
+	proxy *outbound.Proxy
 }
 
 func defaultNotifications() Notifications {

@@ -53,8 +53,8 @@ func (n Notifications) providers() (p notify.Providers, closeClients func(), err
 		policy.AllowedNetworks = append(policy.AllowedNetworks, netip.MustParsePrefix(network)) // validated
 	}
 	// Users choose Web Push endpoints, whereas the operator chooses the URLs of APNs and FCM.
-	guarded := push.NewClient(push.ClientOptions{Policy: policy})
-	trusted := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: true}})
+	guarded := push.NewClient(push.ClientOptions{Policy: policy, Proxy: n.Push.proxy})
+	trusted := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: true}, Proxy: n.Push.proxy})
 	contact, _ := n.pushContact()
 	p.WebPush, err = webpush.New(guarded, contact)
 	err = errors.Join(
@@ -123,6 +123,7 @@ func (s SMTP) load(from string) (mail.SMTPConfig, error) {
 	if o := s.OAuth; o.TokenURL != "" {
 		cfg.OAuth = &mail.OAuthConfig{
 			TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, ClientSecret: read(o.ClientSecretFile), RefreshToken: read(o.RefreshTokenFile),
+			Proxy: o.proxy,
 		}
 	}
 	if s.CAFile != "" {

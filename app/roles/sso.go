@@ -8,15 +8,18 @@ import (
 	"parley/cell/notify/push"
 	"parley/cell/sso"
 	"parley/internal/lifecycle"
+	"parley/internal/outbound"
 )
 
 // SSO configures single sign-on.
 type SSO struct {
 	AllowPrivate bool `yaml:"allow_private" doc:"allow identity providers at private and loopback addresses, and over plain HTTP; any workspace owner can then make the cell send requests to its own network"`
+
+	proxy *outbound.Proxy
 }
 
 func (w *cell) addSSO(deps *api.Deps) error {
-	client := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: w.SSO.AllowPrivate}})
+	client := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: w.SSO.AllowPrivate}, Proxy: w.SSO.proxy})
 	w.add(lifecycle.Part{Name: "identity provider client", Run: untilDone(func(context.Context) (func(), error) { return client.Close, nil })})
 	deps.SSO = sso.New(sso.Deps{Directory: w.cached, Accounts: deps.Accounts, Client: client, Now: time.Now, Log: w.log})
 	return nil

@@ -57,6 +57,10 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 	if err != nil {
 		return nil, err
 	}
+	proxy, err := c.Outbound.Load(log)
+	if err != nil {
+		return nil, err
+	}
 	a := &acmeCert{host: c.origin().host, ca: c.ACMECA, log: log, results: make(chan error, 1)}
 	quiet := zap.NewNop() // onEvent logs what an operator needs
 	configured := make(chan struct{})
@@ -67,13 +71,13 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
 		Storage: &certmagic.FileStorage{Path: filepath.Join(c.Data, "acme")}, OnEvent: a.onEvent, Logger: quiet,
-		DefaultServerName: a.host, FallbackServerName: a.host,
+		DefaultServerName: a.host, FallbackServerName: a.host, OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
 	})
 	// certmagic finds our listeners at these addresses, and then opens none of its own.
 	host, tlsPort := splitAddr(c.listen())
 	_, httpPort := splitAddr(c.httpListen())
 	template := certmagic.ACMEIssuer{
-		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, Logger: quiet,
+		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, HTTPProxy: proxy.ForRequest, Logger: quiet,
 		ListenHost: host, AltTLSALPNPort: tlsPort, AltHTTPPort: httpPort, DisableHTTPChallenge: httpPort == 0,
 	}
 	if c.ACMECA == certmagic.LetsEncryptProductionCA {

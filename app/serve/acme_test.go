@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/internal/credential/credentialtest"
+	"parley/internal/outbound/outboundtest"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 )
@@ -72,5 +73,14 @@ func TestACME_TreatsABusyCAAsTemporary(t *testing.T) {
 				t.Errorf("got %v, want the kind %s", err, c.want)
 			}
 		})
+	}
+}
+
+func TestACME_UsesTheOutboundProxy(t *testing.T) {
+	t.Parallel()
+	config, addr := refusingCA(t, "/account", http.StatusTooManyRequests)
+	config.ACMECA, config.Outbound = "https://ca.test/directory", outboundtest.Start(t, map[string]string{"ca.test:443": addr}).Config
+	if err := firstCertificate(t, config); err == nil || !strings.Contains(err.Error(), "Service busy") {
+		t.Errorf("got %v, want the CA's response", err)
 	}
 }

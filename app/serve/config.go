@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"parley/app/roles"
+	"parley/internal/outbound"
 	"parley/internal/pki"
 	"parley/internal/problem"
 )
@@ -48,6 +49,8 @@ type Config struct {
 	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which cells and edges on other machines reach it; if empty, all internal ports are on the loopback address"`
 	ClusterPort  int           `yaml:"cluster_port" doc:"first of the three ports on the advertise address: etcd (TCP), then the cell's links and its API (UDP)"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
+
+	Outbound outbound.Config `yaml:",inline"`
 
 	Admin         string `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
 	MetricsListen string `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`

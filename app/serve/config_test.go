@@ -65,6 +65,7 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--plain-http":                  "listen: is required with plain_http",
 		valid + "--listen 8080":                 "listen: \"8080\" must be host:port",
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
+		valid + "--outbound-proxy proxy:3128":   "outbound_proxy: must be",
 		valid + "--smtp-user u":                 "smtp: is required",
 		valid + "--smtp a:25 --mail-from x":     "from: must be an address",
 		valid + "--trusted-proxies proxy":       "trusted_proxies:",

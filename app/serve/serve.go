@@ -102,6 +102,9 @@ func (c Config) Check(context.Context) error {
 	if c.PublicCerts != "" {
 		errs = append(errs, c.checkPublicCert())
 	}
+	if _, err := c.Outbound.Load(nil); err != nil {
+		errs = append(errs, err)
+	}
 	return errors.Join(errs...)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/blob"
 	"parley/cell/blob/s3"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -43,11 +44,15 @@ const (
 // IsS3 reports whether a destination is an S3 URL.
 func IsS3(destination string) bool { return strings.HasPrefix(destination, s3Scheme) }
 
-// OpenLocation opens a directory, or s3://BUCKET/PREFIX with the settings in the AWS environment
-// variables. Unless create is set, a directory must exist and is only read.
+// OpenLocation opens a directory, or s3://BUCKET/PREFIX with the settings in the AWS and outbound proxy
+// environment variables. Unless create is set, a directory must exist and is only read.
 func OpenLocation(destination string, create bool) (*Location, error) {
 	if IsS3(destination) {
-		return OpenS3(destination, s3.Config{})
+		proxy, err := outbound.FromEnv(os.Getenv).Load(nil)
+		if err != nil {
+			return nil, err
+		}
+		return OpenS3(destination, s3.Config{Proxy: proxy})
 	}
 	if create {
 		return OpenDir(destination, 0)

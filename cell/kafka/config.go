@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"parley/internal/detour"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 
 	// Via maps broker addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
+	// TokenProxy carries the requests to TokenURL, unless Via redirects its host. It may be nil.
+	TokenProxy *outbound.Proxy `yaml:"-"`
 }
 
 const (

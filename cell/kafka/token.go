@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 	"time"
 
@@ -86,8 +87,12 @@ func (t *tokenCache) renew(ctx context.Context) {
 func (t *tokenCache) request(ctx context.Context) (*oauth2.Token, error) {
 	ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
 	defer cancel()
+	dial := (&detour.Dialer{Via: t.cfg.Via}).DialContext
+	if u, err := url.Parse(t.cfg.TokenURL); err == nil && !t.cfg.Via.Leads(u.Hostname()) {
+		dial = t.cfg.TokenProxy.Dialer(dial)
+	}
 	client := &http.Client{
-		Transport: &http.Transport{DialContext: (&detour.Dialer{Via: t.cfg.Via}).DialContext, TLSClientConfig: t.tls(), DisableKeepAlives: true},
+		Transport: &http.Transport{DialContext: dial, TLSClientConfig: t.tls(), DisableKeepAlives: true},
 		// A redirect would send the client secret to another address.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

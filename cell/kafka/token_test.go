@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"parley/internal/credential/credentialtest"
+	"parley/internal/outbound/outboundtest"
 	"parley/internal/problem"
 )
 
@@ -66,4 +67,22 @@ func TestTokenCache(t *testing.T) {
 	down.Store(false)
 	pass(tokenRequestInterval)
 	expect("after the outage", "token-4")
+}
+
+func TestTokenCache_UsesTheOutboundProxy(t *testing.T) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"access_token": "token"}`)
+	}))
+	defer endpoint.Close()
+	proxy := outboundtest.Start(t, map[string]string{"login.test:80": endpoint.Listener.Addr().String()})
+	cache, err := newTokenCache(Config{
+		TokenURL: "http://login.test/token", ClientID: "parley", ClientSecretFile: credentialtest.NewVolume(t, "secret", "s").Path("secret"), TokenProxy: proxy.Load(t),
+	}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := cache.get(t.Context()); got != "token" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
 }

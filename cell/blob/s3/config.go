@@ -10,6 +10,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"parley/cell/blob"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	SecretKey string `yaml:"-"`
 	// SessionToken accompanies a temporary AccessKey and SecretKey.
 	SessionToken string `yaml:"-"`
+	// Proxy carries the requests to the server and to STS. It may be nil.
+	Proxy *outbound.Proxy `yaml:"-"`
 	// Log receives messages about reloaded credentials. It may be nil.
 	Log *slog.Logger `yaml:"-"`
 }

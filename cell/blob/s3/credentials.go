@@ -77,7 +77,7 @@ func newRoleProvider(transport http.RoundTripper, region string, requestTimeout 
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the requests contain tokens
 	}
 	switch {
-	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
+	case usesSTS():
 		p.source, p.iam.Endpoint = "STS", os.Getenv("AWS_ENDPOINT_URL_STS")
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")+os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		p.source = "the container credentials endpoint"
@@ -88,6 +88,8 @@ func newRoleProvider(transport http.RoundTripper, region string, requestTimeout 
 	}
 	return p, nil
 }
+
+func usesSTS() bool { return os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" }
 
 // IsExpired reports whether the client must call RetrieveWithCredContext.
 func (p *roleProvider) IsExpired() bool { return p.err != nil || !time.Now().Before(p.renewAt) }

@@ -13,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"parley/cell/blob"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -87,7 +88,10 @@ func isErrorCode(code string) bool {
 func classifyConnection(err error) failure {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	lookup, _ := errors.AsType[*net.DNSError](err)
+	tunnel, _ := errors.AsType[*outbound.Error](err)
 	switch {
+	case tunnel != nil:
+		return failure{kind: problem.Unavailable, what: "the outbound proxy did not connect to the S3 server", reason: tunnel.Error()}
 	case untrusted:
 		return unavailable("the S3 server's certificate is not trusted", "check endpoint and ca_file")
 	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):

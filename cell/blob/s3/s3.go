@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ import (
 
 	"parley/cell/blob"
 	"parley/internal/credential"
-	"parley/internal/detour"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 )
 
@@ -59,17 +60,17 @@ func New(c Config) (*Store, error) {
 	if err := errors.Join(keyErr, tlsErr, urlErr); err != nil {
 		return nil, err
 	}
-	secure := &detour.Dialer{Net: net.Dialer{Timeout: 2 * dialTimeout}, TLS: tlsConfig} // includes the handshake
-	transport := &http.Transport{
-		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, DialTLSContext: secure.DialContext,
-		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTimeout,
-		DisableCompression: true, ReadBufferSize: bufferBytes, WriteBufferSize: bufferBytes,
-	}
+	transport := newTransport(tlsConfig, c.Proxy)
 	// Without a region the client would ask the server for it, which needs another permission.
 	region, timeout := cmp.Or(c.Region, s3utils.GetRegionFromURL(*endpoint), defaultRegion), cmp.Or(c.Timeout, defaultTimeout)
 	var provider credentials.Provider = keyProvider{credential.Key{ID: c.AccessKey, Secret: c.SecretKey}, key, c.SessionToken}
 	if c.RoleCredentials {
-		role, err := newRoleProvider(transport, region, timeout, c.Log)
+		roleTransport := transport
+		if c.Proxy != nil && !usesSTS() { // the other sources are reachable only from this machine
+			roleTransport = newTransport(tlsConfig, nil)
+			roleTransport.DisableKeepAlives = true
+		}
+		role, err := newRoleProvider(roleTransport, region, timeout, c.Log)
 		if err != nil {
 			return nil, problem.Field("role_credentials", "%v", err)
 		}
@@ -85,6 +86,31 @@ func New(c Config) (*Store, error) {
 	}
 	client.SetS3EnableDualstack(false) // use the host that the operator configured
 	return &Store{client: *client, transport: transport, bucket: c.Bucket, folder: c.folder(), timeout: timeout, buffered: semaphore.NewWeighted(bufferedBytesMax)}, nil
+}
+
+// newTransport returns a transport that calls tlsConfig for each connection, so that it uses renewed CAs.
+func newTransport(tlsConfig func() *tls.Config, proxy *outbound.Proxy) *http.Transport {
+	dial := proxy.Dialer((&net.Dialer{}).DialContext)
+	return &http.Transport{
+		DialContext: proxy.Dialer((&net.Dialer{Timeout: dialTimeout}).DialContext),
+		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout) // includes the handshake
+			defer cancel()
+			raw, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			config := tlsConfig()
+			config.ServerName, _, _ = net.SplitHostPort(addr) // the dial succeeded, so addr is valid
+			conn := tls.Client(raw, config)
+			if err := conn.HandshakeContext(ctx); err != nil {
+				return nil, errors.Join(err, raw.Close())
+			}
+			return conn, nil
+		},
+		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTimeout,
+		DisableCompression: true, ReadBufferSize: bufferBytes, WriteBufferSize: bufferBytes,
+	}
 }
 
 // Close closes the idle connections.

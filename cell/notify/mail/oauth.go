@@ -10,6 +10,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"parley/cell/notify/push"
+	"parley/internal/outbound"
 )
 
 // OAuthConfig tells the sender how to obtain access tokens for XOAUTH2. With a refresh token it uses
@@ -20,6 +21,7 @@ type OAuthConfig struct {
 	ClientSecret string
 	Scopes       []string
 	RefreshToken string
+	Proxy        *outbound.Proxy // nil follows HTTPS_PROXY
 }
 
 func (c OAuthConfig) tokens() (*push.AccessTokens, error) {
@@ -30,7 +32,7 @@ func (c OAuthConfig) tokens() (*push.AccessTokens, error) {
 		return nil, errors.New("OAuth for SMTP needs a client secret or a refresh token")
 	}
 	// A token lasts about an hour, so an idle connection would never be reused.
-	client := &http.Client{Timeout: sendTimeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
+	client := &http.Client{Timeout: sendTimeout, Transport: &http.Transport{Proxy: c.Proxy.ForRequest, DisableKeepAlives: true}}
 	if c.RefreshToken == "" {
 		grant := &clientcredentials.Config{ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.TokenURL, Scopes: c.Scopes}
 		return push.NewAccessTokens(client, grant.Token), nil

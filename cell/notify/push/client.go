@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"parley/internal/outbound"
 )
 
 const (
@@ -31,11 +33,13 @@ type ClientOptions struct {
 	TLS      *tls.Config // nil trusts the system's CAs
 	Resolver Resolver    // nil selects the system's resolver
 	Dialer   Dialer      // nil selects a TCP dialer
+
+	Proxy *outbound.Proxy // nil connects directly
 }
 
 // Client sends HTTP requests to push services. It applies its Policy to the address of every
-// connection, follows no redirects, and limits the size and duration of a response. It ignores the
-// proxy environment variables, because a proxy would resolve names without the Policy.
+// connection, follows no redirects, and limits the size and duration of a response. It uses only
+// the proxy in its options, and ignores the proxy environment variables.
 type Client struct {
 	policy Policy
 	http   *http.Client
@@ -53,7 +57,7 @@ func NewClient(o ClientOptions) *Client {
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:            guard{o.Policy, o.Resolver, o.Dialer}.dial,
+			DialContext:            guard{o.Policy, o.Resolver, o.Dialer, o.Proxy}.dial,
 			TLSClientConfig:        o.TLS.Clone(),
 			TLSHandshakeTimeout:    connectTimeout,
 			ForceAttemptHTTP2:      true,

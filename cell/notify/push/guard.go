@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"parley/internal/outbound"
 )
 
 // Resolver looks up a host's addresses. *net.Resolver implements it.
@@ -66,11 +68,13 @@ func inAny(addr netip.Addr, networks []netip.Prefix) bool {
 }
 
 // guard resolves a name once and dials only the addresses that it checked, so a DNS record that
-// changes between the check and the connection cannot bypass the policy.
+// changes between the check and the connection cannot bypass the policy. A proxy also gets the checked
+// address instead of the name, unless the policy allows every address or the operator trusts the name.
 type guard struct {
 	policy   Policy
 	resolver Resolver
 	dialer   Dialer
+	proxy    *outbound.Proxy
 }
 
 // attemptTimeout limits the wait for an address while others remain to be tried.
@@ -83,6 +87,13 @@ func (g guard) dial(ctx context.Context, network, address string) (net.Conn, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
+	dial := outbound.DialFunc(g.dialer.DialContext)
+	if g.proxy.Handles(address) {
+		dial = g.proxy.Dialer(dial)
+		if g.policy.AllowPrivate || g.proxy.Resolves(host) {
+			return dial(ctx, network, address)
+		}
+	}
 	addrs, err := g.allowedAddresses(ctx, host)
 	if err != nil {
 		return nil, err
@@ -94,7 +105,7 @@ func (g guard) dial(ctx context.Context, network, address string) (net.Conn, err
 		}
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		var conn net.Conn
-		conn, err = g.dialer.DialContext(attempt, network, net.JoinHostPort(addr.String(), port))
+		conn, err = dial(attempt, network, net.JoinHostPort(addr.String(), port))
 		cancel()
 		if err == nil {
 			return conn, nil
