@@ -205,6 +205,9 @@ func retryAfter(res *http.Response) time.Duration {
 	return min(time.Duration(s)*time.Second, time.Minute)
 }
 
+// errProxyLimit is the cause of a 413 response that is not Parley's.
+var errProxyLimit = errors.New("status 413")
+
 func decodeProblem(res *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(res.Body, 64<<10))
 	if err != nil {
@@ -212,6 +215,9 @@ func decodeProblem(res *http.Response) error {
 	}
 	var d problem.Document
 	if json.Unmarshal(b, &d) != nil || d.Kind == "" {
+		if res.StatusCode == http.StatusRequestEntityTooLarge {
+			return problem.Wrap(errProxyLimit, problem.TooLarge, "a proxy in front of Parley refused the request as too large; ask the operator to raise its body size limit")
+		}
 		return problem.New(problem.KindForStatus(res.StatusCode), "%s: %.200s", res.Status, b)
 	}
 	return &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}

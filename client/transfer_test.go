@@ -103,10 +103,50 @@ func TestUpload_DoesNotRetryARefusal(t *testing.T) {
 	requests := 0
 	c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		requests++
-		w.WriteHeader(http.StatusRequestEntityTooLarge)
+		problem.Write(w, problem.New(problem.TooLarge, "the quota is exceeded"))
 	}))
-	if _, err := c.Upload(t.Context(), "a", strings.NewReader("x"), 1, client.Transfer{}); !problem.Is(err, problem.TooLarge) || requests != 1 {
+	if _, err := c.Upload(t.Context(), "a", bytes.NewReader(make([]byte, 100<<10)), 100<<10, client.Transfer{}); !problem.Is(err, problem.TooLarge) || requests != 1 {
 		t.Errorf("got %v after %d requests", err, requests)
+	}
+}
+
+// The proxy copies nginx, which responds with 413 and an HTML page if Content-Length exceeds
+// client_max_body_size, and then discards the body for a limited time (lingering_close).
+func TestUpload_FitsAProxysBodyLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit, size int64
+		reset       bool
+		want        string
+	}{
+		"a file for one request":  {limit: 1 << 20, size: 3 << 20},
+		"a resumable upload":      {limit: 1 << 20, size: 5 << 20},
+		"a lower limit":           {limit: 100 << 10, size: 300 << 10},
+		"the response is lost":    {limit: 1 << 20, size: 3 << 20, reset: true},
+		"a limit that is too low": {limit: 10 << 10, size: 300 << 10, want: "a proxy in front of Parley"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, content := &tusServer{}, randomBytes(int(c.size))
+			proxy := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.ContentLength <= c.limit:
+					s.edge(0, nil).ServeHTTP(w, r)
+				case c.reset:
+					panic(http.ErrAbortHandler)
+				default:
+					_, _ = io.Copy(io.Discard, r.Body)
+					http.Error(w, "<html><title>413 Request Entity Too Large</title></html>", http.StatusRequestEntityTooLarge)
+				}
+			}))
+			_, err := proxy.Upload(t.Context(), "a.bin", bytes.NewReader(content), c.size, client.Transfer{})
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if c.want == "" && (err != nil || !bytes.Equal(s.stored, content)) {
+				t.Errorf("got %v; %d bytes stored", err, len(s.stored))
+			}
+			if c.want != "" && (!problem.Is(err, problem.TooLarge) || !strings.Contains(err.Error(), c.want) || s.exists) {
+				t.Errorf("got %v; the upload still exists: %t", err, s.exists)
+			}
+		})
 	}
 }
 

@@ -26,21 +26,30 @@ const (
 	// chunkBytes is the size of one request of a resumable upload, and so the most that a failure can
 	// force the client to send again.
 	chunkBytes = 64 << 20
+	// smallChunkBytes is nginx's default body limit. Below it, each refusal halves the size, down to
+	// minChunkBytes.
+	smallChunkBytes = 1 << 20
+	minChunkBytes   = 64 << 10
 	// abortTimeout limits the attempt to delete a failed upload. The server deletes it later otherwise.
 	abortTimeout = 2 * time.Second
 )
 
 // Upload uploads size bytes of content as a file, which a post can then attach. It survives
-// connection and edge failures: a large file resumes where it stopped, using the tus protocol.
+// connection and edge failures: a large file resumes where it stopped, using the tus protocol. If a
+// proxy limits the size of requests, it sends smaller ones.
 func (c *Client) Upload(ctx context.Context, name string, content io.ReaderAt, size int64, t Transfer) (chat.File, error) {
 	if size < 0 {
 		return chat.File{}, problem.Field("size", "must not be negative")
 	}
-	u := &upload{name: name, content: content, size: size, options: t, edge: c}
+	u := &upload{name: name, content: content, size: size, options: t, edge: c, limit: chunkBytes}
 	err := t.retry(ctx, c, func(edge *Client) (int64, error) {
 		u.edge = edge
-		err := u.attempt(ctx)
-		return u.offset, err
+		for {
+			from := u.offset
+			if err := u.attempt(ctx); !u.shrink(err, u.offset > from) {
+				return u.offset, err
+			}
+		}
 	})
 	if err != nil && u.id != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
@@ -75,11 +84,31 @@ type upload struct {
 	id     topology.FileID // set once the resumable upload exists
 	offset int64           // bytes that the server has confirmed
 	file   chat.File
+
+	limit   int64 // size limit of one request
+	dropped int   // consecutive attempts that lost their connection without progress
+}
+
+// shrink lowers the size limit if an attempt's error suggests that a proxy refused its last request. It
+// reports whether to repeat the attempt at once.
+func (u *upload) shrink(err error, progressed bool) bool {
+	if u.dropped++; progressed || !problem.Is(err, problem.Unknown) {
+		u.dropped = 0
+	}
+	if u.dropped > 1 { // a proxy may close the connection before its response can be read
+		u.limit = min(u.limit, smallChunkBytes)
+	}
+	refused := min(u.limit, u.size-u.offset)
+	if !errors.Is(err, errProxyLimit) || refused <= minChunkBytes {
+		return false
+	}
+	u.limit = max(min(refused/2, smallChunkBytes), minChunkBytes)
+	return true
 }
 
 // attempt creates or resumes the upload, and sends the remaining content.
 func (u *upload) attempt(ctx context.Context) (err error) {
-	if u.size <= singleRequestBytesMax {
+	if u.size <= min(singleRequestBytesMax, u.limit) {
 		body := u.section(u.size)
 		defer body.stop()
 		u.file, err = u.edge.UploadStream(ctx, u.name, body, u.size)
@@ -125,7 +154,7 @@ func (u *upload) locate(ctx context.Context) error {
 
 // sendChunk sends the next chunk and advances the offset.
 func (u *upload) sendChunk(ctx context.Context) error {
-	from, size := u.offset, min(chunkBytes, u.size-u.offset)
+	from, size := u.offset, min(u.limit, u.size-u.offset)
 	r := u.tus(http.MethodPatch)
 	r.header.Set("Content-Type", "application/offset+octet-stream")
 	r.header.Set("Upload-Offset", strconv.FormatInt(from, 10))

@@ -200,7 +200,7 @@ export async function responseError(res: Response): Promise<ApiError> {
   const d = (await res.json().catch(() => ({}))) as { kind?: string; detail?: string; field?: string; outcome?: string }
   const t = new ApiError(
     d.kind ?? kinds[res.status] ?? (res.status >= 500 ? 'unavailable' : 'invalid'),
-    d.detail ?? res.statusText,
+    d.detail ?? describeStatus(res.status),
     d.field,
   )
   t.outcomeUnknown = d.outcome === 'unknown' || (!d.kind && res.status >= 500)
@@ -208,12 +208,18 @@ export async function responseError(res: Response): Promise<ApiError> {
   return t
 }
 
+/** Describes an error response that is not Parley's. HTTP/2 has no status text. */
+function describeStatus(status: number): string {
+  if (status === 413) return 'a proxy in front of Parley refused the request as too large'
+  return `the server responded with status ${status}`
+}
+
 const kinds: Record<number, string> = {
   401: 'unauthentic',
   403: 'denied',
   404: 'not_found',
   409: 'conflict',
-  413: 'too_large',
+  413: 'proxy_limit',
   421: 'moved',
   429: 'exhausted',
   507: 'full',

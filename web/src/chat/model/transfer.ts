@@ -4,8 +4,13 @@ import type { StoredFile } from './file-types'
 import { filePath, uploadPath, uploadsPath } from './paths'
 import { ApiError, toApiError } from './problem'
 
-/** The size of one request. It is below the body limit of common proxies. */
-const chunkBytes = 32 * 2 ** 20
+/** The size of one request, unless a proxy refuses it. */
+const maxChunkBytes = 32 * 2 ** 20
+/** The default body limit of nginx. Below it, each refusal halves the size, down to `minChunkBytes`. */
+const smallChunkBytes = 2 ** 20
+const minChunkBytes = 64 * 2 ** 10
+/** The size that each session's uploads start with, once a proxy has refused a larger one. */
+const reducedChunkBytes = new WeakMap<Api, number>()
 /** A request fails if it makes no progress for this long. */
 const stallTimeoutMs = 60_000
 /** The delays between consecutive attempts that store no new data. */
@@ -21,11 +26,12 @@ export interface Transfer {
 
 /**
  * Uploads a file with the tus protocol, or resumes the upload `transfer.id`. It keeps `transfer` up to date, retries
- * transient errors and fails over between edges.
+ * transient errors, fails over between edges, and sends smaller requests if a proxy limits their size.
  */
 export async function upload(api: Api, file: File, transfer: Transfer, signal: AbortSignal): Promise<StoredFile> {
   let stored = 0
   let failures = 0
+  let chunkBytes = reducedChunkBytes.get(api) ?? maxChunkBytes
   const onStored = (offset: number) => {
     if (offset > stored) [stored, failures] = [offset, 0]
   }
@@ -34,11 +40,19 @@ export async function upload(api: Api, file: File, transfer: Transfer, signal: A
     const edge = api.edges.at(0)
     const resuming = transfer.id !== ''
     try {
-      await attempt({ api, edge, file, transfer, signal, onStored })
+      await attempt({ api, edge, file, transfer, chunkBytes, signal, onStored })
       break
     } catch (err) {
       signal.throwIfAborted()
       const problem = toApiError(err)
+      const requestBytes = Math.min(chunkBytes, file.size - stored)
+      if (problem.kind === 'proxy_limit' && requestBytes > minChunkBytes) {
+        chunkBytes = Math.max(Math.min(Math.floor(requestBytes / 2), smallChunkBytes), minChunkBytes)
+        reducedChunkBytes.set(api, chunkBytes)
+        continue
+      }
+      // The browser hides a refusal that lacks CORS headers, or whose connection is closed before the body is sent.
+      if (problem.kind === 'offline' && failures > 0) chunkBytes = Math.min(chunkBytes, smallChunkBytes)
       const expired = resuming && problem.kind === 'not_found'
       if (expired) transfer.id = ''
       // After a conflict, the next attempt asks for the server's offset. A full disk does not recover in seconds.
@@ -67,13 +81,14 @@ interface Attempt {
   edge: string
   file: File
   transfer: Transfer
+  chunkBytes: number
   signal: AbortSignal
   /** Reports the offset up to which the server has stored the file. */
   onStored(offset: number): void
 }
 
 /** Sends the rest of a file to one edge, without retries. */
-async function attempt({ api, edge, file, transfer, signal, onStored }: Attempt): Promise<void> {
+async function attempt({ api, edge, file, transfer, chunkBytes, signal, onStored }: Attempt): Promise<void> {
   const offline = new ApiError('offline', 'the connection was lost during the upload')
   const { Upload } = await import('tus-js-client').catch(() => Promise.reject(offline))
   signal.throwIfAborted()

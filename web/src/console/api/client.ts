@@ -88,7 +88,7 @@ export class Client {
     if (response.ok) return (await response.json()) as Calls[C][1]
     const body = (await response.json().catch(() => ({}))) as { message?: string; code?: string }
     throw new ApiError(
-      body.message ?? response.statusText,
+      body.message ?? `status ${response.status}`,
       response.headers.get('Parley-Kind') ?? body.code ?? 'unavailable',
       response.headers.get('Parley-Field') ?? '',
     )

@@ -477,6 +477,7 @@ export const chat: typeof en.chat = {
     offline: 'Die Verbindung wurde unterbrochen. Versuche es erneut, um das Hochladen fortzusetzen.',
     unavailable: 'Der Dateispeicher ist nicht erreichbar. Versuche es gleich noch einmal.',
     full: 'Der Server hat keinen Speicherplatz mehr. Informiere deinen Admin oder versuche es später erneut.',
+    proxy_limit: 'Ein Proxy vor Parley begrenzt die Größe von Uploads. Bitte deinen Admin, das Limit zu erhöhen.',
     unreadable: 'Die Datei ist nicht lesbar. Vielleicht ist sie ein Ordner oder wurde geändert oder gelöscht.',
   },
   sendsAfterUpload: 'Deine Nachricht wird nach dem Hochladen gesendet.',

@@ -447,6 +447,7 @@ export const chat = {
     offline: 'The connection was lost. Try again to resume the upload.',
     unavailable: 'File storage is unavailable. Try again in a moment.',
     full: 'The server is out of disk space. Tell your admin, or try again later.',
+    proxy_limit: 'A proxy in front of Parley limits the size of uploads. Ask your admin to raise its limit.',
     unreadable: 'This file can’t be read. It may be a folder, or it was changed or removed.',
   } as Record<string, string>,
   sendsAfterUpload: 'Your message will be sent when the upload finishes.',
