@@ -101,6 +101,8 @@ type Edge struct {
 	draining atomic.Bool
 	serving  atomic.Bool
 	wg       sync.WaitGroup
+
+	upgradeWarning sync.Once
 }
 
 // New validates the configuration and returns an edge. It performs no I/O.

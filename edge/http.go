@@ -19,6 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorilla/websocket"
+
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/tracing"
@@ -284,8 +286,9 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 	if e.draining.Load() {
 		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is draining; GET /api/v1/edges lists others", RetryAfter: time.Second}
 	}
-	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket over HTTP/1.1")
+	if !websocket.IsWebSocketUpgrade(r) {
+		e.warnOfMissingUpgrade(r)
+		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket and Connection: Upgrade over HTTP/1.1")
 	}
 	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
 		return problem.New(problem.Denied, "origin %q is not allowed to connect; ask the operator to add it to the edge's origins", o)

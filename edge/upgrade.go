@@ -34,6 +34,18 @@ func upgradeSocket(upgrader *websocket.Upgrader, buffers *readBufferPool, w http
 	return upgrade{ws: ws, conn: u.conn, br: u.br}, nil
 }
 
+// warnOfMissingUpgrade logs the first WebSocket handshake whose hop-by-hop headers a proxy has removed. It
+// ignores other requests, so that a crawler cannot use up the warning.
+func (e *Edge) warnOfMissingUpgrade(r *http.Request) {
+	if r.Header.Get("Sec-WebSocket-Key") == "" {
+		return
+	}
+	e.upgradeWarning.Do(func() {
+		e.log.Warn("a WebSocket request to /connect arrived without Upgrade, so clients cannot receive messages; make the reverse proxy use HTTP/1.1 and forward the Upgrade and Connection headers",
+			"peer", r.RemoteAddr, "protocol", r.Proto)
+	})
+}
+
 // upgradeWriter replaces the bufio.Reader of the hijacked connection with br. gorilla keeps using
 // that reader, which lets the edge attach pooled buffers to it.
 type upgradeWriter struct {
