@@ -47,6 +47,7 @@ package: ## Build a .deb and a .tar.gz into bin/package (VERSION=1.2.3, GOARCH=a
 
 .PHONY: check-package
 check-package: ## Install the package on a clean Debian and run every role (needs root and debootstrap)
+	bash deploy/check-sysctl.sh
 	bash deploy/check.sh
 
 ##@ Test (docs/contributing/testing.md)
@@ -72,8 +73,8 @@ test-all: test-tools ## Run every suite at full length without cached results; r
 	@$(GO) run ./test/internal/suites all
 
 .PHONY: test-tools
-test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs and Alertmanager
-	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager; do tools/engines/engines path $$program || exit; done
+test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs, Alertmanager, nginx and Caddy
+	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager nginx caddy; do tools/engines/engines path $$program || exit; done
 
 # A package whose tests import a way to start programs is never cached, unless it is listed here
 # because its tests start only their own binary.

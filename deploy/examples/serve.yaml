@@ -10,9 +10,12 @@ url: https://chat.example.com
 # To use a certificate of your own:
 # public_cert_dir: /etc/parley/certs/public
 
-# To run behind a proxy on this machine that terminates TLS:
+# To run behind a proxy on this machine that terminates TLS (see nginx.conf and Caddyfile):
 # plain_http: true
 # listen: 127.0.0.1:8080
+
+# To reach the internet through an HTTP proxy:
+# outbound_proxy: http://proxy.example.com:3128
 
 # To send invitations, password resets and notifications by email:
 # smtp: smtp.example.com:587
