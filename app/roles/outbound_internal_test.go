@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"crypto/tls"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ func TestOutboundProxy_CarriesS3AndSTS(t *testing.T) {
 	sts, bucket := httptest.NewServer(role), httptest.NewUnstartedServer(role.Require(s3test.NewBucket()))
 	defer sts.Close()
 	bucket.TLS = ca.Server("files.test", "backups.test")
+	bucket.TLS.ClientAuth = tls.NoClientCert
 	bucket.StartTLS()
 	defer bucket.Close()
 	s3test.SetRoleEnv(t, s3test.WebIdentity, "http://sts.test")

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -31,6 +32,7 @@ func refusingCA(t *testing.T, path string, status int) (c Config, addr string) {
 		fmt.Fprintf(w, `{"newNonce": "https://%s/nonce", "newAccount": "https://%[1]s/account", "newOrder": "https://%[1]s/order"}`, r.Host)
 	}))
 	server.TLS = ca.Server("127.0.0.1", "ca.test")
+	server.TLS.ClientAuth = tls.NoClientCert
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	c = Default()

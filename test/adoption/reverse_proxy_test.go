@@ -138,7 +138,7 @@ func TestServe_BehindRealProxies(t *testing.T) {
 	t.Parallel()
 	s, listen := newInstallation(t), testutil.FreeAddr(t)
 	s.url = "https://chat.test"
-	s.start("--plain-http", "--listen", listen, "--log-level", "info")
+	s.start("--plain-http", "--listen", listen, "--log", "info")
 	s.url = "http://" + listen
 	general, users := s.createWorkspace("acme", "ann")
 	var issued struct{ Token string }
