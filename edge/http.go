@@ -19,6 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorilla/websocket"
+
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/tracing"
@@ -29,11 +31,15 @@ import (
 
 const apiPrefix = "/api/v1/"
 
+// keepAliveTimeout exceeds the 600 s for which Google Cloud's load balancers reuse an idle connection. If
+// the edge closed it first, a request that was already on its way would fail.
+const keepAliveTimeout = 620 * time.Second
+
 // newServer returns the client-facing HTTP server.
 func (e *Edge) newServer(ctx context.Context) *http.Server {
 	s := &http.Server{
 		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withLocalClaims,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: keepAliveTimeout,
 		MaxHeaderBytes: 32 << 10, ErrorLog: slog.NewLogLogger(e.log.Handler(), slog.LevelDebug),
 		// An upload that waits for its cell must not use up the window that the client's posts need.
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 20, MaxReceiveBufferPerConnection: 4<<20 - 1},
@@ -280,8 +286,9 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 	if e.draining.Load() {
 		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is draining; GET /api/v1/edges lists others", RetryAfter: time.Second}
 	}
-	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket over HTTP/1.1")
+	if !websocket.IsWebSocketUpgrade(r) {
+		e.warnOfMissingUpgrade(r)
+		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket and Connection: Upgrade over HTTP/1.1")
 	}
 	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
 		return problem.New(problem.Denied, "origin %q is not allowed to connect; ask the operator to add it to the edge's origins", o)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -56,6 +57,10 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 	if err != nil {
 		return nil, err
 	}
+	proxy, err := c.Outbound.Load(log)
+	if err != nil {
+		return nil, err
+	}
 	a := &acmeCert{host: c.origin().host, ca: c.ACMECA, log: log, results: make(chan error, 1)}
 	quiet := zap.NewNop() // onEvent logs what an operator needs
 	configured := make(chan struct{})
@@ -66,13 +71,13 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
 		Storage: &certmagic.FileStorage{Path: filepath.Join(c.Data, "acme")}, OnEvent: a.onEvent, Logger: quiet,
-		DefaultServerName: a.host, FallbackServerName: a.host,
+		DefaultServerName: a.host, FallbackServerName: a.host, OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
 	})
 	// certmagic finds our listeners at these addresses, and then opens none of its own.
 	host, tlsPort := splitAddr(c.listen())
 	_, httpPort := splitAddr(c.httpListen())
 	template := certmagic.ACMEIssuer{
-		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, Logger: quiet,
+		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, HTTPProxy: proxy.ForRequest, Logger: quiet,
 		ListenHost: host, AltTLSALPNPort: tlsPort, AltHTTPPort: httpPort, DisableHTTPChallenge: httpPort == 0,
 	}
 	if c.ACMECA == certmagic.LetsEncryptProductionCA {
@@ -149,6 +154,11 @@ func (a *acmeCert) explain(err error) error {
 	case !refused || refusal.Type == acme.ProblemTypeServerInternal:
 		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
 			"acme_ca: cannot get a certificate for %s from %s: %v. Check that this machine can reach the CA and trusts it (acme_ca_file), or set public_cert_dir", a.host, a.ca, err)}
+	// Let's Encrypt sheds load with status 503 and the type rateLimited. If that document omits the
+	// status, the client fills it in except after a GET request that failed with 5xx.
+	case refusal.Status >= http.StatusInternalServerError || refusal.Type == acme.ProblemTypeRateLimited && refusal.Status == 0:
+		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
+			"acme_ca: cannot get a certificate for %s, because %s is temporarily unavailable: %s", a.host, a.ca, refusal.Detail)}
 	case refusal.Type == acme.ProblemTypeRateLimited:
 		return problem.Field("url", "the CA's rate limit for %s is reached: %s. Try again later, or set public_cert_dir", a.host, refusal.Detail)
 	default:

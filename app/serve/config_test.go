@@ -38,6 +38,7 @@ func TestConfig_DerivesListenersFromTheURL(t *testing.T) {
 		{"--url http://127.0.0.1:8080 --smtp localhost:25", "http://127.0.0.1:8080", "127.0.0.1:8080", "", false, 0},
 		{"--url http://[::1]:80 --smtp localhost:25", "http://[::1]", "[::1]:80", "", false, 0},
 		{"--url http://localhost:8080", "http://localhost:8080", "127.0.0.1:8080", "", false, 0},
+		{"--url https://chat.corp.local --public-cert-dir c", "https://chat.corp.local", ":443", ":80", false, 1},
 		{"--url http://chat.lan", "http://chat.lan", ":80", "", false, 1},
 	} {
 		got := configFrom(t, "", "--data d "+c.args)
@@ -64,6 +65,7 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--plain-http":                  "listen: is required with plain_http",
 		valid + "--listen 8080":                 "listen: \"8080\" must be host:port",
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
+		valid + "--outbound-proxy proxy:3128":   "outbound_proxy: must be",
 		valid + "--smtp-user u":                 "smtp: is required",
 		valid + "--smtp a:25 --mail-from x":     "from: must be an address",
 		valid + "--trusted-proxies proxy":       "trusted_proxies:",

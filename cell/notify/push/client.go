@@ -2,6 +2,7 @@ package push
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"parley/internal/outbound"
 )
 
 const (
@@ -30,11 +33,13 @@ type ClientOptions struct {
 	TLS      *tls.Config // nil trusts the system's CAs
 	Resolver Resolver    // nil selects the system's resolver
 	Dialer   Dialer      // nil selects a TCP dialer
+
+	Proxy *outbound.Proxy // nil connects directly
 }
 
 // Client sends HTTP requests to push services. It applies its Policy to the address of every
-// connection, follows no redirects, and limits the size and duration of a response. It ignores the
-// proxy environment variables, because a proxy would resolve names without the Policy.
+// connection, follows no redirects, and limits the size and duration of a response. It uses only
+// the proxy in its options, and ignores the proxy environment variables.
 type Client struct {
 	policy Policy
 	http   *http.Client
@@ -52,7 +57,7 @@ func NewClient(o ClientOptions) *Client {
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:            guard{o.Policy, o.Resolver, o.Dialer}.dial,
+			DialContext:            guard{o.Policy, o.Resolver, o.Dialer, o.Proxy}.dial,
 			TLSClientConfig:        o.TLS.Clone(),
 			TLSHandshakeTimeout:    connectTimeout,
 			ForceAttemptHTTP2:      true,
@@ -80,6 +85,8 @@ type Response struct {
 	Status     int
 	RetryAfter time.Duration
 	Body       []byte
+
+	description string // Microsoft's service explains an error in a header
 }
 
 // Post sends one request. It returns an *Error if no response arrives.
@@ -96,7 +103,10 @@ func (c *Client) Post(ctx context.Context, endpoint string, header http.Header, 
 	defer func() { _ = resp.Body.Close() }()
 	// The status decides the outcome, so a body that is cut off does not matter.
 	data, _ := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
-	return Response{Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header.Get("Retry-After")), Body: data}, nil
+	return Response{
+		Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header.Get("Retry-After")), Body: data,
+		description: resp.Header.Get("X-WNS-Error-Description"),
+	}, nil
 }
 
 func transportError(err error) *Error {
@@ -119,8 +129,8 @@ func (r Response) Failure(service string) *Error {
 	if r.Status == http.StatusRequestTimeout || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError {
 		e.Class, e.RetryAfter = Retry, r.RetryAfter
 	}
-	if len(r.Body) > 0 {
-		e.Cause = fmt.Errorf("%q", r.Body[:min(len(r.Body), loggedBytesMax)])
+	if detail := cmp.Or(r.description, string(r.Body)); detail != "" {
+		e.Cause = fmt.Errorf("%q", detail[:min(len(detail), loggedBytesMax)])
 	}
 	return e
 }
