@@ -3,13 +3,13 @@ package cli
 import (
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"parley/app/cli/flagalias"
 	"parley/internal/pki"
+	"parley/internal/textfile"
 	"parley/regions"
 )
 
@@ -84,7 +84,7 @@ func loadCertHolders(dirs []string) (out []regions.Holder, err error) {
 			if err != nil || d.Name() != "cert.pem" {
 				return err
 			}
-			text, err := os.ReadFile(path) //nolint:gosec // the operator supplies the directory
+			text, err := textfile.ReadCredential(path)
 			if err != nil {
 				return err
 			}

@@ -22,6 +22,7 @@ import (
 	"parley/internal/bytesize"
 	"parley/internal/problem"
 	"parley/internal/slack"
+	"parley/internal/textfile"
 	"parley/internal/wire/chat"
 )
 
@@ -116,15 +117,15 @@ func readSlackToken(file string) (string, error) {
 		if strings.HasPrefix(file, "xox") && !strings.ContainsAny(file, "./") {
 			return "", usage("--slack-token-file takes the name of a file; put the token into a file or into %s", slackTokenEnv)
 		}
-		b, err := os.ReadFile(file)
+		b, err := textfile.ReadCredential(file)
 		if err != nil {
 			return "", usage("--slack-token-file: %v", err)
 		}
 		token, source = string(b), file
 	}
-	token = strings.TrimPrefix(strings.Trim(token, "\uFEFF \t\r\n\"'"), "Bearer ")
+	token = strings.TrimPrefix(strings.Trim(token, " \t\r\n\"'"), "Bearer ")
 	if token == "" && file != "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", usage("%s must contain only a Slack token, such as xoxp-…, in plain ASCII or UTF-8", source)
+		return "", usage("%s must contain only a Slack token, such as xoxp-…", source)
 	}
 	return token, nil
 }

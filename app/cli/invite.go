@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 	"parley/internal/wire/chat"
 )
 
@@ -92,8 +92,8 @@ func readAddressFile(cmd *cobra.Command, name string) (string, error) {
 	if err != nil {
 		return "", usage("--file: %v", err)
 	}
-	if bytes.IndexByte(b, 0) >= 0 {
-		return "", usage("--file: %s is not UTF-8 text; save it as plain text or CSV", name)
+	if b, err = textfile.Decode(b); err != nil {
+		return "", usage("--file: %s: %v", name, err)
 	}
 	return string(b), nil
 }

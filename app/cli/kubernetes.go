@@ -17,6 +17,7 @@ import (
 	"parley/internal/operator"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // kubernetesCommand returns the commands that the Helm chart and the Terraform modules run.
@@ -145,7 +146,7 @@ func kubernetesPrepareEtcd() *cobra.Command {
 	}
 	certDir := cmd.Flags().String("cert-dir", "", "directory with the member's certificate (required)")
 	setKubernetesTask(cmd, func(ctx context.Context, log *slog.Logger, args []string) error {
-		template, err := os.ReadFile(args[0])
+		template, err := textfile.Read(args[0])
 		if err != nil {
 			return usage("TEMPLATE: %v", err)
 		}

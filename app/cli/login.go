@@ -13,6 +13,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 	"parley/internal/wire/chat"
 )
 
@@ -137,7 +138,7 @@ func (s *session) signIn(cmd *cobra.Command, t loginTarget) (*login, error) {
 		return nil, explainConnection(err, t.url)
 	}
 	if ca := setting(cmd, "ca", envCA); ca != "" {
-		pem, _ := os.ReadFile(ca) // loadSession has checked the file
+		pem, _ := textfile.ReadCredential(ca) // loadSession has checked the file
 		l.CA = string(pem)
 	}
 	if err := l.save(); err != nil {

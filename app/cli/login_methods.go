@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ import (
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/textfile"
 	"parley/internal/wire/chat"
 )
 
@@ -79,7 +81,7 @@ func linkByBrowser(cmd *cobra.Command, c *client.Client, server string, ws chat.
 
 // linkByPassword reads a password, and a second factor if the account has one.
 func linkByPassword(cmd *cobra.Command, c *client.Client, workspace, user string) (string, error) {
-	lines := bufio.NewReader(cmd.InOrStdin())
+	lines := sync.OnceValues(func() (*bufio.Reader, error) { return textfile.NewReader(cmd.InOrStdin(), maxSecretSize) })
 	password, err := promptSecret(cmd, lines, "Password")
 	if err != nil {
 		return "", err
@@ -100,8 +102,13 @@ func linkByPassword(cmd *cobra.Command, c *client.Client, workspace, user string
 }
 
 // promptSecret reads a line from standard input. On a terminal it prompts and hides the input.
-func promptSecret(cmd *cobra.Command, lines *bufio.Reader, name string) (string, error) {
-	read := func() string { line, _ := lines.ReadString('\n'); return strings.TrimRight(line, "\r\n") } // an error leaves it empty
+func promptSecret(cmd *cobra.Command, lines func() (*bufio.Reader, error), name string) (string, error) {
+	read := func() (line string) { // an error leaves the line empty
+		if r, err := lines(); err == nil {
+			line, _ = r.ReadString('\n')
+		}
+		return strings.TrimRight(line, "\r\n")
+	}
 	if f, ok := cmd.InOrStdin().(*os.File); ok && isTerminal(f) {
 		fd := int(f.Fd())
 		state, err := term.GetState(fd)

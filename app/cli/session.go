@@ -26,6 +26,7 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // Names of environment variables.
@@ -130,7 +131,7 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 		ca = s.info.CA
 	}
 	if ca != "" {
-		pem, err := os.ReadFile(ca)
+		pem, err := textfile.ReadCredential(ca)
 		if err != nil {
 			return nil, usage("--ca: %v", err)
 		}
@@ -184,7 +185,7 @@ func readSecret(cmd *cobra.Command, flag, value string) (string, error) {
 	if err != nil {
 		return "", usage("--%s: %v", flag, err)
 	}
-	if b = bytes.TrimSpace(b); len(b) == 0 {
+	if b = bytes.TrimSpace(textfile.DecodeCredential(b)); len(b) == 0 {
 		return "", usage("--%s: no token found in %s", flag, value)
 	}
 	return string(b), cmd.Flags().Set(flag, string(b)) // save the value, because standard input can be read only once

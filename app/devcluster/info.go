@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 	"parley/internal/topology"
 )
 
@@ -104,7 +104,7 @@ const InfoFileNormal = "data/" + InfoFile
 // LoadInfo reads a dev.json.
 func LoadInfo(file string) (Info, error) {
 	var info Info
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if err != nil {
 		return info, problem.Wrap(err, problem.NotFound, "cannot read %s; check that `parley dev` is running", file)
 	}

@@ -9,10 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
-
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // row holds the requested columns of one CSV record.
@@ -24,17 +22,15 @@ type row struct {
 // readCSV parses a CSV file saved by a spreadsheet application. It detects the separator, encoding
 // and line endings, and accepts columns in any order.
 func readCSV(file string, data []byte, columns ...string) ([]row, error) {
-	text, err := decodeText(data)
+	data, err := textfile.Decode(data)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s: not a text file; save it as CSV", file)
+		return nil, problem.New(problem.Invalid, "%s: %v", file, err)
 	}
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n") // classic Mac OS line endings
-	}
+	text := string(data)
 	first, rest, _ := strings.Cut(text, "\n")
 	skipped := 0
 	comma := separator(first)
-	if sep, ok := strings.CutPrefix(strings.ToLower(strings.TrimRight(first, "\r")), "sep="); ok && len(sep) == 1 { // Excel's separator directive
+	if sep, ok := strings.CutPrefix(strings.ToLower(first), "sep="); ok && len(sep) == 1 { // Excel's separator directive
 		text, skipped = rest, 1
 		comma = rune(sep[0])
 	}
@@ -107,24 +103,6 @@ func separator(head string) rune {
 		}
 	}
 	return best
-}
-
-// decodeText converts UTF-8, UTF-16 or Windows-1252 data to a string.
-func decodeText(data []byte) (string, error) {
-	enc := unicode.UTF8BOM
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}), len(data) > 1 && data[0] != 0 && data[1] == 0:
-		enc = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-		if data[1] == 0 {
-			enc = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-		}
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}), len(data) > 1 && data[0] == 0:
-		enc = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	case !utf8.Valid(data):
-		enc = charmap.Windows1252
-	}
-	out, err := enc.NewDecoder().Bytes(data)
-	return strings.TrimPrefix(string(out), "\ufeff"), err
 }
 
 // formulaPrefixes holds the characters that start a spreadsheet formula, and the apostrophe that

@@ -13,6 +13,7 @@ import (
 
 	"parley/internal/disk"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // Lock creates the data directory and prevents other processes from using it. command names the
@@ -40,7 +41,7 @@ func OperatorTokenFile(dir string) string { return filepath.Join(dir, "operator-
 // OperatorToken loads the initial operator token of a data directory, generating it on first use.
 func OperatorToken(dir string) (string, error) {
 	file := OperatorTokenFile(dir)
-	b, err := os.ReadFile(file)
+	b, err := textfile.ReadCredential(file)
 	if err == nil {
 		return strings.TrimSpace(string(b)), nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 	"parley/regions"
 )
 
@@ -78,7 +79,7 @@ func (c Control) bootstrapToken() (string, error) {
 	if c.BootstrapTokenFile == "" {
 		return "", nil
 	}
-	b, err := os.ReadFile(c.BootstrapTokenFile)
+	b, err := textfile.ReadCredential(c.BootstrapTokenFile)
 	if errors.Is(err, fs.ErrNotExist) && c.initialized() {
 		return "", nil
 	}

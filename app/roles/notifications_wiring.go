@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"parley/cell/worker"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // wireNotifications sets up the service that the API and the notifications worker share.
@@ -80,7 +80,7 @@ func (a APNs) addTo(p *notify.Providers, client *push.Client) error {
 	if a.KeyFile == "" {
 		return nil
 	}
-	key, err := os.ReadFile(a.KeyFile)
+	key, err := textfile.ReadCredential(a.KeyFile)
 	if err == nil {
 		p.APNs, err = apns.New(client, apns.Config{Key: key, KeyID: a.KeyID, TeamID: a.TeamID, Topic: a.Topic, BaseURL: a.URL})
 	}
@@ -91,7 +91,7 @@ func (f FCM) addTo(p *notify.Providers, client *push.Client) error {
 	if f.CredentialsFile == "" {
 		return nil
 	}
-	credentials, err := os.ReadFile(f.CredentialsFile)
+	credentials, err := textfile.ReadCredential(f.CredentialsFile)
 	if err == nil {
 		p.FCM, err = fcm.New(client, fcm.Config{Credentials: credentials, BaseURL: f.URL})
 	}
@@ -118,7 +118,7 @@ func (s SMTP) load(from string) (mail.SMTPConfig, error) {
 		if file == "" {
 			return ""
 		}
-		b, err := os.ReadFile(file)
+		b, err := textfile.ReadCredential(file)
 		faults = append(faults, err)
 		return strings.TrimRight(string(b), "\r\n")
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // acmeTimeout limits the wait for the first certificate.
@@ -38,7 +38,7 @@ func (c Config) acmeRoots() (*x509.CertPool, error) {
 	if c.ACMECAFile == "" {
 		return nil, nil
 	}
-	pem, err := os.ReadFile(c.ACMECAFile)
+	pem, err := textfile.ReadCredential(c.ACMECAFile)
 	if err != nil {
 		return nil, problem.Field("acme_ca_file", "%v", err)
 	}

@@ -3,9 +3,9 @@ package cluster
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"os"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // ClientTLS returns the TLS configuration for clients of the edges, or nil if they do not use TLS.
@@ -18,7 +18,7 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 
 // TrustCA returns a client configuration that accepts certificates for localhost from one CA.
 func TrustCA(file string) (*tls.Config, error) {
-	pem, err := os.ReadFile(file)
+	pem, err := textfile.ReadCredential(file)
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(pem) {
 		return nil, problem.Wrap(err, problem.Invalid, "cannot read the CA certificate %s", file)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 const (
@@ -104,7 +105,8 @@ func readKeyFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }() // it was only read
-	return io.ReadAll(io.LimitReader(f, keyFileBytesMax))
+	text, err := io.ReadAll(io.LimitReader(f, keyFileBytesMax))
+	return textfile.DecodeCredential(text), err
 }
 
 // Empty reports whether there is no key.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"parley/chaos/swarm"
 	"parley/internal/problem"
 	"parley/internal/slack"
+	"parley/internal/textfile"
 )
 
 // Replay returns the `parley bench replay` command.
@@ -97,7 +97,7 @@ func (r replay) run(cmd *cobra.Command, file string) error {
 
 // loadUsers reads the seeded users from file and assigns edges to them round-robin.
 func loadUsers(file string, edges []string) ([]swarm.Person, error) {
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "--users: %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"parley/internal/disk"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 const (
@@ -59,7 +60,7 @@ func (c cellConfig) usesEngines() bool {
 // dataDir returns the data directory of a cell on embedded stores, which has only one process.
 func (p Process) dataDir() (string, error) {
 	var config cellConfig
-	b, err := os.ReadFile(p.Config)
+	b, err := textfile.Read(p.Config)
 	if err != nil {
 		return "", err
 	}

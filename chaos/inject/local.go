@@ -21,6 +21,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/process"
 	"parley/internal/sleep"
+	"parley/internal/textfile"
 )
 
 // Host controls the processes of nodes.
@@ -163,7 +164,7 @@ func flagValue(args []string, names ...string) string {
 // overrides the config file.
 func (p Process) runs(n Node) bool {
 	var config struct{ ID, Name string }
-	if b, err := os.ReadFile(p.Config); err != nil || yaml.Unmarshal(b, &config) != nil || len(p.Args) < 2 {
+	if b, err := textfile.Read(p.Config); err != nil || yaml.Unmarshal(b, &config) != nil || len(p.Args) < 2 {
 		return false
 	}
 	if n.Role == scenario.RoleEtcd {

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,18 +10,16 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"parley/internal/problem"
 	"parley/internal/settings"
+	"parley/internal/textfile"
 )
 
 // Limits that keep parsing fast.
@@ -129,20 +126,13 @@ func findDuration(root ast.Node, message string) *token.Token {
 	return nil
 }
 
-// toUTF8 accepts UTF-8, and UTF-16 with a byte order mark. It normalizes line endings.
 func toUTF8(content []byte) (string, *Problem) {
 	if len(content) > maxFileBytes {
 		return "", &Problem{1, 1, fmt.Sprintf("the file exceeds the limit of %d KiB", maxFileBytes>>10)}
 	}
-	b, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	b, err := textfile.Decode(content)
 	if err != nil {
-		b = content
-	}
-	b = bytes.ReplaceAll(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
-	for i, line := range bytes.Split(b, []byte("\n")) {
-		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
-			return "", &Problem{i + 1, 1, "this line is not valid UTF-8 text; save the file as UTF-8"}
-		}
+		return "", &Problem{1, 1, err.Error()}
 	}
 	return string(b), nil
 }

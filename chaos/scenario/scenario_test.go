@@ -37,7 +37,7 @@ func TestParse_FilesAsUsersSaveThem(t *testing.T) {
 	want := parse(t, scenario.Example)
 	utf16, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(scenario.Example)
 	for name, text := range map[string]string{
-		"CRLF": strings.ReplaceAll(scenario.Example, "\n", "\r\n"), "BOM": "\ufeff" + scenario.Example, "UTF-16": utf16,
+		"CRLF": strings.ReplaceAll(scenario.Example, "\n", "\r\n"), "BOM": "\ufeff" + scenario.Example, "UTF-16": utf16, "Windows-1252": scenario.Example + "# caf\xe9\n",
 		"no final newline": strings.TrimSpace(scenario.Example), "end marker": scenario.Example + "...\n", "empty second document": scenario.Example + "---\n",
 	} {
 		if got := parse(t, text); !reflect.DeepEqual(got, want) {
@@ -63,7 +63,7 @@ func TestParse_ErrorsNameTheirLine(t *testing.T) {
 	}{
 		{"", 1, "empty"},
 		{"# nothing\n", 1, "empty"},
-		{"name: caf\xe9\n", 1, "UTF-8"},
+		{"PK\x03\x04\x14\x00", 1, "not a text file"},
 		{"name: a\n", 1, "needs 1 to"},
 		{"faults: [{do: move}]\nname: A b\n", 2, "lowercase"},
 		{head + "  - do: move\n    fro: 3s\n", 4, `unknown field "fro"`},

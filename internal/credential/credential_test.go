@@ -34,7 +34,9 @@ func wantFault(t *testing.T, err error, field, file string) {
 }
 
 func TestSecret(t *testing.T) {
-	for text, want := range map[string]string{"sesame\n": "sesame", "sesame": "sesame", " se same \r\n": " se same "} {
+	for text, want := range map[string]string{
+		"sesame\n": "sesame", "sesame": "sesame", " se same \r\n": " se same ", "\ufeffsesame\r\n": "sesame", "\xff\xfes\x00e\x00\r\x00\n\x00": "se",
+	} {
 		if got, err := credential.Secret("password_file", write(t, text), nil); got.Get() != want || err != nil {
 			t.Errorf("%q is read as %q, %v", text, got.Get(), err)
 		}

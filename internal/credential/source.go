@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // Source holds a value that is parsed from files. It is safe for concurrent use.
@@ -124,7 +125,7 @@ func (f file) read() (string, error) {
 	if int64(len(b)) > f.bytesMax {
 		return "", problem.Field(f.field, "%s is larger than %d bytes; check that it is the right file", f.path, f.bytesMax)
 	}
-	return string(b), nil
+	return string(textfile.DecodeCredential(b)), nil
 }
 
 // wrapField returns a field error with an underlying cause.

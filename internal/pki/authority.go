@@ -19,6 +19,7 @@ import (
 
 	"parley/internal/disk"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // File names in CA and Bundle directories.
@@ -47,14 +48,14 @@ type Authority struct {
 
 // OpenAuthority loads the CA in dir, creating it if necessary.
 func OpenAuthority(dir string) (*Authority, error) {
-	certPEM, err := os.ReadFile(filepath.Join(dir, caFile))
+	certPEM, err := textfile.ReadCredential(filepath.Join(dir, caFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return makeAuthority(dir)
 	}
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA certificate in %s", dir)
 	}
-	keyPEM, err := os.ReadFile(filepath.Join(dir, caKeyFile))
+	keyPEM, err := textfile.ReadCredential(filepath.Join(dir, caKeyFile))
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA key in %s", dir)
 	}

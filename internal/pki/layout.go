@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // layout is the set of file names that one tool uses in a certificate directory.
@@ -47,7 +48,7 @@ func readFiles(dir string, names ...string) ([][]byte, error) {
 	out := make([][]byte, len(names))
 	for i, name := range names {
 		var err error
-		if out[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
+		if out[i], err = textfile.ReadCredential(filepath.Join(dir, name)); err != nil {
 			return nil, readError(filepath.Join(dir, name), err)
 		}
 	}

@@ -165,3 +165,17 @@ func caSubjects(t *testing.T, text []byte) (out [][]byte) {
 	}
 	return out
 }
+
+func TestLoad_FilesSavedOnWindows(t *testing.T) {
+	ca, err := pki.OpenAuthority(t.TempDir())
+	testutil.Must(t, err)
+	issued, err := ca.Issue(pki.Identity{Region: "eu", Role: pki.RoleEdge, Name: "n"}, []string{"127.0.0.1"})
+	testutil.Must(t, err)
+	root, cert, key := pemFiles(t, issued)
+	dir := t.TempDir()
+	for name, text := range map[string]string{"ca.pem": root, "cert.pem": cert, "key.pem": key} {
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, name), []byte("\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")), 0o600))
+	}
+	_, err = pki.LoadBundle(dir)
+	testutil.Must(t, err)
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // fileBytesMax limits the size of a config file. A cell with eight gateways needs about 2 KB.
@@ -120,12 +121,12 @@ func loadFile(file string, into any) error {
 	if err == nil && info.Size() > fileBytesMax {
 		return problem.Field("config", "%s has %d bytes; the limit for a config file is %d", file, info.Size(), fileBytesMax)
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return problem.Field("config", "file %s does not exist", file)
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "config: cannot read %s", file)
+		return problem.Wrap(err, problem.Invalid, "config: cannot read %s: %v", file, errors.Unwrap(err))
 	}
 	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
 		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, InvisibleCharacterHint(string(b)), formatYAMLError(err))

@@ -120,3 +120,15 @@ func TestLoad_ErrorsNameTheSetting(t *testing.T) {
 		})
 	}
 }
+
+func TestLoad_FilesAsEditorsSaveThem(t *testing.T) {
+	for name, file := range map[string]string{
+		"byte order mark": "\ufeff# Team chat\r\nname: é\r\n",
+		"UTF-16":          "\xff\xfen\x00a\x00m\x00e\x00:\x00 \x00\xe9\x00",
+		"Windows-1252":    "name: \xe9\r\n",
+	} {
+		if got, err := load(t, file, ""); err != nil || got.Name != "é" {
+			t.Errorf("%s: got %q, %v", name, got.Name, err)
+		}
+	}
+}

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"golang.org/x/text/encoding/unicode"
+	"parley/internal/textfile"
 )
 
 var (
@@ -36,7 +36,7 @@ func forEachElement(f file, do func(raw []byte, at position) error) error {
 	}
 	defer func() { _ = src.Close() }() // read-only
 	e := arrayScanner{file: f.path, line: 1}
-	if e.r, err = newUTF8Reader(&sizeLimitReader{src, f.UncompressedSize64}, int(min(f.UncompressedSize64+1, bufferSize))); err != nil {
+	if e.r, err = textfile.NewReader(&sizeLimitReader{src, f.UncompressedSize64}, int(min(f.UncompressedSize64+1, bufferSize))); err != nil {
 		return e.wrapError(err)
 	}
 	switch first, err := e.skipSeparators(); {
@@ -205,27 +205,4 @@ func (r *sizeLimitReader) Read(b []byte) (int, error) {
 	}
 	r.left -= uint64(n) //nolint:gosec // n is not negative
 	return n, err
-}
-
-// newUTF8Reader returns a reader that strips a byte order mark and converts UTF-16 to UTF-8.
-func newUTF8Reader(src io.Reader, bufferBytes int) (*bufio.Reader, error) {
-	r := bufio.NewReaderSize(src, bufferBytes)
-	mark, err := r.Peek(3)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	endian := unicode.LittleEndian
-	switch {
-	case bytes.Equal(mark, []byte("\xef\xbb\xbf")):
-		_, err := r.Discard(len(mark))
-		return r, err
-	case len(mark) < 2:
-		return r, nil
-	case mark[0] == 0xfe && mark[1] == 0xff, mark[0] == 0:
-		endian = unicode.BigEndian
-	case mark[0] == 0xff && mark[1] == 0xfe, mark[1] == 0:
-	default:
-		return r, nil
-	}
-	return bufio.NewReaderSize(unicode.UTF16(endian, unicode.UseBOM).NewDecoder().Reader(r), bufferSize), nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // settings holds the values of the provider block.
@@ -31,7 +32,7 @@ type devInfo struct {
 func resolveConfig(s settings) (cfg operator.Config, err error) {
 	var dev devInfo
 	if file := cmp.Or(s.devFile, os.Getenv("PARLEY_DEV")); file != "" {
-		b, err := os.ReadFile(file)
+		b, err := textfile.Read(file)
 		if err == nil {
 			err = json.Unmarshal(b, &dev)
 		}
@@ -63,7 +64,7 @@ func readToken(given string) (string, error) {
 	if !named {
 		return given, nil
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.ReadCredential(file)
 	if err != nil {
 		return "", problem.Field("token", "%v", err)
 	}
@@ -79,7 +80,7 @@ func loadTLSConfig(file string) (*tls.Config, error) {
 	if file == "" {
 		return nil, nil //nolint:nilnil // nil selects the default TLS config
 	}
-	pem, err := os.ReadFile(file)
+	pem, err := textfile.ReadCredential(file)
 	if err != nil {
 		return nil, problem.Field("ca_file", "%v", err)
 	}
