@@ -43,7 +43,7 @@ func inviteCreate() *cobra.Command {
 	channels := cmd.Flags().StringSlice("channel", nil, "comma-separated channels that the users join; required for guests")
 	reusable := cmd.Flags().Bool("reusable", false, "let any number of users join with the link until it expires")
 	ttl := cmd.Flags().Duration("ttl", chat.InvitationLife, "time until the invitation expires, at most 720h")
-	file := cmd.Flags().String("file", "", "text file with more addresses, or - for standard input")
+	file := cmd.Flags().String("file", "", "text or CSV file with more addresses, or - for standard input")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		r := chat.InvitationRequest{Role: chat.Role(strings.ToLower(*role)), Reusable: *reusable, TTLSeconds: int64(ttl.Seconds())}
@@ -60,7 +60,7 @@ func inviteCreate() *cobra.Command {
 			return err
 		}
 		// An empty argument, as from an unset shell variable, must not result in a link for anyone.
-		if r.Emails = strings.TrimSpace(strings.Join(args, " ") + "\n" + listed); r.Emails == "" && (len(args) > 0 || *file != "") {
+		if r.Emails = strings.Trim(strings.Join(args, " ")+"\n"+listed, " \n"); strings.TrimSpace(r.Emails) == "" && (len(args) > 0 || *file != "") {
 			return usage("the list of addresses is empty; omit it to create a link")
 		}
 		for _, name := range *channels {
