@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/presence"
@@ -29,6 +30,7 @@ type checked struct {
 	recipients map[topology.UserID]*recipient // without devices that are signed out
 	suppressed map[topology.UserID]reason
 	statuses   map[topology.UserID]presence.Status
+	triggers   map[topology.UserID]trigger // of the current text; nil unless the message was edited
 }
 
 // contentFor returns what the notification says to one of the users.
@@ -39,8 +41,15 @@ func (c *checked) contentFor(u topology.UserID) content {
 	return c.content
 }
 
-// reasonAgainst returns why a notice must not be sent, or "" if it must.
-func (c *checked) reasonAgainst(n notice) reason {
+// reasonAgainst returns why a notice must not be sent to a target, or "" if it must. It updates the
+// notice's trigger if an edit has changed it.
+func (c *checked) reasonAgainst(n *notice, target string) reason {
+	if t, edited := c.triggers[n.user]; edited {
+		if t == triggerNone || target == kindEmail && !t.inDigests() {
+			return reasonNoTrigger
+		}
+		n.trigger = t
+	}
 	if why := c.suppressed[n.user]; why != "" {
 		return why
 	}
@@ -48,6 +57,14 @@ func (c *checked) reasonAgainst(n notice) reason {
 		return reasonOffline
 	}
 	return ""
+}
+
+// suppressAll cancels the notifications of all the given users.
+func (c *checked) suppressAll(us []topology.UserID, why reason) *checked {
+	for _, u := range us {
+		c.suppressed[u] = why
+	}
+	return c
 }
 
 // recheckDelay returns how long a notification waits for a second check if its user is active.
@@ -65,17 +82,20 @@ func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us 
 	if c.users, err = e.dir.UsersByID(ctx, ws.Place(), us); err != nil {
 		return nil, err
 	}
-	c.content, err = e.loadContent(ctx, ws, p, false)
-	if err == nil && slices.ContainsFunc(us, func(u topology.UserID) bool { return c.users[u].Guest }) {
-		c.forGuests, err = e.loadContent(ctx, ws, p, true)
+	m, err := e.loadMessage(ctx, p)
+	if err == nil {
+		c.content, err = e.loadContent(ctx, ws, p, &m, false)
 	}
-	if problem.Is(err, problem.NotFound) {
-		for _, u := range us {
-			c.suppressed[u] = reasonDeleted
-		}
-		return c, nil
-	} else if err != nil {
+	if err == nil && slices.ContainsFunc(us, func(u topology.UserID) bool { return c.users[u].Guest }) {
+		c.forGuests, err = e.loadContent(ctx, ws, p, &m, true)
+	}
+	switch {
+	case problem.Is(err, problem.NotFound):
+		return c.suppressAll(us, reasonDeleted), nil
+	case err != nil:
 		return nil, err
+	case m.EditedRev != 0 && !channel.Posted(&m.Change):
+		return c.suppressAll(us, reasonImported), nil
 	}
 	if c.statuses, err = e.deps.Presence.Read(ctx, ws.Place(), us); err != nil {
 		return nil, err
@@ -89,6 +109,11 @@ func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us 
 	}
 	for _, r := range rs {
 		c.recipients[r.id] = r
+	}
+	if m.EditedRev != 0 {
+		if c.triggers, err = e.currentTriggers(ctx, p, &m, rs); err != nil {
+			return nil, err
+		}
 	}
 	return c, e.findSuppressed(ctx, p, us, c)
 }

@@ -28,13 +28,9 @@ type content struct {
 	Path  string // in the web client
 }
 
-// loadContent returns NotFound if the message or its channel was deleted.
-func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *post, forGuests bool) (content, error) {
+// loadContent returns NotFound if the message's channel was deleted.
+func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *post, m *history.Message, forGuests bool) (content, error) {
 	row, err := s.dir.Channel(ctx, ws.Place(), p.channel.Channel)
-	if err != nil {
-		return content{}, err
-	}
-	m, err := s.loadMessage(ctx, p)
 	if err != nil {
 		return content{}, err
 	}
@@ -48,7 +44,7 @@ func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *po
 	}
 	c := content{Title: title(author, row, p), Body: hiddenBody, Path: messagePath(ws, p)}
 	if !policy.HideText {
-		c.Body, err = s.body(ctx, p.channel, &m, forGuests)
+		c.Body, err = s.body(ctx, p.channel, m, forGuests)
 	}
 	return c, err
 }

@@ -131,7 +131,12 @@ func (e *engine) sendPushes(ctx context.Context, b *batch[*delivery]) {
 
 // startPush starts the request for a delivery and returns true, or records why it is not sent now.
 func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
-	why := c.reasonAgainst(d.notice)
+	why := c.reasonAgainst(&d.notice, d.device)
+	if d.isDuplicate(d.device, why == "") {
+		e.backlog.remove(d.ticket)
+		e.release(d.job)
+		return false
+	}
 	if delay := e.recheckDelay(); why == reasonActive && !d.rechecked && delay > 0 {
 		d.rechecked = true
 		e.record(d.notice, result{Target: d.device, Kind: d.provider.kind, Reason: reasonRecheck}, nil)

@@ -111,10 +111,13 @@ func (l *deliveryLog) set(rev topology.Rev, t trigger, r result) {
 		l.Entries = slices.Insert(l.Entries, i, logEntry{Rev: rev, Trigger: t})
 	}
 	e := &l.Entries[i]
-	if j := e.indexOf(r.Target); j >= 0 {
-		e.Results[j] = r
-	} else {
+	if r.Reason == reasonSent {
+		e.Trigger = t // an edit can change it
+	}
+	if j := e.indexOf(r.Target); j < 0 {
 		e.Results = append(e.Results, r)
+	} else if e.Results[j].Reason != reasonSent {
+		e.Results[j] = r
 	}
 }
 

@@ -148,12 +148,12 @@ func (e *engine) composeDigest(ctx context.Context, ws directory.Workspace, d *d
 		if err != nil {
 			return mail.Message{}, err
 		}
-		why := c.reasonAgainst(item.notice)
+		why := c.reasonAgainst(&d.items[i].notice, kindEmail)
 		if why == "" && !c.recipients[u].wantsEmail() {
 			why = reasonNoDevices
 		}
 		switch {
-		case item.job.state.dropped.Load(): // another worker takes over
+		case item.job.state.dropped.Load(), item.isDuplicate(kindEmail, why == ""): // another worker or job takes over
 			e.backlog.remove(item.ticket)
 			e.release(item.job)
 		case why != "":

@@ -79,7 +79,11 @@ func (x *explanation) load(ctx context.Context, u topology.UserID) (err error) {
 	}
 	var keywords keywordIndex
 	keywords.add(u, x.recipient.Keywords)
-	x.post = newPost(x.ref, x.direct, original, &keywords)
+	posted := newPost(x.ref, x.direct, original, &keywords)
+	x.post = newPost(x.ref, x.direct, &x.message.Change, &keywords)
+	if !posted.keywords[u] { // a keyword that an edit adds does not notify
+		x.post.keywords = nil
+	}
 	us := []topology.UserID{u}
 	memberships, err := x.dir.Memberships(ctx, x.ref, us)
 	if err != nil {
@@ -95,13 +99,17 @@ func (x *explanation) load(ctx context.Context, u topology.UserID) (err error) {
 	}
 	x.member, x.log = wasMember(memberships, u, &x.post), logs[u]
 	x.trigger = x.post.triggerFor(x.recipient, replies[u].Follows)
+	cause := x.post.Rev
+	if x.trigger.isMention() && x.trigger != posted.triggerFor(x.recipient, replies[u].Follows) {
+		cause, x.post.TS = x.message.EditedRev, x.message.EditedTS
+	}
 	values, err := x.dir.Settings(ctx, x.ref.Place, x.ref.Channel, []string{settingState, settingCursor})
 	x.since = decode[workspaceState](values[directory.SettingKey{Name: settingState}]).Since
-	x.scanned = x.post.Rev <= parseCursor(values[directory.SettingKey{Name: settingCursor, Channel: x.ref.Channel}])
+	x.scanned = cause <= parseCursor(values[directory.SettingKey{Name: settingCursor, Channel: x.ref.Channel}])
 	return err
 }
 
-// original returns the message as it was posted, if the log still has it. An edit does not notify.
+// original returns the message as it was posted, if the log still has it.
 func (x *explanation) original(ctx context.Context) (*change.Change, error) {
 	if x.message.EditedRev == 0 {
 		return &x.message.Change, nil
@@ -118,6 +126,9 @@ func (x *explanation) original(ctx context.Context) (*change.Change, error) {
 
 func (x *explanation) wire() chat.NotificationExplanation {
 	entry := x.log.entry(x.post.Rev)
+	if x.trigger.isMention() { // an edit has restored the mention, so the worker checks again
+		entry.Results = slices.DeleteFunc(slices.Clone(entry.Results), func(r result) bool { return r.Reason == reasonNoTrigger })
+	}
 	x.trigger = cmp.Or(entry.Trigger, x.trigger)
 	why, detail := x.withoutDeliveries()
 	results := entry.Results
@@ -145,7 +156,7 @@ func (x *explanation) wire() chat.NotificationExplanation {
 	if why == reasonRecheck {
 		why = reasonActive
 	}
-	if why == reasonOffline {
+	if why == reasonOffline || why == reasonNoTrigger {
 		why, x.trigger = reasonNoTrigger, triggerNone
 	} else if x.trigger == triggerHere {
 		x.trigger = triggerChannel
@@ -225,7 +236,7 @@ func (r reason) sentence() string {
 		reasonPending:   "A notification is waiting to be sent. Parley checks again whether you need it just before sending.",
 		reasonFailed:    "The notification could not be delivered.",
 		reasonOwn:       "You wrote this message.",
-		reasonNoTrigger: "The message did not mention you, and did not match your level, keywords or followed threads.",
+		reasonNoTrigger: "The message does not mention you, and does not match your level, keywords or followed threads.",
 		reasonLevelNone: "Your notification level for this channel was set to nothing.",
 		reasonMuted:     "You had muted this channel.",
 		reasonDND:       "Do not disturb was on.",

@@ -25,9 +25,9 @@ type partition struct {
 
 // span summarizes consecutive events of a channel.
 type span struct {
-	first, last topology.Rev      // of the posts; 0 if there are none
+	first, last topology.Rev      // of the posts and edits; 0 if there are none
 	after       eventlog.Position // precedes the first post's event
-	mentions    bool              // some post is a reply or has mentions
+	mentions    bool              // some post is a reply, or some post or edit has mentions
 	joined      bool              // the channel has new members
 }
 
@@ -73,7 +73,7 @@ func (in *intake) Enqueue(p topology.Shard, after eventlog.Position, events []ev
 	for _, e := range events {
 		var s span
 		switch {
-		case e.Kind.IsPost():
+		case e.Kind.IsPost(), e.Kind == change.Edited && !e.Plain:
 			s = span{first: e.Rev, last: e.Rev, after: after, mentions: !e.Plain}
 		case e.Kind == change.Joined || e.Kind == change.Created:
 			s = span{joined: true}
@@ -142,6 +142,7 @@ func (in *intake) advance(ch *channelState, rev topology.Rev, jobs ...*job) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, j := range jobs {
+		j.claims = ch.claimsFor(j)
 		j.after, j.element = ch.unscanned.after, ch.jobs.PushBack(j)
 	}
 	ch.scanned, ch.held = max(ch.scanned, rev), nil
@@ -162,7 +163,7 @@ func (in *intake) progress(ch *channelState) (finished topology.Rev, idle bool) 
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if j := ch.oldestJob(); j != nil {
-		return j.Rev - 1, false
+		return j.changeRev - 1, false
 	}
 	return ch.scanned, ch.unscanned.empty()
 }

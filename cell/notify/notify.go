@@ -5,7 +5,8 @@
 // A message passes through these stages:
 //
 //  1. The intake merges events into one range of revs per channel (intake.go).
-//  2. The scanner reads the posts that may notify a user, and creates a job for each (scan.go).
+//  2. The scanner reads the posts and edits that may notify a user, and creates a job for each
+//     (scan.go, edits.go).
 //  3. The planner resolves a job's recipients, one page at a time (plan.go).
 //  4. After a delay, each push or digest waits in its provider's queue, is checked again and is sent
 //     (deliver.go, digest.go, check.go).

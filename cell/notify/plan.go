@@ -24,10 +24,13 @@ const (
 	plansPerClass = 4
 )
 
-// job is a post that may notify users. It is referenced by the planner and by each delivery.
+// job is a post, or an edit that adds mentions, that may notify users. It is referenced by the planner
+// and by each delivery.
 type job struct {
 	post
 
+	changeRev topology.Rev // of the post or the edit
+	claims    *claims
 	incident  bool
 	workspace *workspace
 	state     *channelState
@@ -43,19 +46,22 @@ type job struct {
 	planned     int // users so far
 }
 
-// newJob returns the job for a post, or nil if the post cannot notify any user.
+// newJob returns the job for a post or an edit, or nil if it cannot notify any user.
 func newJob(ws *workspace, ch *channelState, c *change.Change) *job {
-	if c.Flags&change.Redacted != 0 {
-		return nil
-	}
 	direct := len(ch.participants) > 0
-	j := &job{
-		post: newPost(ch.ref, direct, c, &ws.snapshot.keywords), incident: ws.snapshot.incidents[ch.ref.Channel] != "",
-		workspace: ws, state: ch, needsThread: c.Kind == change.Reply && !direct,
-	}
-	j.addNamed(slices.Concat(ch.participants, j.mentions, slices.Collect(maps.Keys(j.keywords))))
-	if j.inChannel() {
-		j.addNamed(ch.watchers)
+	j := &job{changeRev: c.Rev, incident: ws.snapshot.incidents[ch.ref.Channel] != "", workspace: ws, state: ch}
+	switch {
+	case c.Flags&change.Redacted != 0:
+		return nil
+	case c.Kind.IsPost():
+		j.post, j.needsThread = newPost(ch.ref, direct, c, &ws.snapshot.keywords), c.Kind == change.Reply && !direct
+		j.addNamed(slices.Concat(ch.participants, j.mentions, slices.Collect(maps.Keys(j.keywords))))
+		if j.inChannel() {
+			j.addNamed(ch.watchers)
+		}
+	case !direct: // in a direct conversation, the post has notified everyone
+		j.post = editedPost(ch.ref, c)
+		j.addNamed(j.mentions)
 	}
 	if len(j.named) == 0 && !j.needsThread && j.everyone == triggerNone {
 		return nil
@@ -200,12 +206,12 @@ func (e *engine) schedule(j *job, rs []*recipient, replies map[topology.UserID]i
 		}
 		n := notice{job: j, user: r.id, trigger: t}
 		for _, d := range r.devicesAt(j.TS) {
-			if !logs[r.id].finished(j.Rev, d.ID) {
+			if j.needs(logs[r.id], d.ID) {
 				slot := ticket{place: j.channel.Place, provider: d.provider(), class: c, device: d.ID, due: due}
 				ds = append(ds, &delivery{notice: n, ticket: slot})
 			}
 		}
-		if r.emails(j.TS, t) && !logs[r.id].finished(j.Rev, kindEmail) {
+		if r.emails(j.TS, t) && j.needs(logs[r.id], kindEmail) {
 			e.addToDigest(n, c)
 		}
 	}

@@ -102,7 +102,7 @@ func (r *recipient) wantsEmail() bool { return r.address != "" && !r.NoEmail }
 
 // emails reports whether a message with a trigger belongs in the user's digest.
 func (r *recipient) emails(ts int64, t trigger) bool {
-	return r.wantsEmail() && r.EmailSince <= ts && t != triggerAll && t != triggerHere
+	return r.wantsEmail() && r.EmailSince <= ts && t.inDigests()
 }
 
 // devicesAt returns the devices that were registered when a message was posted.

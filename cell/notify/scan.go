@@ -91,8 +91,10 @@ func (s *scanner) findWatchers(ctx context.Context, snap *snapshot, ch topology.
 	return slices.Collect(maps.Keys(members)), err
 }
 
-// isOld reports whether a post was imported or precedes the horizon.
-func isOld(c *change.Change, horizon int64) bool { return c.TS < horizon || !channel.Posted(c) }
+// isOld reports whether a change precedes the horizon or is an imported post.
+func isOld(c *change.Change, horizon int64) bool {
+	return c.TS < horizon || c.Kind.IsPost() && !channel.Posted(c)
+}
 
 // skipOld skips the old posts at the start of a long range, such as that of an import or a move, with
 // a binary search.
@@ -122,7 +124,8 @@ func (s *scanner) skipOld(ctx context.Context, ch *channelState, horizon int64) 
 }
 
 // readPosts returns the unscanned posts among up to limit changes, and the last rev that it read.
-// Conflict means that the log no longer has rev from, and so no earlier one.
+// An edit that adds a mention counts as a post. Conflict means that the log no longer has rev from,
+// and so no earlier one.
 func (s *scanner) readPosts(ctx context.Context, ch *channelState, from, limit topology.Rev) (posts []*change.Change, upTo topology.Rev, err error) {
 	last := ch.unscanned.last
 	events, err := s.deps.Changes.Changes(ctx, ch.ref, from-1, int(min(limit, last-from+1))) //nolint:gosec // at most limit
@@ -133,7 +136,7 @@ func (s *scanner) readPosts(ctx context.Context, ch *channelState, from, limit t
 		return nil, 0, problem.New(problem.Unavailable, "rev %d is not readable from the channel log yet", from)
 	}
 	for i := range events {
-		if c := &events[i].Change; c.Kind.IsPost() && c.Rev <= last {
+		if c := &events[i].Change; (c.Kind.IsPost() || len(addedMentions(c)) > 0) && c.Rev <= last {
 			posts = append(posts, c)
 		}
 	}

@@ -27,6 +27,12 @@ const (
 	triggerHere    trigger = "here" // like triggerChannel, but only for connected users
 )
 
+func (t trigger) isMention() bool {
+	return t == triggerMention || t == triggerChannel || t == triggerHere
+}
+
+func (t trigger) inDigests() bool { return t != triggerAll && t != triggerHere }
+
 // post describes a message without its text, which is read again just before sending.
 type post struct {
 	change.Target
@@ -40,17 +46,21 @@ type post struct {
 
 func newPost(ch topology.ChannelRef, direct bool, c *change.Change, keywords *keywordIndex) post {
 	p := post{Target: *c.AsTarget(), channel: ch, direct: direct}
-	for _, u := range c.Mentions {
-		if u == change.MentionAll {
-			p.everyone = everyoneTrigger(c.Text)
-		} else {
-			p.mentions = append(p.mentions, u)
-		}
-	}
+	p.setMentions(c.Mentions, c.Text)
 	if !direct {
 		p.keywords = keywords.match(c.Text)
 	}
 	return p
+}
+
+func (p *post) setMentions(mentions []topology.UserID, text string) {
+	for _, u := range mentions {
+		if u == change.MentionAll {
+			p.everyone = everyoneTrigger(text)
+		} else {
+			p.mentions = append(p.mentions, u)
+		}
+	}
 }
 
 // everyoneTrigger distinguishes @here from @channel and @everyone, which the log stores alike.
