@@ -73,7 +73,7 @@ func (r role[C]) command() *cobra.Command {
 	}
 	f := cmd.Flags()
 	file := f.String("config", "", "path to the YAML configuration file ($PARLEY_CONFIG)")
-	check := f.Bool("check-config", false, "validate the configuration and the servers it refers to, report all errors, and exit")
+	check := f.Bool("check-config", false, "validate the configuration and the files and servers it refers to, report all errors, and exit")
 	level := f.String("log", cmp.Or(r.logLevel, "info"), "log level: debug, info, warn or error")
 	format := f.String("log-format", cmp.Or(r.logFormat, "json"), "log format: text or json")
 	settings.AddExpandFlag(f)
@@ -93,11 +93,11 @@ func (r role[C]) command() *cobra.Command {
 		if err := settings.Load(name, &c, f, os.Getenv); err != nil {
 			return roleResult(cmd.Context(), err, false)
 		}
-		if err := c.Validate(); err != nil {
-			return err
+		if err = c.Validate(); err == nil && *check {
+			err = checkConfig(cmd, c)
 		}
-		if *check {
-			return checkConfig(cmd, c)
+		if err != nil || *check {
+			return settings.Locate(err, name, &c, f, os.Getenv)
 		}
 		return r.serve(cmd.Context(), c, log)
 	}

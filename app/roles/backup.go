@@ -105,7 +105,7 @@ func (c Cell) checkBackup(ctx context.Context) error {
 		return nil
 	}
 	if !backup.IsS3(c.Backup.To) {
-		return withSection("backup", checkDir(c.Backup.To, c.dirOwner()))
+		return checkDir("backup.to", c.Backup.To, c.dirOwner())
 	}
 	l, err := c.openBackups(c.Backup.bucket())
 	if err != nil {

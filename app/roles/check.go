@@ -13,6 +13,7 @@ import (
 
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/settings"
 	"parley/internal/textfile"
 	"parley/regions"
 )
@@ -24,7 +25,11 @@ func (c Control) Check(context.Context) error {
 	}
 	_, identity := c.identity(pki.RoleControl)
 	_, token := c.bootstrapToken()
-	return errors.Join(identity, token, checkDir(c.Dir, c.dirOwner()))
+	err := errors.Join(identity, token, checkDir("dir", c.Dir, c.dirOwner()))
+	if c.Snapshots.Dir != "" && !c.Snapshots.Disabled {
+		err = errors.Join(err, checkDir("snapshots.dir", c.Snapshots.Dir, c.dirOwner()))
+	}
+	return err
 }
 
 // Check verifies the files needed at startup and the region's etcd without modifying anything.
@@ -40,7 +45,7 @@ func (c Edge) Check(ctx context.Context) error {
 		_, public := pki.LoadPublicCert(c.PublicCerts)
 		err = errors.Join(err, withSection("public_cert_dir", public))
 	}
-	return errors.Join(err, checkDir(c.Dir, c.dirOwner()))
+	return errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()))
 }
 
 // Check verifies all configured files and servers without modifying any data. It reports every
@@ -53,7 +58,31 @@ func (c Cell) Check(ctx context.Context) error {
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
-	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.checkFiles(ctx), c.checkBackup(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+	return errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()), c.CheckServices(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+}
+
+// CheckServices verifies the file store, the backup destination and the files that notifications need.
+// The configuration must be valid.
+func (c Cell) CheckServices(ctx context.Context) error {
+	return errors.Join(c.checkFiles(ctx), c.checkBackup(ctx), c.checkNotifications())
+}
+
+// checkNotifications reads and parses the credentials. It contacts no provider.
+func (c Cell) checkNotifications() error {
+	if !c.notifies() {
+		return nil
+	}
+	n := c.Notifications.withDefaults()
+	err := settings.CheckFiles("notifications", &n)
+	if err == nil {
+		var closeClients func()
+		_, closeClients, err = n.providers()
+		closeClients()
+	}
+	if n.Email.Folder != "" {
+		err = errors.Join(err, checkDir("notifications.email.folder", n.Email.Folder, c.dirOwner()))
+	}
+	return err
 }
 
 func checkEtcd(ctx context.Context, etcd []string, identity *pki.Bundle) error {
@@ -111,8 +140,8 @@ func unwrapPathError(err error) error {
 	return err
 }
 
-// checkDir returns an error if node cannot use dir as its data directory.
-func checkDir(dir, node string) error {
+// checkDir returns an error if node cannot write to dir, whose config key is key.
+func checkDir(key, dir, node string) error {
 	at := filepath.Clean(dir)
 	for {
 		info, err := os.Stat(at)
@@ -121,15 +150,15 @@ func checkDir(dir, node string) error {
 			continue
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.Invalid, "dir: cannot read %s: %v", at, unwrapPathError(err))
+			return problem.Wrap(err, problem.Invalid, "%s: cannot read %s: %v", key, at, unwrapPathError(err))
 		}
 		if !info.IsDir() {
-			return problem.Field("dir", "%s is not a directory", at)
+			return problem.Field(key, "%s is not a directory", at)
 		}
 		break
 	}
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); err != nil {
-		return problem.Wrap(err, problem.Invalid, "dir: %s is not writable by the current user: %v", at, err)
+		return problem.Wrap(err, problem.Invalid, "%s: %s is not writable by the current user: %v", key, at, err)
 	}
 	was, err := os.ReadFile(filepath.Join(dir, ownerFile))
 	if owner := ownerName(was); err == nil && owner != "" && owner != node {

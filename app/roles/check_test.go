@@ -48,6 +48,7 @@ func TestCheck_ReportsEveryFileNeededAtStartup(t *testing.T) {
 		"a control node": {with(control, func(c *roles.Control) {
 			c.CertDir, c.BootstrapTokenFile, c.Dir = edge.CertDir, filepath.Join(at, "none"), file("no-directory", "")
 		}), []string{"cert_dir: certificate has role edge", "bootstrap_token_file: ", "dir: "}},
+		"a snapshot directory": {with(control, func(c *roles.Control) { c.Snapshots.Dir = c.BootstrapTokenFile }), []string{"snapshots.dir: "}},
 		"an empty token":       {with(control, func(c *roles.Control) { c.BootstrapTokenFile = file("empty", "\n") }), []string{"bootstrap_token_file: "}},
 		"an edge without etcd": {edge, []string{"etcd: "}},
 		"an edge":              {with(edge, func(c *roles.Edge) { c.CertDir, c.PublicCerts = at, at }), []string{"cert_dir: ", "public_cert_dir: "}},

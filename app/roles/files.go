@@ -57,7 +57,7 @@ func (c Cell) filesDir() string {
 // checkFiles verifies the file store. It writes and deletes one small object in S3.
 func (c Cell) checkFiles(ctx context.Context) error {
 	if c.Files.Dir != "" {
-		return withSection("files", checkDir(c.Files.Dir, c.dirOwner()))
+		return checkDir("files.dir", c.Files.Dir, c.dirOwner())
 	}
 	if !c.Files.usesS3() {
 		return nil

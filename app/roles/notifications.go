@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/cell/notify"
@@ -25,7 +26,7 @@ type Notifications struct {
 type Push struct {
 	Delay           time.Duration `yaml:"delay" doc:"time in which a user can read a message before it is pushed, 0 to 10m; incident channels skip it. An active user is checked once more after nine times this delay, at most 45s"`
 	RatePerS        int           `yaml:"rate_per_s" doc:"pushes per second from each worker process to each push service, 1 to 100000"`
-	Contact         string        `yaml:"contact" doc:"mailto: or https: URL at which Web Push services can reach the operator; defaults to public_url if that uses https"`
+	Contact         string        `yaml:"contact" doc:"a mailto: or https: URL at which Web Push services can reach the operator; defaults to public_url if that uses https"`
 	AllowPrivate    bool          `yaml:"allow_private" doc:"allow Web Push endpoints at any private address and without TLS; this lets users send requests into the cell's network, so use it only for development"`
 	AllowedNetworks []string      `yaml:"allowed_networks" doc:"private networks in CIDR notation that may contain Web Push endpoints"`
 	APNs            APNs          `yaml:"apns" doc:"Apple Push Notification service, for the operator's own app; disabled unless key_file is set"`
@@ -59,7 +60,7 @@ type Email struct {
 // SMTP configures the connection to a mail server.
 type SMTP struct {
 	Address      string    `yaml:"address" doc:"host:port of the server"`
-	Security     string    `yaml:"security" doc:"starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
+	Security     string    `yaml:"security" doc:"encryption: starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
 	CAFile       string    `yaml:"ca_file" doc:"PEM file with the CAs to trust; empty selects the system's"`
 	Username     string    `yaml:"username" doc:"user to authenticate as; empty disables authentication"`
 	PasswordFile string    `yaml:"password_file" doc:"file containing the password (a trailing newline is ignored)"`
@@ -131,5 +132,5 @@ func (e Email) validate(f *validator) {
 	if e.SMTP.Address != "" {
 		f.addr("notifications.email.smtp.address", e.SMTP.Address)
 	}
-	f.check(slices.Contains([]string{"", "starttls", "tls", "none"}, e.SMTP.Security), "notifications.email.smtp.security", "must be starttls, tls or none")
+	f.check(slices.Contains([]string{"", "starttls", "tls", "none"}, strings.ToLower(e.SMTP.Security)), "notifications.email.smtp.security", "must be starttls, tls or none")
 }

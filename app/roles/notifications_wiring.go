@@ -21,9 +21,14 @@ import (
 	"parley/internal/textfile"
 )
 
+// notifies reports whether the process uses the notification settings.
+func (c Cell) notifies() bool {
+	return len(c.Gateways) > 0 || slices.Contains(c.Workers, workerNotifications)
+}
+
 // wireNotifications sets up the service that the API and the notifications worker share.
 func (w *cell) wireNotifications() error {
-	if len(w.Gateways) == 0 && !slices.Contains(w.Workers, workerNotifications) {
+	if !w.notifies() {
 		return nil
 	}
 	n := w.Notifications.withDefaults()
@@ -113,6 +118,7 @@ func (e Email) addTo(p *notify.Providers) (err error) {
 
 // load reads the files that the settings name.
 func (s SMTP) load(from string) (mail.SMTPConfig, error) {
+	s.Security = strings.ToLower(s.Security)
 	var faults []error
 	read := func(file string) string {
 		if file == "" {

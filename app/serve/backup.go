@@ -19,9 +19,13 @@ func (c Config) backup() roles.Backup {
 
 func (c Config) validateBackup(v *checker) {
 	b := c.backup()
-	v.check(b.To != "" || len(b.Recipients) == 0, "backup_to", "is required with backup_key")
-	v.check(b.To == "" || len(b.Recipients) > 0, "backup_key", "is required with backup_to; run `parley backup keygen FILE` on another machine, and set the public key that it prints")
-	v.check(b.To == "" || backup.IsS3(b.To) || !roles.Within(b.To, c.Data), "backup_to", "must be outside the data directory, and should be on another disk")
+	to, key := "backup_to", "backup_key"
+	if c.BackupTo == "" && len(c.BackupKey) == 0 {
+		to, key = "backup.to", "backup.recipients"
+	}
+	v.check(b.To != "" || len(b.Recipients) == 0, to, "is required with %s", key)
+	v.check(b.To == "" || len(b.Recipients) > 0, key, "is required with %s; run `parley backup keygen FILE` on another machine, and set the public key that it prints", to)
+	v.check(b.To == "" || backup.IsS3(b.To) || !roles.Within(b.To, c.Data), to, "must be outside the data directory, and should be on another disk")
 	if len(c.BackupKey) > 0 {
 		_, err := backup.ParseRecipients(c.BackupKey...)
 		v.check(err == nil, "backup_key", "%s", strings.TrimPrefix(problem.Show(err), "recipients: "))

@@ -17,6 +17,7 @@ import (
 	"parley/app/roles"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/settings"
 )
 
 // Config configures an installation.
@@ -37,7 +38,7 @@ type Config struct {
 	Proxies   []string `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of proxies whose X-Forwarded-For header is trusted; defaults to the loopback addresses if plain_http is set"`
 
 	SMTP             string `yaml:"smtp" doc:"host:port of the mail server, short for notifications.email.smtp.address; without one, admins pass invitation and reset links on themselves"`
-	SMTPSecurity     string `yaml:"smtp_security" doc:"starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
+	SMTPSecurity     string `yaml:"smtp_security" doc:"encryption: starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
 	SMTPUser         string `yaml:"smtp_user" doc:"user name for the mail server"`
 	SMTPPasswordFile string `yaml:"smtp_password_file" doc:"file containing the password for the mail server"`
 	MailFrom         string `yaml:"mail_from" doc:"sender of email; defaults to Parley <parley@HOST>, with the host of url"`
@@ -228,9 +229,28 @@ func (c Config) Validate() error {
 		return errors.Join(v.errs...)
 	}
 	if err := c.cell(placeholderAddresses()).Validate(); err != nil {
-		return err
+		return c.withShortKeys(err)
 	}
 	return c.edge(placeholderAddresses()).Validate()
+}
+
+// withShortKeys makes the cell's errors name the short keys that the operator has used.
+func (c Config) withShortKeys(err error) error {
+	names := map[string]string{}
+	for _, k := range []struct{ long, short, value string }{
+		{"notifications.email.from", "mail_from", c.MailFrom},
+		{"notifications.email", "smtp", c.SMTP},
+		{"notifications.email.smtp.address", "smtp", c.SMTP},
+		{"notifications.email.smtp.security", "smtp_security", c.SMTPSecurity},
+		{"notifications.email.smtp.password_file", "smtp_password_file", c.SMTPPasswordFile},
+		{"backup", "backup_to", c.BackupTo},
+		{"backup.to", "backup_to", c.BackupTo},
+	} {
+		if k.value != "" {
+			names[k.long] = k.short
+		}
+	}
+	return settings.RenameKeys(err, names)
 }
 
 func (c Config) validateTLS(v *checker) {

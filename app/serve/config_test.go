@@ -65,7 +65,7 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--listen 8080":                 "listen: \"8080\" must be host:port",
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
 		valid + "--smtp-user u":                 "smtp: is required",
-		valid + "--smtp a:25 --mail-from x":     "from: must be an address",
+		valid + "--smtp a:25 --mail-from x":     "mail_from: must be an address",
 		valid + "--trusted-proxies proxy":       "trusted_proxies:",
 		valid + "--internal-cert-lifetime 1s":   "internal_cert_lifetime:",
 		valid + "--acme-ca http://ca.example/d": "acme_ca:",

@@ -60,7 +60,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 		return err
 	}
 	defer unlock()
-	if err := c.Check(ctx); err != nil {
+	if err := c.checkOwnFiles(); err != nil {
 		return err
 	}
 	group := oneprocess.NewGroup(ctx, log)
@@ -90,13 +90,22 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 		part("setup", step(s.finishStartup)),
 	)
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Field != "" {
-		return p // it names the setting, which says more than the name of the part
+		return c.withShortKeys(p) // it names the setting, which says more than the name of the part
 	}
 	return err
 }
 
-// Check verifies the files that the configuration names, without changing anything.
-func (c Config) Check(context.Context) error {
+// Check verifies the files, directories and buckets that the configuration names, without changing any data.
+func (c Config) Check(ctx context.Context) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	return errors.Join(c.checkOwnFiles(), c.withShortKeys(c.cell(placeholderAddresses()).CheckServices(ctx)))
+}
+
+// checkOwnFiles verifies the data directory and the public certificate's files. Startup checks no more,
+// because chat must start while a bucket is unavailable.
+func (c Config) checkOwnFiles() error {
 	_, err := c.acmeRoots()
 	errs := []error{checkDataDir(c.Data), err}
 	if c.PublicCerts != "" {

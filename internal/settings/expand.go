@@ -19,32 +19,37 @@ func AddExpandFlag(fs *pflag.FlagSet) {
 	fs.Bool(expandFlag, false, "replace ${NAME} in the configuration file's string values with that environment variable; $${ is a literal ${")
 }
 
-// expandStrings expands the variables in every string setting under v, whose config key is key. It
-// works on decoded values, so a variable's contents are never parsed as YAML.
-func expandStrings(v reflect.Value, key string, env func(string) string) error {
+// expandStrings expands the variables in every string setting under v. It works on decoded values,
+// so a variable's contents are never parsed as YAML.
+func expandStrings(v reflect.Value, env func(string) string) error {
+	return eachString(v, "", func(key, s string) (string, error) { return expand(s, key, env) })
+}
+
+// eachString replaces every string setting under v, whose config key is key, with the result of visit.
+func eachString(v reflect.Value, key string, visit func(key, s string) (string, error)) error {
 	var errs []error
 	switch v.Kind() {
 	case reflect.String:
-		s, err := expand(v.String(), key, env)
+		s, err := visit(key, v.String())
 		v.SetString(s)
 		return err
 	case reflect.Pointer:
-		return expandStrings(v.Elem(), key, env)
+		return eachString(v.Elem(), key, visit)
 	case reflect.Slice:
 		for i := range v.Len() {
-			errs = append(errs, expandStrings(v.Index(i), key, env))
+			errs = append(errs, eachString(v.Index(i), key, visit))
 		}
 	case reflect.Map:
 		for _, k := range v.MapKeys() {
 			value := reflect.New(v.Type().Elem()).Elem() // map elements are not addressable
 			value.Set(v.MapIndex(k))
-			errs = append(errs, expandStrings(value, key, env))
+			errs = append(errs, eachString(value, key, visit))
 			v.SetMapIndex(k, value)
 		}
 	case reflect.Struct:
 		for t, value := range v.Fields() {
 			if name, _, _ := strings.Cut(t.Tag.Get("yaml"), ","); t.IsExported() && name != "-" {
-				errs = append(errs, expandStrings(value, strings.Trim(key+"."+name, "."), env))
+				errs = append(errs, eachString(value, strings.Trim(key+"."+name, "."), visit))
 			}
 		}
 	default:

@@ -99,7 +99,7 @@ func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) 
 			return err
 		}
 		if expand, _ := flags.GetBool(expandFlag); expand { // false if the command lacks the flag
-			if err := expandStrings(reflect.ValueOf(into), "", env); err != nil {
+			if err := expandStrings(reflect.ValueOf(into), env); err != nil {
 				return err
 			}
 		}
@@ -117,21 +117,35 @@ func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) 
 }
 
 func loadFile(file string, into any) error {
-	info, err := os.Stat(file)
-	if err == nil && info.Size() > fileBytesMax {
-		return problem.Field("config", "%s has %d bytes; the limit for a config file is %d", file, info.Size(), fileBytesMax)
+	text, err := readFile(file)
+	if err != nil {
+		return err
 	}
-	b, err := textfile.Read(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return problem.Field("config", "file %s does not exist", file)
+	root, err := parseDocument(text)
+	if err == nil && root != nil {
+		if root, err = normalize(root, reflect.TypeOf(into)); err == nil {
+			err = yaml.NodeToValue(root, into, yaml.Strict())
+		}
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "config: cannot read %s: %v", file, errors.Unwrap(err))
-	}
-	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
-		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, InvisibleCharacterHint(string(b)), formatYAMLError(err))
+		return problem.Wrap(err, problem.Invalid, "%s: %s%s", file, InvisibleCharacterHint(string(text)), formatYAMLError(err))
 	}
 	return nil
+}
+
+func readFile(file string) ([]byte, error) {
+	info, err := os.Stat(file)
+	if err == nil && info.Size() > fileBytesMax {
+		return nil, problem.Field("config", "%s has %d bytes; the limit for a config file is %d", file, info.Size(), fileBytesMax)
+	}
+	text, err := textfile.Read(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, problem.Field("config", "file %s does not exist", file)
+	}
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "config: cannot read %s: %v", file, errors.Unwrap(err))
+	}
+	return text, nil
 }
 
 // InvisibleCharacterHint names the first character outside comments that looks like a space, or like
@@ -156,9 +170,9 @@ func (f field) set(from, v string) error {
 	wrong := func(want string) error { return problem.Field(from, "%q is not %s", v, want) }
 	switch {
 	case f.value.Type() == reflect.TypeFor[time.Duration]():
-		d, err := time.ParseDuration(v)
+		d, err := parseDuration(v)
 		if err != nil {
-			return wrong("a duration such as 1.5s")
+			return wrong(describeType(f.value.Type()))
 		}
 		f.value.SetInt(int64(d))
 	case f.value.Kind() == reflect.String:
@@ -177,8 +191,8 @@ func (f field) set(from, v string) error {
 		f.value.SetUint(n)
 	case f.value.Kind() == reflect.Slice:
 		list := reflect.MakeSlice(f.value.Type(), 0, 0)
-		for s := range strings.SplitSeq(v, ",") {
-			list = reflect.Append(list, reflect.ValueOf(strings.TrimSpace(s)).Convert(f.value.Type().Elem()))
+		for _, s := range splitList(v) {
+			list = reflect.Append(list, reflect.ValueOf(s).Convert(f.value.Type().Elem()))
 		}
 		f.value.Set(list)
 	default:

@@ -98,6 +98,7 @@ func TestLoad_ErrorsNameTheSetting(t *testing.T) {
 		{"unknown key", "name: x\nnam: y\n", "", nil, []string{"nam", "[2:1]"}},
 		{"no YAML", "name: [", "", nil, []string{"c.yaml"}},
 		{"wrong kind", "count: many\n", "", nil, []string{"[1:8] this must be a whole number", "count: many"}},
+		{"a duration", "name: x\nwait: 3 weeks\n", "", nil, []string{"[2:7] this must be a duration", "wait: 3 weeks"}},
 		{"a section", "name: {a: b}\n", "", nil, []string{"this must be a string"}},
 		{"too much", "count: 99999999999999999999\n", "", nil, []string{"whole number"}},
 		{"environment", "", "PARLEY_WAIT=soon", nil, []string{"PARLEY_WAIT", "soon", "1.5s"}},
@@ -130,5 +131,24 @@ func TestLoad_FilesAsEditorsSaveThem(t *testing.T) {
 		if got, err := load(t, file, ""); err != nil || got.Name != "é" {
 			t.Errorf("%s: got %q, %v", name, got.Name, err)
 		}
+	}
+}
+
+func TestLoad_FileAcceptsWhatFlagsAccept(t *testing.T) {
+	fromFlags, err := load(t, "", "", "--wait", "1d12h", "--many", "a:1, b")
+	if err != nil || fromFlags.Wait != 36*time.Hour {
+		t.Fatalf("got %+v, %v", fromFlags, err)
+	}
+	for _, file := range []string{"wait: 1.5d\nmany: a:1, b", "%YAML 1.2\n---\n{wait: &w '1d12h', many: \"a:1,b\"}"} {
+		got, err := load(t, file, "")
+		if d := cmp.Diff(fromFlags, got); err != nil || d != "" {
+			t.Errorf("%q: %v\n%s", file, err, d)
+		}
+	}
+}
+
+func TestLoad_CommentsKeepTheDefaults(t *testing.T) {
+	if got, err := load(t, "# count: 4\n", ""); err != nil || got.Count != 3 {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

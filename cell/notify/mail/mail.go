@@ -48,6 +48,11 @@ func CheckFrom(from string) error {
 
 func parseFrom(from string) (*netmail.Address, error) {
 	address, err := netmail.ParseAddress(from)
+	if name, rest, ok := strings.Cut(from, "<"); err != nil && ok && !strings.ContainsAny(name, "@\"\r\n") { // Acme, Inc. <chat@example.com>
+		if address, err = netmail.ParseAddress("<" + rest); err == nil {
+			address.Name = strings.TrimSpace(name)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the sender %q must be an address such as \"Parley <parley@example.com>\": %w", from, err)
 	}
