@@ -57,9 +57,9 @@ func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topolo
 	set := `signed_out = $5`
 	switch s {
 	case Deactivate:
-		set += `, inactive = 1`
+		set += `, inactive = 1, profile_version = profile_version + 1` // clients reload the user
 	case Restore:
-		set += `, inactive = 0`
+		set += `, inactive = 0, profile_version = profile_version + 1`
 	case SignOut:
 	default:
 		return User{}, problem.Field("standing", "unknown account status change %q", s)

@@ -180,6 +180,7 @@ export const screens: readonly Screen[] = [
   { name: 'saved', phoneOnly: true, path: `${samples}&view=saved` },
   { name: 'saved-empty', phoneOnly: true, path: '/w/acme?view=saved&messages=0' },
   { name: 'direct', phoneOnly: true, path: '/w/acme/DU0001?messages=1' },
+  { name: 'direct-deactivated', phoneOnly: true, path: '/w/acme/DU0001?messages=1&state=deactivated' },
   {
     name: 'new-message',
     phoneOnly: true,

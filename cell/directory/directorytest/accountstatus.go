@@ -28,7 +28,7 @@ func accountStatus(t *testing.T, w *fixture) {
 	for i, s := range []directory.StatusChange{directory.SignOut, directory.Deactivate, directory.Restore} {
 		at := issued.Add(time.Duration(i) * time.Second)
 		u, err := w.Directory().PutStanding(bg(), w.place, "U1", s, at)
-		if err != nil || u.Inactive != (s == directory.Deactivate) || u.SignedOut != at.UnixMicro() {
+		if err != nil || u.Inactive != (s == directory.Deactivate) || u.SignedOut != at.UnixMicro() || u.Profile.Version != int64(i) {
 			t.Fatalf("%s: %+v, %v", s, u, err)
 		}
 		checkToken(string(s)+", an earlier token", false, at)

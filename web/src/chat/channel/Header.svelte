@@ -2,6 +2,7 @@
   import { ArrowLeft, BellOff, Files, Pin, Search, Users } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
+  import Tag from '../../ui/Tag.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import type { Channel } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
@@ -26,6 +27,7 @@
     <h1>
       <ChannelIcon {channel} />
       <bdi class="cut">{channel?.name || t.channel}</bdi>
+      {#if channel?.deactivated}<Tag text={t.deactivated} />{/if}
       {#if channel?.muted}<Icon icon={BellOff} size={15} />{/if}
     </h1>
     {#if partner?.status}

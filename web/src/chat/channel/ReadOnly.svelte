@@ -23,6 +23,8 @@
         {t.unarchive}
       </Button>
     {/if}
+  {:else if channel.deactivated}
+    <p>{t.deactivatedNotice(channel.name, channel.users.length)}</p>
   {:else if !channel.isMember && !channel.private && !workspace.me.guest}
     <p>{t.notMember}</p>
     <Button kind="primary" {busy} onclick={() => run(workspace.join(channel.id))}>{t.join}</Button>

@@ -42,6 +42,7 @@ const states: Record<string, () => unknown> = {
   },
   long: () => workspace?.createChannel({ name: long, topic: `${long.replaceAll('-', ' ')}. `.repeat(3) }),
   archived: () => changeGeneral({ archived: true }),
+  deactivated: () => Object.assign(workspace?.user('U0001') ?? {}, { inactive: true }),
   removed: () => changeGeneral({ isMember: false, noAccess: true }),
   announcement: () => {
     Object.assign(workspace?.me ?? {}, { admin: false })

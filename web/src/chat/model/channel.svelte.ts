@@ -100,8 +100,12 @@ export class ChannelModel implements Channel {
   get mentions() {
     return (this.direct ? this.unread : this.topLevelMentions) + this.replyMentions
   }
+  get deactivated() {
+    const { users } = this
+    return users.length > 0 && users.every((u) => u.inactive)
+  }
   get canReply() {
-    return this.isMember && !this.archived
+    return this.isMember && !this.archived && !this.deactivated
   }
   get canPost() {
     const { me } = this.#ws

@@ -58,6 +58,23 @@ describe('a direct conversation', () => {
     expect(view.value).toEqual([['Bob, Bea', 0]])
   })
 
+  it('is read-only while all the other users are deactivated', async () => {
+    server.direct('D1', ['U1', 'U2'])
+    server.direct('D2', ['U1', 'U2', 'U3'])
+    const { ws } = await visit()
+    const channels = [(await settled(ws.open('D1'))).channel, (await settled(ws.open('D2'))).channel]
+    const view = await settled(display(() => channels.map((c) => c.name && c.canPost)))
+    const setInactive = (inactive: boolean, profile_version: number) => {
+      server.users.set('U2', { id: 'U2', name: 'bob', display_name: 'Bob', inactive, profile_version })
+      return settled(server.cut())
+    }
+    await setInactive(true, 1)
+    expect(view.value).toEqual([false, true])
+    expect(channels[0]).toMatchObject({ deactivated: true, canReply: false })
+    await setInactive(false, 2)
+    expect(view.value).toEqual([true, true])
+  })
+
   it('is listed while it is unread, even if the server has closed it', async () => {
     server.direct('D1', ['U1', 'U2'])
     server.post('D1', 'U2', 'hi')

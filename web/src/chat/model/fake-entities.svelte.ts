@@ -61,8 +61,12 @@ export class FakeChannel implements T.Channel {
   get direct() {
     return this.users.length > 0
   }
+  get deactivated() {
+    const { users } = this
+    return users.length > 0 && users.every((u) => u.inactive)
+  }
   get canReply() {
-    return this.isMember && !this.archived
+    return this.isMember && !this.archived && !this.deactivated
   }
   get canPost() {
     return this.canReply && (!this.announcement || this.me.admin || this.posters.includes(this.me.id))

@@ -322,6 +322,8 @@ export interface Channel extends ChannelInfo {
   readonly muted: boolean
   /** True if the channel was deleted, or is private and the user is not a member. Its timelines are then empty. */
   readonly noAccess: boolean
+  /** True for a direct conversation whose other users are all deactivated. */
+  readonly deactivated: boolean
   /** Whether the user can post top-level messages. */
   readonly canPost: boolean
   /** Whether the user can reply, react and pin. */

@@ -46,7 +46,7 @@
       channel.unread > 0 && t.unread(channel.unread),
       channel.hasDraft && t.draft,
       channel.muted && t.muted,
-      t.presence[partner(channel)?.presence ?? 'unknown'],
+      channel.deactivated ? t.deactivated : t.presence[partner(channel)?.presence ?? 'unknown'],
     ]
     return parts.filter(Boolean).join(', ')
   }
@@ -75,6 +75,7 @@
           <ChannelIcon {channel} size={16} />
           <bdi class="cut" title={channel.name}>{channel.name}</bdi>
           {#if isSelf(channel)}<small>{t.you}</small>{/if}
+          {#if channel.deactivated}<small>{t.deactivated}</small>{/if}
           {#if status}<StatusEmoji {status} />{/if}
           {#if channel.hasDraft && channel.id !== nav.channelId}<Icon icon={Pencil} size={13} />{/if}
           {#if channel.muted}<Icon icon={BellOff} size={13} />{/if}

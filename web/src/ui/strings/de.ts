@@ -183,6 +183,8 @@ export const chat: typeof en.chat = {
   unarchive: 'Wiederherstellen',
   archived: 'Archiviert',
   archivedNotice: 'Dieser Kanal ist archiviert und schreibgeschützt.',
+  deactivatedNotice: (names, count) =>
+    `${names} ${count === 1 ? 'ist deaktiviert und kann' : 'sind deaktiviert und können'} keine Nachrichten empfangen.`,
   readOnly: 'Du kannst in dieser Unterhaltung nicht schreiben.',
   leaveChannel: 'Kanal verlassen',
   noAccess: 'Du hast keinen Zugriff mehr auf diesen Kanal',

@@ -181,6 +181,8 @@ export const chat = {
   unarchive: 'Unarchive',
   archived: 'Archived',
   archivedNotice: 'This channel is archived and read-only.',
+  deactivatedNotice: (names: string, count: number) =>
+    `${names} ${count === 1 ? 'is' : 'are'} deactivated and can’t receive messages.`,
   readOnly: 'You can’t post in this conversation.',
   leaveChannel: 'Leave channel',
   noAccess: 'You no longer have access to this channel',
