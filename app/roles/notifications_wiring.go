@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,11 +18,17 @@ import (
 	"parley/cell/worker"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
+
+// notifies reports whether the process uses the notification settings.
+func (c Cell) notifies() bool {
+	return len(c.Gateways) > 0 || slices.Contains(c.Workers, workerNotifications)
+}
 
 // wireNotifications sets up the service that the API and the notifications worker share.
 func (w *cell) wireNotifications() error {
-	if len(w.Gateways) == 0 && !slices.Contains(w.Workers, workerNotifications) {
+	if !w.notifies() {
 		return nil
 	}
 	n := w.Notifications.withDefaults()
@@ -77,7 +82,7 @@ func (a APNs) addTo(p *notify.Providers, client *push.Client) error {
 	if a.KeyFile == "" {
 		return nil
 	}
-	key, err := os.ReadFile(a.KeyFile)
+	key, err := textfile.ReadCredential(a.KeyFile)
 	if err == nil {
 		p.APNs, err = apns.New(client, apns.Config{Key: key, KeyID: a.KeyID, TeamID: a.TeamID, Topic: a.Topic, BaseURL: a.URL})
 	}
@@ -88,7 +93,7 @@ func (f FCM) addTo(p *notify.Providers, client *push.Client) error {
 	if f.CredentialsFile == "" {
 		return nil
 	}
-	credentials, err := os.ReadFile(f.CredentialsFile)
+	credentials, err := textfile.ReadCredential(f.CredentialsFile)
 	if err == nil {
 		p.FCM, err = fcm.New(client, fcm.Config{Credentials: credentials, BaseURL: f.URL})
 	}
@@ -110,12 +115,13 @@ func (e Email) addTo(p *notify.Providers) (err error) {
 
 // load reads the files that the settings name.
 func (s SMTP) load(from string) (mail.SMTPConfig, error) {
+	s.Security = strings.ToLower(s.Security)
 	var faults []error
 	read := func(file string) string {
 		if file == "" {
 			return ""
 		}
-		b, err := os.ReadFile(file)
+		b, err := textfile.ReadCredential(file)
 		faults = append(faults, err)
 		return strings.TrimRight(string(b), "\r\n")
 	}

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // acmeTimeout limits the wait for the first certificate.
@@ -39,7 +39,7 @@ func (c Config) acmeRoots() (*x509.CertPool, error) {
 	if c.ACMECAFile == "" {
 		return nil, nil
 	}
-	pem, err := os.ReadFile(c.ACMECAFile)
+	pem, err := textfile.ReadCredential(c.ACMECAFile)
 	if err != nil {
 		return nil, problem.Field("acme_ca_file", "%v", err)
 	}

@@ -67,7 +67,7 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
 		valid + "--outbound-proxy proxy:3128":   "outbound_proxy: must be",
 		valid + "--smtp-user u":                 "smtp: is required",
-		valid + "--smtp a:25 --mail-from x":     "from: must be an address",
+		valid + "--smtp a:25 --mail-from x":     "mail_from: must be an address",
 		valid + "--trusted-proxies proxy":       "trusted_proxies:",
 		valid + "--internal-cert-lifetime 1s":   "internal_cert_lifetime:",
 		valid + "--acme-ca http://ca.example/d": "acme_ca:",
