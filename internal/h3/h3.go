@@ -55,7 +55,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	defer func() { _ = socket.Close() }() // the server has stopped using it
 	srv := &http3.Server{
-		Handler: pathmtu.PadResponses(s.Handler), TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
+		Handler: pathmtu.PadResponses(s.Handler), TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: withoutURIs(s.Log),
 		QUICConfig: pathmtu.Limit(&quic.Config{
 			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
 			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
