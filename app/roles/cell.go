@@ -63,6 +63,7 @@ type Cell struct {
 
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
+	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets and queued email in the directory"`
 	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
 	Backup        Backup        `yaml:"backup" doc:"continuous backup of the workspaces that this cell serves"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
@@ -157,6 +158,7 @@ type cell struct {
 	roster    *roster.Roster
 	files     *files.Service
 	notify    *notify.Service
+	mailer    notify.Mailer    // sends all of the process's email; nil if email is disabled
 	readers   *replica.Readers // nil if other processes also write read state
 	sender    *standby.Sender
 	forwarder *standby.Forwarder // nil until a component writes read state
@@ -232,6 +234,9 @@ func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, w.closeAll()) }()
+	if err := w.protectDirectory(ctx); err != nil {
+		return err
+	}
 	if err := w.identifyStore(ctx); err != nil {
 		return err
 	}

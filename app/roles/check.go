@@ -52,6 +52,9 @@ func (c Cell) Check(ctx context.Context) error {
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
+	if _, keyErr := c.Secrets.load(); keyErr != nil {
+		err = errors.Join(err, keyErr)
+	}
 	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.checkFiles(ctx), c.checkBackup(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
 }
 

@@ -39,5 +39,6 @@ func (w *cell) wirePurger() error {
 		return err
 	}
 	w.add(lifecycle.Part{Name: "purge", Run: p.Run})
+	w.add(lifecycle.Part{Name: "directory erasure", Run: w.directory.RunErasure})
 	return nil
 }

@@ -53,6 +53,7 @@ type Config struct {
 	MetricsListen string `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`
 	TraceEndpoint string `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318"`
 
+	Secrets       roles.Secrets       `yaml:"secrets" doc:"encryption of secrets in the directory" see:"cell"`
 	Files         roles.Files         `yaml:"files" doc:"storage and limits of uploaded files" see:"cell"`
 	Backup        roles.Backup        `yaml:"backup" doc:"continuous backup" see:"cell"`
 	Notifications roles.Notifications `yaml:"notifications" doc:"push and email notifications; public_url defaults to url" see:"cell"`

@@ -130,6 +130,7 @@ func (c Config) cell(a addresses) roles.Cell {
 	r.Servers = []topology.ServerID{topology.ServerID(cellID + "-cs-1")}
 	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(cellID + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
 	r.Files, r.Backup, r.Notifications, r.SSO = c.Files, c.backup(), c.notifications(), c.SSO
+	r.Secrets = c.Secrets
 	return r
 }
 

@@ -28,7 +28,7 @@ type Account struct {
 
 // AccountReader reads the accounts, invitations and sign-in state of one workspace generation.
 type AccountReader struct {
-	db querier
+	db keyedQuerier
 	p  topology.Place
 }
 
@@ -44,7 +44,7 @@ type AccountTx struct {
 
 // ReadAccounts calls read, possibly more than once. Its queries do not share a snapshot.
 func (d *Directory) ReadAccounts(ctx context.Context, p topology.Place, read func(context.Context, *AccountReader) error) error {
-	return d.call(ctx, func(ctx context.Context) error { return read(ctx, &AccountReader{d.queries, p}) })
+	return d.call(ctx, func(ctx context.Context) error { return read(ctx, &AccountReader{keyedPool{d.queries, d.keys}, p}) })
 }
 
 // UpdateAccounts runs update in a transaction, which commits if update returns nil. It may retry, so
@@ -95,9 +95,10 @@ const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT MIN(address) 
 	FROM users LEFT JOIN accounts a ON a.workspace = users.workspace AND a.generation = users.generation AND a.person = users.id
 	WHERE users.workspace = $1 AND users.generation = $2 AND `
 
-func scanAccount(s scanner) (a Account, err error) {
+func (r *AccountReader) scanAccount(s scanner) (a Account, err error) {
+	keys := r.db.secretKeys()
 	var codes string
-	a.User, err = scanUser(extraScanner{s, []any{&a.Email, &a.HasSSO, &a.HasSessions, &a.Password, &a.TOTPSecret, &a.TOTPPending, &a.TOTPStep, &codes, &a.UnverifiedEmail}})
+	a.User, err = scanUser(extraScanner{s, []any{&a.Email, &a.HasSSO, &a.HasSessions, &a.Password, keys.into(&a.TOTPSecret), keys.into(&a.TOTPPending), &a.TOTPStep, &codes, &a.UnverifiedEmail}})
 	a.RecoveryCodes = strings.Fields(codes)
 	return a, err
 }
@@ -107,7 +108,7 @@ func (r *AccountReader) accountsWhere(ctx context.Context, condition string, arg
 	if unstorable(args) {
 		return nil, nil
 	}
-	return queryRows(ctx, r.db, scanAccount, accountQuery+condition, r.args(args...)...)
+	return queryRows(ctx, r.db, r.scanAccount, accountQuery+condition, r.args(args...)...)
 }
 
 // Account returns a user's account, or NotFound.
@@ -180,7 +181,7 @@ func (t *AccountTx) PutAccount(ctx context.Context, a Account) error {
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (workspace, generation, person) DO UPDATE SET password = excluded.password,
 		totp_secret = excluded.totp_secret, totp_pending = excluded.totp_pending, totp_step = excluded.totp_step,
 		recovery_codes = excluded.recovery_codes, unverified_email = excluded.unverified_email`,
-		a.ID, a.Password, a.TOTPSecret, a.TOTPPending, a.TOTPStep, strings.Join(a.RecoveryCodes, " "), a.UnverifiedEmail)
+		a.ID, a.Password, t.tx.keys.cell.encrypt(a.TOTPSecret), t.tx.keys.cell.encrypt(a.TOTPPending), a.TOTPStep, strings.Join(a.RecoveryCodes, " "), a.UnverifiedEmail)
 }
 
 // CreateUser creates a user with an email address, and adds the user to the default channels. If the

@@ -52,13 +52,13 @@ func (t *AccountTx) PutToken(ctx context.Context, secret string, k AuthToken) er
 	}
 	return t.exec(ctx, `INSERT INTO auth_tokens (workspace, generation, hash, kind, person, totp_secret, email, created_by, by_owner, created, until)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-		hashSecret(secret), k.Kind, k.Person, k.TOTPSecret, k.Email, k.Issuer.User, boolToInt(k.Issuer.Owner), k.Issuer.Created, k.Until)
+		hashSecret(secret), k.Kind, k.Person, t.tx.keys.cell.encrypt(k.TOTPSecret), k.Email, k.Issuer.User, boolToInt(k.Issuer.Owner), k.Issuer.Created, k.Until)
 }
 
 // Token returns the unexpired token of a kind with the given secret, and whether there is one.
 func (r *AccountReader) Token(ctx context.Context, kind TokenKind, secret string, now time.Time) (AuthToken, bool, error) {
 	scan := func(s scanner) (k AuthToken, err error) {
-		err = s.Scan(&k.Kind, &k.Person, &k.TOTPSecret, &k.Email, &k.Issuer.User, &k.Issuer.Owner, &k.Issuer.Created, &k.Until)
+		err = s.Scan(&k.Kind, &k.Person, r.db.secretKeys().into(&k.TOTPSecret), &k.Email, &k.Issuer.User, &k.Issuer.Owner, &k.Issuer.Created, &k.Until)
 		return k, err
 	}
 	rows, err := queryRows(ctx, r.db, scan, `SELECT kind, person, totp_secret, email, created_by, by_owner, created, until FROM auth_tokens

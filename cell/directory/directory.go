@@ -293,6 +293,7 @@ type Directory struct {
 	watcher     *watcher // nil for an embedded database, which is always reachable
 	now         func() time.Time
 	log         *slog.Logger
+	keys        secretKeys
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions

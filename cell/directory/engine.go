@@ -43,6 +43,7 @@ type txn struct {
 	forUpdate string
 	inList    func(column, values string) (from, and string)
 	now       func() time.Time
+	keys      secretKeys
 
 	locked       Replication // the row that lockInState returned last; zero if it was not called
 	writesBefore uint64      // that workspace's write counter before the transaction
@@ -100,7 +101,7 @@ func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish fu
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
 	var tx txn
 	err := d.call(ctx, func(ctx context.Context) error {
-		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, now: d.now}
+		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, now: d.now, keys: d.keys}
 		return d.txOnce(ctx, &tx, do)
 	})
 	return d.afterTx(ctx, &tx, err)

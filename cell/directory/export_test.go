@@ -94,3 +94,9 @@ func (d *Directory) JournalEntries(ctx context.Context, table string) (n int, er
 	err = d.read.QueryRowContext(ctx, `SELECT COUNT(*) FROM row_changes WHERE name = $1`, table).Scan(&n)
 	return n, err
 }
+
+// Exec runs a statement on the connection that writes.
+func (d *Directory) Exec(ctx context.Context, statement string) error {
+	_, err := d.write.ExecContext(ctx, statement)
+	return err
+}

@@ -144,8 +144,10 @@ func (d *Directory) ReadJournal(ctx context.Context, p topology.Place, after Pos
 		if j, err = readJournalHeader(ctx, tx, p, after); err != nil || j.To == after {
 			return err
 		}
-		j.Pages, err = readJournalPages(ctx, tx, p, after.Writes)
-		return err
+		if j.Pages, err = readJournalPages(ctx, tx, p, after.Writes); err != nil {
+			return err
+		}
+		return d.keys.decryptPages(j.Pages...)
 	})
 	if err != nil {
 		return Journal{}, err

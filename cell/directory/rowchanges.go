@@ -56,7 +56,7 @@ func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after Row
 			out.Pages = append(out.Pages, page)
 		}
 	}
-	return out, nil
+	return out, d.keys.decryptPages(out.Pages...)
 }
 
 func scanRowCursor(s scanner) (c RowCursor, err error) {

@@ -41,8 +41,10 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 		return TablePage{}, err
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		out, err = t.page(ctx, d.queries, p, after, nil, clampLimit(limit))
-		return err
+		if out, err = t.page(ctx, d.queries, p, after, nil, clampLimit(limit)); err != nil {
+			return err
+		}
+		return d.keys.decryptPages(out)
 	})
 	return withLogKeys(p, out), err
 }
@@ -238,6 +240,9 @@ func (d *Directory) putPage(ctx context.Context, tx *txn, p topology.Place, r Ta
 		t.name = copiedOutbox
 	}
 	have, err := t.coveredBy(ctx, tx, p, r, after)
+	if err == nil {
+		err = d.keys.decryptPages(have)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -324,7 +329,7 @@ func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, wan
 			return 0, err
 		}
 	}
-	return len(former) + len(fresh), t.insert(ctx, tx, p, want.Columns, fresh)
+	return len(former) + len(fresh), t.insert(ctx, tx, p, want.Columns, tx.keys.encryptRows(t.name, want.Columns, fresh))
 }
 
 // drop deletes the row that has the given values in the given columns.

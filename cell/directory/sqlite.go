@@ -34,8 +34,9 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	// synchronous(FULL) makes acknowledged writes survive a power failure.
-	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)&_txlock=immediate"
+	// synchronous(FULL) makes acknowledged writes survive a power failure. secure_delete
+	// overwrites deleted rows with zeros.
+	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
 	var err error
 	if d.write, err = sql.Open("sqlite", dsn); err != nil {

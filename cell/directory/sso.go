@@ -25,7 +25,7 @@ type SSOIdentity struct{ Issuer, Subject string }
 func (d *Directory) SSOProvider(ctx context.Context, p topology.Place) (SSOProvider, bool, error) {
 	scan := func(s scanner) (v SSOProvider, err error) {
 		var domains string
-		err = s.Scan(&v.Issuer, &v.ClientID, &v.ClientSecret, &v.Label, &domains)
+		err = s.Scan(&v.Issuer, &v.ClientID, d.keys.into(&v.ClientSecret), &v.Label, &domains)
 		v.JoinDomains = strings.Fields(domains)
 		return v, err
 	}
@@ -60,7 +60,7 @@ func (d *Directory) PutSSOProvider(ctx context.Context, p topology.Place, v SSOP
 		_, err := tx.ExecContext(ctx, `INSERT INTO sso_providers (workspace, generation, name, issuer, client_id, client_secret, label, join_domains)
 			VALUES ($1, $2, 'oidc', $3, $4, $5, $6, $7) ON CONFLICT (workspace, generation, name) DO UPDATE SET issuer = excluded.issuer,
 			client_id = excluded.client_id, client_secret = excluded.client_secret, label = excluded.label, join_domains = excluded.join_domains`,
-			p.Workspace, p.Generation, v.Issuer, v.ClientID, v.ClientSecret, v.Label, domains)
+			p.Workspace, p.Generation, v.Issuer, v.ClientID, d.keys.cell.encrypt(v.ClientSecret), v.Label, domains)
 		if err != nil {
 			return err
 		}

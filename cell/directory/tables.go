@@ -99,6 +99,8 @@ func tables() []table {
 		{"bot_sockets", "bot, edge", "", replicated, revokeByDelete, withWorkspace},
 		{"bot_tickets", "hash", "", replicated, revokeByDelete, withWorkspace},
 
+		{mailTable, "id", "", replicated, revokeByDelete, withWorkspace | onExpiry}, // messages contain links
+
 		{copiedOutbox, "id", "", local, noCredentials, withWorkspace},
 		{"row_changes", "name, row_key", "", local, noCredentials, withWorkspace},
 		{"purges", "channel", "", replicated, noCredentials, notPurged}, // a purge deletes its own row last

@@ -6,6 +6,7 @@ package celltest
 
 import (
 	"cmp"
+	"crypto/rand"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -43,7 +44,8 @@ type Cell struct {
 	tb     testing.TB
 	cfg    Config
 	pebble pebbledb.Config
-	sqlite string // the directory's file
+	sqlite string               // the directory's file
+	key    *directory.SecretKey // differs between cells
 
 	Log  *slog.Logger
 	DB   *pebbledb.DB // message log, history, event log and read state
@@ -65,7 +67,9 @@ func New(tb testing.TB, cfg Config) *Cell {
 	}
 	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, testutil.Logger()), pebble: storeConfig(tb, cfg.Now)}
 	if cfg.FakeDirectory == nil {
-		c.sqlite = migrated.File(tb, tb.TempDir())
+		key, err := directory.NewSecretKey(rand.Text())
+		c.Must(err)
+		c.sqlite, c.key = migrated.File(tb, tb.TempDir()), key
 	}
 	return c.open()
 }
@@ -77,6 +81,7 @@ func (c *Cell) open() *Cell {
 		rows, err := directory.Open(c.tb.Context(), c.sqlite, c.cfg.Now, c.Log)
 		c.Must(err)
 		testutil.CloseAtEnd(c.tb, rows)
+		c.Must(rows.UseSecretKeys(c.tb.Context(), directory.SecretKeys{Cell: c.key, Process: c.key}))
 		c.Rows = rows
 	}
 	return c.NewProcess()
@@ -86,7 +91,7 @@ func (c *Cell) open() *Cell {
 // called in a synctest bubble, which keeps the files from changing.
 func (c *Cell) Snapshot() *Cell {
 	c.tb.Helper()
-	s := &Cell{tb: c.tb, cfg: c.cfg, Log: c.Log, pebble: storeConfig(c.tb, c.cfg.Now), sqlite: filepath.Join(c.tb.TempDir(), "copy", filepath.Base(c.sqlite))}
+	s := &Cell{tb: c.tb, cfg: c.cfg, key: c.key, Log: c.Log, pebble: storeConfig(c.tb, c.cfg.Now), sqlite: filepath.Join(c.tb.TempDir(), "copy", filepath.Base(c.sqlite))}
 	synctest.Wait()
 	_, err := vfs.Clone(c.pebble.FS, s.pebble.FS, c.pebble.Dir, s.pebble.Dir)
 	c.Must(err)
@@ -122,7 +127,7 @@ func openStore(tb testing.TB, cfg pebbledb.Config) *pebbledb.DB {
 // a restarted one.
 func (c *Cell) NewProcess() *Cell {
 	p := &Cell{
-		tb: c.tb, cfg: c.cfg, pebble: c.pebble, sqlite: c.sqlite, Log: c.Log, DB: c.DB, Rows: c.Rows, Bus: c.cfg.Bus,
+		tb: c.tb, cfg: c.cfg, pebble: c.pebble, sqlite: c.sqlite, key: c.key, Log: c.Log, DB: c.DB, Rows: c.Rows, Bus: c.cfg.Bus,
 		Servers: channel.NewCluster(channel.ClusterConfig{Cell: c.cfg.ID, Logger: c.Log}), Presence: presence.NewMemory(time.Now),
 	}
 	if p.Bus == nil {

@@ -1,0 +1,100 @@
+package roles
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+)
+
+// Secrets configures the encryption of the secrets in a cell's directory.
+type Secrets struct {
+	KeyFile string `yaml:"key_file" doc:"file with the cell's key, such as the output of openssl rand -base64 32; the same for all processes of the cell. If empty, a cell on SQLite uses the file secrets.key that it creates in dir, and a cell on Postgres encrypts only queued email"`
+	Reset   bool   `yaml:"reset" doc:"accept a new key after the previous one was lost; this invalidates the stored TOTP secrets and OIDC client secrets"`
+}
+
+// processKeyFile is the name of the key that a process creates in its data directory.
+const processKeyFile = "secrets.key"
+
+// load reads the configured key. It returns nil if there is none.
+func (s Secrets) load() (key *directory.SecretKey, err error) {
+	if s.KeyFile != "" {
+		key, err = readSecretKey(s.KeyFile)
+	}
+	return key, withSection("secrets.key_file", err)
+}
+
+func readSecretKey(file string) (*directory.SecretKey, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, unwrapPathError(err))
+	}
+	key, err := directory.NewSecretKey(strings.TrimSpace(string(text)))
+	return key, withSection(file, err)
+}
+
+// processKey returns the key in a data directory, and creates it if necessary.
+func processKey(dir string) (*directory.SecretKey, error) {
+	file := filepath.Join(dir, processKeyFile)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		if err := writeDurably(file, rand.Text()+rand.Text()+"\n"); err != nil {
+			return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s: %v", file, unwrapPathError(err))
+		}
+	}
+	return readSecretKey(file)
+}
+
+// writeDurably creates a file that survives a power failure either completely or not at all.
+func writeDurably(file, content string) error {
+	f, err := os.OpenFile(file+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(content)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), file); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// protectDirectory encrypts the directory's secrets, and then erases what earlier releases have left
+// in its free space.
+func (w *cell) protectDirectory(ctx context.Context) (err error) {
+	if w.shared != nil { // the test that owns the stores sets their keys
+		return nil
+	}
+	keys := directory.SecretKeys{Reset: w.Secrets.Reset}
+	if keys.Cell, err = w.Secrets.load(); err != nil {
+		return err
+	}
+	if keys.Process, err = processKey(w.Dir); err != nil {
+		return err
+	}
+	// With Postgres, the directory outlives dir, and other processes may share it.
+	if keys.Cell == nil && !w.Stores.postgres() {
+		keys.Cell = keys.Process
+	}
+	if err := w.directory.UseSecretKeys(ctx, keys); err != nil {
+		return withSection("secrets.key_file (by default "+processKeyFile+" in dir)", err)
+	}
+	if keys.Cell == nil {
+		w.log.Warn("TOTP secrets and OIDC client secrets are stored unencrypted in Postgres; set secrets.key_file")
+	}
+	if err := w.directory.EraseEarlierDeletions(ctx); err != nil {
+		w.log.Warn("failed to erase deleted directory rows from disk; will retry at the next start", "err", err)
+	}
+	return nil
+}
