@@ -91,6 +91,7 @@ func newRoot() *cobra.Command {
 	addToGroup("run", serveCommands()...)
 	addToGroup("talk", loginCommands()...)
 	addToGroup("operate", append(inviteCommands(), botCommands()...)...)
+	addToGroup("operate", group("mail", "Check the connection to the mail server", mailTest()))
 	addExamples(root)
 	return root
 }

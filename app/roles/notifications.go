@@ -49,17 +49,22 @@ type FCM struct {
 
 // Email configures email digests, and the mail server that also sends invitations and password resets.
 type Email struct {
-	Delay    time.Duration `yaml:"delay" doc:"time from the first unread message to its digest, 0 to 24h; a longer delay batches more messages"`
-	RatePerS int           `yaml:"rate_per_s" doc:"emails per second from each worker process, 1 to 100000"`
-	From     string        `yaml:"from" doc:"sender, such as Parley <parley@example.com>; required for email"`
-	Folder   string        `yaml:"folder" doc:"directory to write .eml files to instead of sending them; not allowed with smtp.address"`
-	SMTP     SMTP          `yaml:"smtp" doc:"mail server"`
+	Delay          time.Duration `yaml:"delay" doc:"time from the first unread message to its digest, 0 to 24h; a longer delay batches more messages"`
+	Rate           float64       `yaml:"rate_per_s" doc:"emails of all kinds per second from each process, 0.02 to 100000; 0.5 is 30 a minute"`
+	MaxConnections int           `yaml:"max_connections" doc:"concurrent connections from each process to the mail server, 1 to 100"`
+	From           string        `yaml:"from" doc:"sender, such as Parley <parley@example.com>; required for email"`
+	Folder         string        `yaml:"folder" doc:"directory to write .eml files to instead of sending them; not allowed with smtp.address"`
+	SMTP           SMTP          `yaml:"smtp" doc:"mail server"`
+
+	// RatePerS overrides Rate unless it is 0. It remains for Go programs that set it.
+	RatePerS int `yaml:"-"`
 }
 
 // SMTP configures the connection to a mail server.
 type SMTP struct {
 	Address      string    `yaml:"address" doc:"host:port of the server"`
 	Security     string    `yaml:"security" doc:"starttls, tls or none; empty selects tls on port 465 and starttls on other ports"`
+	EHLOName     string    `yaml:"ehlo_name" doc:"fully qualified name or address literal that Parley sends in EHLO; defaults to the host of public_url if that is such a name, and otherwise to the connection's local address"`
 	CAFile       string    `yaml:"ca_file" doc:"PEM file with the CAs to trust; empty selects the system's"`
 	Username     string    `yaml:"username" doc:"user to authenticate as; empty disables authentication"`
 	PasswordFile string    `yaml:"password_file" doc:"file containing the password (a trailing newline is ignored)"`
@@ -78,7 +83,7 @@ type SMTPOAuth struct {
 func defaultNotifications() Notifications {
 	d := notify.DefaultConfig()
 	return Notifications{
-		MaxAge: d.MaxAge, Push: Push{Delay: d.PushDelay, RatePerS: d.PushRate}, Email: Email{Delay: d.EmailDelay, RatePerS: d.EmailRate},
+		MaxAge: d.MaxAge, Push: Push{Delay: d.PushDelay, RatePerS: d.PushRate}, Email: Email{Delay: d.EmailDelay, Rate: float64(d.EmailRate), MaxConnections: defaultMailConnections},
 	}
 }
 
@@ -87,13 +92,23 @@ func defaultNotifications() Notifications {
 func (n Notifications) withDefaults() Notifications {
 	d := defaultNotifications()
 	n.MaxAge = cmp.Or(n.MaxAge, d.MaxAge)
-	n.Push.RatePerS, n.Email.RatePerS = cmp.Or(n.Push.RatePerS, d.Push.RatePerS), cmp.Or(n.Email.RatePerS, d.Email.RatePerS)
+	n.Push.RatePerS = cmp.Or(n.Push.RatePerS, d.Push.RatePerS)
+	n.Email.Rate = cmp.Or(float64(n.Email.RatePerS), n.Email.Rate, d.Email.Rate)
+	n.Email.MaxConnections = cmp.Or(n.Email.MaxConnections, d.Email.MaxConnections)
+	n.Email.SMTP.EHLOName = cmp.Or(n.Email.SMTP.EHLOName, mail.EHLONameOf(n.PublicURL))
 	return n
 }
 
 func (e Email) enabled() bool { return e.Folder != "" || e.SMTP.Address != "" }
 
 const maxNotificationRate = 100_000
+
+const (
+	// minMailRate keeps the wait for the rate limit shorter than an attempt's timeout.
+	minMailRate = 0.02
+	// defaultMailConnections is the limit of Exchange Online.
+	defaultMailConnections, maxMailConnections = 3, 100
+)
 
 func (n Notifications) validate(f *validator) {
 	n = n.withDefaults()
@@ -125,7 +140,10 @@ func (p Push) validate(f *validator) {
 
 func (e Email) validate(f *validator) {
 	f.check(e.Delay >= 0 && e.Delay <= 24*time.Hour, "notifications.email.delay", "must be between 0 and 24h")
-	f.check(e.RatePerS >= 1 && e.RatePerS <= maxNotificationRate, "notifications.email.rate_per_s", "must be between 1 and %d", maxNotificationRate)
+	f.check(e.Rate >= minMailRate && e.Rate <= maxNotificationRate, "notifications.email.rate_per_s", "must be between %v and %d", minMailRate, maxNotificationRate)
+	f.check(e.MaxConnections >= 1 && e.MaxConnections <= maxMailConnections, "notifications.email.max_connections", "must be between 1 and %d", maxMailConnections)
+	f.check(e.SMTP.EHLOName == "" || mail.CheckEHLOName(e.SMTP.EHLOName) == nil, "notifications.email.smtp.ehlo_name",
+		"must be a fully qualified name such as chat.example.com, or an address literal such as [192.0.2.1]")
 	f.check(!e.enabled() || mail.CheckFrom(e.From) == nil, "notifications.email.from", "must be an address such as Parley <parley@example.com>")
 	f.check(e.Folder == "" || e.SMTP.Address == "", "notifications.email.folder", "must not be set together with smtp.address")
 	if e.SMTP.Address != "" {

@@ -16,6 +16,9 @@ func TestNotifications_Validate(t *testing.T) {
 		"push.delay":            func(n *roles.Notifications) { n.Push.Delay = -time.Second },
 		"push.allowed_networks": func(n *roles.Notifications) { n.Push.AllowedNetworks = []string{"10.0.0.1"} },
 		"push.apns":             func(n *roles.Notifications) { n.Push.APNs.KeyID = "K" },
+		"email.rate_per_s":      func(n *roles.Notifications) { n.Email.Rate = 0.001 },
+		"email.max_connections": func(n *roles.Notifications) { n.Email.MaxConnections = -1 },
+		"email.smtp.ehlo_name":  func(n *roles.Notifications) { n.Email.SMTP.EHLOName = "pod-0" },
 		"email.from":            func(n *roles.Notifications) { n.Email.SMTP.Address = "mail.example.com:587" },
 		"email.smtp.security":   func(n *roles.Notifications) { n.Email.SMTP.Security = "ssl" },
 	} {

@@ -31,6 +31,10 @@ func (w *cell) wireNotifications() error {
 	if err != nil {
 		return err
 	}
+	if providers.Mail != nil {
+		providers.Mail = mail.NewLimiter(providers.Mail, n.Email.Rate, n.Email.MaxConnections)
+	}
+	w.mailer = providers.Mail
 	w.add(lifecycle.Part{Name: "push clients", Run: untilDone(func(context.Context) (func(), error) { return closeClients, nil })})
 	deps := notify.Deps{
 		Directory: w.cached, Changes: worker.FromMemory(w.servers, worker.FromLog(w.messages)), History: w.history,
@@ -41,7 +45,7 @@ func (w *cell) wireNotifications() error {
 	}
 	w.notify = notify.New(notify.Config{
 		PublicURL: n.PublicURL, MaxAge: n.MaxAge,
-		PushDelay: n.Push.Delay, PushRate: n.Push.RatePerS, EmailDelay: n.Email.Delay, EmailRate: n.Email.RatePerS,
+		PushDelay: n.Push.Delay, PushRate: n.Push.RatePerS, EmailDelay: n.Email.Delay, EmailConnections: n.Email.MaxConnections,
 	}, deps)
 	return nil
 }
@@ -122,7 +126,7 @@ func (s SMTP) load(from string) (mail.SMTPConfig, error) {
 		faults = append(faults, err)
 		return strings.TrimRight(string(b), "\r\n")
 	}
-	cfg := mail.SMTPConfig{Address: s.Address, From: from, Security: s.Security, Username: s.Username, Password: read(s.PasswordFile)}
+	cfg := mail.SMTPConfig{Address: s.Address, From: from, Security: s.Security, EHLOName: s.EHLOName, Username: s.Username, Password: read(s.PasswordFile)}
 	if o := s.OAuth; o.TokenURL != "" {
 		cfg.OAuth = &mail.OAuthConfig{
 			TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, ClientSecret: read(o.ClientSecretFile), RefreshToken: read(o.RefreshTokenFile),

@@ -9,7 +9,10 @@ type Config struct {
 	EmailDelay time.Duration // from a digest's first message to the digest
 	MaxAge     time.Duration // older messages are not notified
 	PushRate   int           // pushes per second to each push service
-	EmailRate  int           // emails per second
+	EmailRate  int           // digests per second; 0 leaves the limit to Providers.Mail
+	// EmailConnections is the connection limit of Providers.Mail, or 0 if it has none. The worker prepares
+	// no more digests than that at a time, so that its checks are recent when a digest is sent.
+	EmailConnections int
 }
 
 // DefaultConfig returns the default settings.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/notify/mail"
 	"parley/cell/notify/push"
 	"parley/internal/backoff"
 	"parley/internal/topology"
@@ -190,10 +191,14 @@ func (e *engine) judge(t ticket, attempts int, failure *push.Error) (o outcome, 
 		return outcomeGone, 0
 	}
 	e.warn("sending through "+t.provider.kind, t.place, failure)
-	if failure.Class != push.Retry || attempts >= attemptsMax {
+	delay, exhausted := backoff.Policy{First: firstBackoff, Factor: backoffFactor}.Delay(attempts-1), attempts >= attemptsMax
+	if t.provider.kind == kindEmail {
+		delay, exhausted = mail.RetryDelay(attempts), time.Since(t.due) > mail.RetryPeriod
+	}
+	if failure.Class != push.Retry || exhausted {
 		return outcomeFailed, 0
 	}
-	return outcomeRetried, max(failure.RetryAfter, backoff.Policy{First: firstBackoff, Factor: backoffFactor}.Delay(attempts-1))
+	return outcomeRetried, max(failure.RetryAfter, delay)
 }
 
 func (e *engine) finishPush(d *delivery, o outcome, why reason, errorText string) {

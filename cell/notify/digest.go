@@ -121,6 +121,7 @@ func (e *engine) sendDigest(ctx context.Context, b *batch[*digest]) {
 		e.finishDigest(d, "", "")
 	default:
 		if failure := push.Classify(e.deps.Providers.Mail.Send(ctx, m)); failure == nil || ctx.Err() == nil {
+			e.suspendIfGone(ctx, d.user, m.ToAddress, failure)
 			e.afterEmail(d, failure)
 		}
 	}

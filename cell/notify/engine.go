@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -59,7 +60,9 @@ func (s *Service) NewWorker(events eventlog.Log, reg prometheus.Registerer) (*wo
 	e.tasks.Start(context.Background())
 	e.planner = newQueue(queueLimits{batch: 1, inFlight: plansInFlight, perClass: plansPerClass}, &e.tasks, e.plan)
 	e.digests = digests{users: map[directory.UserRef]*mailbox{}}
-	e.digests.queue = newQueue(queueLimits{rate: float64(s.cfg.EmailRate), batch: 1, inFlight: emailsInFlight, perClass: emailsPerClass}, &e.tasks, e.sendDigest)
+	emails := cmp.Or(s.cfg.EmailConnections, emailsInFlight)
+	limits := queueLimits{rate: float64(s.cfg.EmailRate), batch: 1, inFlight: emails, perClass: min(emailsPerClass, max(1, emails-1))}
+	e.digests.queue = newQueue(limits, &e.tasks, e.sendDigest)
 	if err := errors.Join(reg.Register(e.backlog), reg.Register(e.metrics.deliveries), reg.Register(e.metrics.latency)); err != nil {
 		return nil, err
 	}

@@ -142,6 +142,9 @@ func (x *explanation) wire() chat.NotificationExplanation {
 	if why != reasonPending && slices.ContainsFunc(results, func(r result) bool { return r.Target == kindEmail && r.Reason == reasonPending }) {
 		detail += " It will be in your next email digest if you are away and have not read it by then."
 	}
+	if why == reasonNoDevices && x.recipient.suspended() {
+		detail += " " + suspendedNotice
+	}
 	if why == reasonRecheck {
 		why = reasonActive
 	}

@@ -79,6 +79,7 @@ type profile struct {
 	preferences
 
 	Devices []device `json:"devices,omitempty"`
+	Bounced string   `json:"bounced,omitempty"` // the address that the mail server has reported as nonexistent
 }
 
 // recipient is what decides whether and where a user is notified about a channel.
@@ -98,7 +99,10 @@ func (r *recipient) level() (level chat.NotificationLevel, since int64) {
 	return cmp.Or(r.Level, chat.NotifyMentions), r.Since
 }
 
-func (r *recipient) wantsEmail() bool { return r.address != "" && !r.NoEmail }
+func (r *recipient) wantsEmail() bool { return r.address != "" && !r.NoEmail && !r.suspended() }
+
+// suspended reports whether the user's current address has bounced.
+func (r *recipient) suspended() bool { return r.address != "" && r.address == r.Bounced }
 
 // emails reports whether a message with a trigger belongs in the user's digest.
 func (r *recipient) emails(ts int64, t trigger) bool {

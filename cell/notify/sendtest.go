@@ -71,8 +71,12 @@ func (s *Service) SendTest(ctx context.Context, p topology.Place, u topology.Use
 		if err != nil {
 			return out, err
 		}
+		m.Urgent = true
 		out.Deliveries = append(out.Deliveries, chat.Delivery{Kind: kindEmail, Name: r.address})
 		sends = append(sends, func(ctx context.Context) *push.Error { return push.Classify(s.deps.Providers.Mail.Send(ctx, m)) })
+	}
+	if r.suspended() {
+		out.Deliveries = append(out.Deliveries, chat.Delivery{Kind: kindEmail, Name: r.address, Status: string(reasonFailed), Error: errorSuspended})
 	}
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
@@ -83,7 +87,7 @@ func (s *Service) SendTest(ctx context.Context, p topology.Place, u topology.Use
 			d.Status = string(reasonSent)
 			if failure := send(ctx); failure != nil {
 				d.Status, d.Error = string(reasonFailed), failure.Reason
-				s.deps.Log.Info("test notification failed", "workspace", ws.ID, "user", u, "err", failure)
+				s.deps.Log.Warn("test notification failed", "workspace", ws.ID, "user", u, "err", failure)
 			}
 		})
 	}

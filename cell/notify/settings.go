@@ -42,7 +42,8 @@ func (s *Service) Settings(ctx context.Context, p topology.Place, u topology.Use
 		return out, err
 	}
 	out.VAPIDPublicKey, out.HideText = key.PublicKey(), policy.HideText
-	out.EmailAddress, err = s.EmailAddress(ctx, p, u)
+	r.address, err = s.EmailAddress(ctx, p, u)
+	out.EmailAddress, out.EmailSuspended, out.Email = r.address, r.suspended(), out.Email && !r.suspended()
 	return out, err
 }
 
@@ -57,6 +58,7 @@ func (s *Service) UpdateSettings(ctx context.Context, p topology.Place, u topolo
 		}
 		if r.Email != nil {
 			p.NoEmail = !*r.Email
+			p.resumeEmail()
 		}
 		if r.Keywords != nil {
 			p.Keywords, err = cleanKeywords(*r.Keywords)

@@ -16,6 +16,7 @@ import (
 	gomail "github.com/wneessen/go-mail"
 
 	"parley/cell/notify/push"
+	"parley/internal/mailaddr"
 )
 
 // These limits keep a header line under the 998 bytes that SMTP allows.
@@ -38,6 +39,8 @@ type Message struct {
 	// UnsubscribeURL, if set, must accept the one-click POST of RFC 8058. Mail providers honor
 	// only https URLs.
 	UnsubscribeURL string
+	// Urgent marks a message that a user is waiting for. A Limiter sends it before the others.
+	Urgent bool
 }
 
 // CheckFrom returns an error if from cannot be the sender of a message.
@@ -51,6 +54,7 @@ func parseFrom(from string) (*netmail.Address, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the sender %q must be an address such as \"Parley <parley@example.com>\": %w", from, err)
 	}
+	address.Address = mailaddr.ForSMTP(address.Address)
 	return address, nil
 }
 
@@ -68,7 +72,7 @@ func (m Message) compose(from *netmail.Address) (*gomail.Msg, error) {
 	if err != nil {
 		return nil, &push.Error{Class: push.Permanent, Reason: "the email address is invalid", Cause: err}
 	}
-	to.Name = displayName(m.ToName)
+	to.Name, to.Address = displayName(m.ToName), mailaddr.ForSMTP(to.Address)
 	msg := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
 	msg.FromMailAddress(from)
 	msg.ToMailAddress(to)

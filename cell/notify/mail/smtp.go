@@ -6,9 +6,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	netmail "net/mail"
-	"net/textproto"
 	"strconv"
 	"time"
 
@@ -32,6 +32,7 @@ type SMTPConfig struct {
 	Address  string // HOST:PORT
 	From     string // such as "Parley <parley@example.com>"
 	Security string // empty selects TLS on port 465 and StartTLS on other ports
+	EHLOName string // must pass CheckEHLOName; empty selects the connection's local address
 	Username string // empty disables authentication
 	Password string
 	OAuth    *OAuthConfig // authenticate with XOAUTH2 instead of the password
@@ -57,6 +58,11 @@ func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil || host == "" || port == 0 {
 		return nil, fmt.Errorf("the SMTP address %q must be HOST:PORT, such as smtp.example.com:587", cfg.Address)
+	}
+	if cfg.EHLOName != "" {
+		if err := CheckEHLOName(cfg.EHLOName); err != nil {
+			return nil, err
+		}
 	}
 	if cfg.Security == "" && port == 465 {
 		cfg.Security = TLS
@@ -93,9 +99,19 @@ func (c SMTPConfig) checkSecurity(host string) error {
 	return nil
 }
 
-// Send makes one attempt to deliver m. The error's class is push.Permanent after a 5xx reply, and
-// push.Retry after a 4xx reply or a network failure.
+// Send makes one attempt to deliver m. The error's class is push.Gone if the mailbox does not exist,
+// push.Permanent after another 5xx reply, and push.Retry after a 4xx reply or a network failure.
 func (s *SMTP) Send(ctx context.Context, m Message) error {
+	return s.send(ctx, m, transcript{io.Discard})
+}
+
+// SendWithTranscript is like Send, and writes the commands and replies to w. It omits credentials
+// and the content of the message.
+func (s *SMTP) SendWithTranscript(ctx context.Context, m Message, w io.Writer) error {
+	return s.send(ctx, m, transcript{w})
+}
+
+func (s *SMTP) send(ctx context.Context, m Message, log transcript) error {
 	msg, err := m.compose(s.from)
 	if err != nil {
 		return err
@@ -105,26 +121,32 @@ func (s *SMTP) Send(ctx context.Context, m Message) error {
 	defer cancel()
 	secret := s.cfg.Password
 	if s.tokens != nil {
+		log.print("*", "requesting an access token")
 		if secret, err = s.tokens.Get(ctx); err != nil {
 			return err
 		}
 	}
-	client, err := gomail.NewClient(s.host, s.options(ctx, secret)...)
+	log.print("*", "connecting to "+s.cfg.Address+" with security "+s.cfg.Security)
+	conn, err := s.dial(ctx)
+	if err != nil {
+		return failure(ctx, err)
+	}
+	client, err := gomail.NewClient(s.host, append(s.options(conn, secret), gomail.WithLogger(log), gomail.WithDebugLog())...)
 	if err != nil {
 		return fmt.Errorf("configure the SMTP client: %w", err)
 	}
 	err = client.DialAndSendWithContext(ctx, msg)
 	if err == nil || msg.IsDelivered() { // a failed QUIT must not cause a duplicate
+		log.print("*", "the server accepted the message: "+msg.ServerResponse())
 		return nil
 	}
-	code := replyCode(err)
-	if s.tokens != nil && code == authenticationFailed {
+	if s.tokens != nil && replyCode(err) == authenticationFailed {
 		s.tokens.Discard(ctx, secret)
 	}
-	return failure(code, err)
+	return failure(ctx, err)
 }
 
-func (s *SMTP) options(session context.Context, secret string) []gomail.Option {
+func (s *SMTP) options(conn net.Conn, secret string) []gomail.Option {
 	policy := gomail.NoTLS // dial handles implicit TLS
 	if s.cfg.Security == StartTLS {
 		policy = gomail.TLSMandatory
@@ -133,7 +155,8 @@ func (s *SMTP) options(session context.Context, secret string) []gomail.Option {
 		gomail.WithPort(s.port), gomail.WithTimeout(sendTimeout), gomail.WithoutNoop(), gomail.WithoutRset(),
 		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(s.cfg.TLS),
 		gomail.WithUsername(s.cfg.Username), gomail.WithPassword(secret),
-		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return s.dial(session) }),
+		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }),
+		gomail.WithHELO(cmp.Or(s.cfg.EHLOName, addressLiteral(conn.LocalAddr()))),
 	}
 	switch {
 	case s.tokens != nil:
@@ -157,31 +180,4 @@ func (s *SMTP) dial(session context.Context) (net.Conn, error) {
 	}
 	secure := tls.Client(conn, s.cfg.TLS)
 	return secure, secure.HandshakeContext(session)
-}
-
-const authenticationFailed = 535
-
-// replyCode returns the SMTP reply code in err, or 0 if the server sent none.
-func replyCode(err error) int {
-	if e, ok := errors.AsType[*gomail.SendError](err); ok {
-		return e.ErrorCode()
-	}
-	if e, ok := errors.AsType[*textproto.Error](err); ok {
-		return e.Code
-	}
-	return 0
-}
-
-func failure(code int, cause error) *push.Error {
-	e := push.Errorf(push.Retry, "the connection to the mail server failed")
-	switch {
-	case code == authenticationFailed:
-		e = push.Errorf(push.Permanent, "the mail server rejected Parley's credentials (SMTP %d)", code)
-	case code >= 500:
-		e = push.Errorf(push.Permanent, "the mail server rejected the email (SMTP %d)", code)
-	case code >= 400:
-		e = push.Errorf(push.Retry, "the mail server deferred the email (SMTP %d)", code)
-	}
-	e.Cause = cause
-	return e
 }

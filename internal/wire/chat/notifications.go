@@ -31,6 +31,7 @@ type NotificationSettings struct {
 	Channels map[topology.ChannelID]NotificationLevel `json:"channels" doc:"the channels whose level is not default"`
 
 	EmailAddress   string `json:"email_address,omitempty" doc:"where digests are sent; omitted if the user has no address"`
+	EmailSuspended bool   `json:"email_suspended,omitempty" doc:"true if email is false because the mail server has rejected the address"`
 	EmailAvailable bool   `json:"email_available" doc:"false if the operator has not configured email"`
 	VAPIDPublicKey string `json:"vapid_public_key" doc:"applicationServerKey for a Web Push subscription, in base64url"`
 	HideText       bool   `json:"hide_text" doc:"true if the workspace keeps message text out of notifications"`

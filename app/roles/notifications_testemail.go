@@ -1,0 +1,35 @@
+package roles
+
+import (
+	"context"
+	"crypto/rand"
+	"io"
+
+	"parley/cell/notify/mail"
+	"parley/internal/problem"
+)
+
+// SendTestEmail sends one message through the configured mail server, and writes the SMTP
+// conversation to transcript.
+func (n Notifications) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+	var f validator
+	n.validate(&f)
+	if err := f.err(); err != nil {
+		return err
+	}
+	e := n.withDefaults().Email
+	if e.SMTP.Address == "" {
+		return problem.Field("notifications.email.smtp.address", "is not set, so there is no mail server to test")
+	}
+	cfg, err := e.SMTP.load(e.From)
+	if err != nil {
+		return inSection("email", err)
+	}
+	server, err := mail.NewSMTP(cfg)
+	if err != nil {
+		return inSection("email", err)
+	}
+	return server.SendWithTranscript(ctx, mail.Message{
+		ID: rand.Text(), ToAddress: to, Subject: "Test email from Parley", Text: "Parley at " + n.PublicURL + " can send email to this address.\n",
+	}, transcript)
+}

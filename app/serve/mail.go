@@ -1,0 +1,21 @@
+package serve
+
+import (
+	"context"
+	"io"
+
+	"parley/internal/problem"
+)
+
+// SendTestEmail sends one message with the installation's mail settings, and writes the SMTP
+// conversation to transcript.
+func (c Config) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+	if _, err := parseOrigin(c.URL); err != nil {
+		return problem.Field("url", "%v", err)
+	}
+	n := c.notifications()
+	if n.Email.SMTP.Address == "" {
+		return problem.Field("smtp", "is not set, so there is no mail server to test")
+	}
+	return n.SendTestEmail(ctx, to, transcript)
+}
