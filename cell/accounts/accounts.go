@@ -72,8 +72,7 @@ type Service struct {
 	now       func() time.Time
 	log       *slog.Logger
 
-	// Resets have their own queue, so that they do not wait behind hundreds of invitations.
-	invitationMail, resetMail chan outgoingMail
+	mail mailState
 }
 
 // New returns a Service. Email is sent only while Run is running.
@@ -81,7 +80,7 @@ func New(cfg Config, deps Deps) *Service {
 	s := &Service{
 		publicURL: strings.TrimSuffix(cfg.PublicURL, "/"), dir: deps.Directory, roster: deps.Roster, mailer: deps.Mail,
 		metrics: newMetrics(deps.Metrics), now: deps.Now, log: deps.Log,
-		invitationMail: make(chan outgoingMail, mailQueueSize), resetMail: make(chan outgoingMail, mailQueueSize),
+		mail: newMailState(),
 	}
 	if s.now == nil {
 		s.now = time.Now

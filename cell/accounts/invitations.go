@@ -150,10 +150,8 @@ func (s *Service) publish(ctx context.Context, c Caller, created []issued) []cha
 		out[i] = s.describeInvitation(v.Invitation, chat.InvitationPending)
 		out[i].Token = cellapi.Link(c.Place.Workspace, v.secret)
 		out[i].URL = s.url(chat.InvitationFragment, out[i].Token)
-		if v.Mail != "" && !s.sendInvitation(c.Place, ws, inviter, v, out[i].URL) {
-			out[i].Mail = chat.MailFailed
-		}
 	}
+	s.sendInvitations(ctx, c.Place, ws, inviter, created, out)
 	return out
 }
 
@@ -168,7 +166,7 @@ func (s *Service) displayName(ctx context.Context, p topology.Place, id topology
 
 func (s *Service) describeInvitation(v directory.Invitation, state string) chat.Invitation {
 	if v.Mail == chat.MailQueued && s.now().Sub(time.UnixMicro(v.Issuer.Created)) > mailTimeout {
-		v.Mail = chat.MailFailed // the process stopped before it recorded the outcome
+		v.Mail = chat.MailFailed // the message has expired in the queue
 	}
 	return chat.Invitation{
 		ID: v.ID, State: state, Email: v.Email, Role: v.Role, ChannelIDs: v.Channels, Reusable: v.Reusable, Uses: v.Uses, UserID: v.Person, Mail: v.Mail,

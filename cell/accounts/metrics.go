@@ -31,7 +31,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "parley_sign_in_attempts_total", Help: "Requests for a step of a sign-in, by outcome: ok, rejected, limited or error.",
 		}, []string{"step", "outcome"}),
 		mail: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_sign_in_emails_total", Help: "Invitation and password reset emails, by outcome: sent or failed.",
+			Name: "parley_sign_in_emails_total", Help: "Invitations, password resets and other account emails, by outcome: sent or failed.",
 		}, []string{"outcome"}),
 		hashQueue: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "parley_password_hash_queue_length", Help: "Requests that are waiting to hash a password.",

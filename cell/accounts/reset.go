@@ -56,11 +56,10 @@ func (s *Service) RequestReset(ctx context.Context, c Caller, text string) (err 
 	if err != nil {
 		return err
 	}
-	err = sleep.For(ctx, resetRequestDuration-time.Since(began))
 	if a.ID != "" {
-		s.sendReset(ws, a, email, cellapi.Link(ws.ID, secret), until)
+		s.sendReset(ctx, c.Place, ws, a, email, cellapi.Link(ws.ID, secret), until)
 	}
-	return err
+	return sleep.For(ctx, resetRequestDuration-time.Since(began))
 }
 
 // findResettable returns the account whose password the holder of an address may reset, or the zero
@@ -111,7 +110,7 @@ func (s *Service) CreateReset(ctx context.Context, c Caller, u topology.UserID, 
 	out := chat.ResetLink{Token: token, URL: s.url(chat.ResetFragment, token), ExpiresTS: chat.Timestamp(until.UnixMicro())}
 	if sendEmail {
 		out.Email = a.Email
-		s.sendReset(ws, a, a.Email, token, until)
+		s.sendReset(ctx, c.Place, ws, a, a.Email, token, until)
 	}
 	return out, nil
 }
