@@ -65,10 +65,11 @@ func (c Cell) Check(ctx context.Context) error {
 	return errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()), c.CheckServices(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
 }
 
-// CheckServices verifies the file store, the backup destination and the files that notifications need.
+// CheckServices verifies the file store, the backup destination, the secret key and the files that notifications need.
 // The configuration must be valid.
 func (c Cell) CheckServices(ctx context.Context) error {
-	return errors.Join(c.checkFiles(ctx), c.checkBackup(ctx), c.checkNotifications())
+	_, err := c.Secrets.load()
+	return errors.Join(err, c.checkFiles(ctx), c.checkBackup(ctx), c.checkNotifications())
 }
 
 // checkNotifications reads and parses the credentials. It contacts no provider.

@@ -23,7 +23,7 @@ type SSOProvider struct {
 func (d *Directory) SSOProvider(ctx context.Context, p topology.Place) (SSOProvider, bool, error) {
 	scan := func(s scanner) (v SSOProvider, err error) {
 		var domains string
-		err = s.Scan(&v.Issuer, &v.ClientID, &v.ClientSecret, &v.Label, &domains, &v.TrustAddresses)
+		err = s.Scan(&v.Issuer, &v.ClientID, d.keys.into(&v.ClientSecret), &v.Label, &domains, &v.TrustAddresses)
 		v.JoinDomains = strings.Fields(domains)
 		return v, err
 	}
@@ -59,7 +59,7 @@ func (d *Directory) PutSSOProvider(ctx context.Context, p topology.Place, v SSOP
 			VALUES ($1, $2, 'oidc', $3, $4, $5, $6, $7, $8) ON CONFLICT (workspace, generation, name) DO UPDATE SET issuer = excluded.issuer,
 			client_id = excluded.client_id, client_secret = excluded.client_secret, label = excluded.label, join_domains = excluded.join_domains,
 			trust_addresses = excluded.trust_addresses`,
-			p.Workspace, p.Generation, v.Issuer, v.ClientID, v.ClientSecret, v.Label, domains, boolToInt(v.TrustAddresses))
+			p.Workspace, p.Generation, v.Issuer, v.ClientID, d.keys.cell.encrypt(v.ClientSecret), v.Label, domains, boolToInt(v.TrustAddresses))
 		if err != nil {
 			return err
 		}
