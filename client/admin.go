@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -108,10 +109,35 @@ func (c *Client) FinishImport(ctx context.Context, ch topology.ChannelID) (chat.
 
 // FinishDMImport turns an imported private channel into the direct conversation of the given users.
 func (c *Client) FinishDMImport(ctx context.Context, ch topology.ChannelID, us []topology.UserID) error {
+	return c.FinishDMImportOpen(ctx, ch, us, nil)
+}
+
+// FinishDMImportOpen is like FinishDMImport, and opens the conversation for the members in openFor.
+func (c *Client) FinishDMImportOpen(ctx context.Context, ch topology.ChannelID, us, openFor []topology.UserID) error {
 	return c.do(ctx, call{
 		method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/import/finish_dm",
-		body: chat.FinishDMImportRequest{UserIDs: us}, idempotent: true,
+		body: chat.FinishDMImportRequest{UserIDs: us, OpenFor: openFor}, idempotent: true,
 	}, nil)
+}
+
+// ResolveSlackIDs finds imported users and channels by up to 200 of their IDs in Slack. Any user can
+// call it.
+func (c *Client) ResolveSlackIDs(ctx context.Context, ids ...string) (out chat.SlackIDs, err error) {
+	err = c.get(ctx, "/api/v1/slack_ids", url.Values{"ids": {strings.Join(ids, ",")}}, &out)
+	return out, err
+}
+
+// InviteAll invites one page of the users who have never signed in. Pass an empty cursor to start, and
+// the previous response's Next to continue.
+func (c *Client) InviteAll(ctx context.Context, after string) (out chat.InviteAllResponse, err error) {
+	err = c.do(ctx, call{method: http.MethodPost, path: invitationsPath + "/never_signed_in", body: chat.InviteAllRequest{After: after}}, &out)
+	return out, err
+}
+
+// UsersNeverSignedIn returns a page of the users who have never signed in, sorted by name.
+func (c *Client) UsersNeverSignedIn(ctx context.Context, after string) (out chat.AdminUserPage, err error) {
+	err = c.get(ctx, adminPath+"/users", url.Values{"status": {chat.UserNeverSignedIn}, "after": {after}}, &out)
+	return out, err
 }
 
 // UpdateChannel changes the given settings of a channel.

@@ -14,6 +14,8 @@ type (
 	AckEvent                    = chat.AckEvent
 	AdminChannel                = chat.AdminChannel
 	AdminChannelRequest         = chat.AdminChannelRequest
+	AdminUser                   = chat.AdminUser
+	AdminUserPage               = chat.AdminUserPage
 	Amended                     = chat.Amended
 	AmendmentEvent              = chat.AmendmentEvent
 	AuditEntry                  = chat.AuditEntry
@@ -77,6 +79,7 @@ type (
 	Invitation                  = chat.Invitation
 	InvitationPreview           = chat.InvitationPreview
 	InvitationRequest           = chat.InvitationRequest
+	InviteAllResponse           = chat.InviteAllResponse
 	LinkResponse                = chat.LinkResponse
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
@@ -134,6 +137,7 @@ type (
 	SessionWorkspace            = chat.SessionWorkspace
 	SignInPolicy                = chat.SignInPolicy
 	SkippedEmail                = chat.SkippedEmail
+	SlackIDs                    = chat.SlackIDs
 	Storage                     = chat.Storage
 	TOTPEnrollment              = chat.TOTPEnrollment
 	ThreadState                 = chat.ThreadState

@@ -20,6 +20,7 @@ import (
 	"parley/app/importer"
 	"parley/client"
 	"parley/internal/bytesize"
+	"parley/internal/operator"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/wire/chat"
@@ -32,7 +33,7 @@ func importCommand() *cobra.Command {
 // importJob holds the flags and state shared by `import slack` and `import check`.
 type importJob struct {
 	workspace, mappingFile, report string
-	tokenFile                      string
+	tokenFile, slackWorkspace      string
 	dry, download                  bool
 	options                        importer.Options
 
@@ -46,6 +47,8 @@ func (t *importJob) addFlags(cmd *cobra.Command) {
 	f.StringVar(&t.workspace, "workspace", "", "workspace slug or ID (required)")
 	f.StringVar(&t.options.Prefix, "prefix", "", "prefix for the names of imported channels")
 	f.StringVar(&t.options.Team, "team", "", "Slack team ID, if the export has none; exports of the same team are imported incrementally")
+	f.StringVar(&t.slackWorkspace, "slack-workspace", "", "workspace to import from an Enterprise Grid export: the name of its folder in teams/")
+	f.BoolVar(&t.options.AllowPartial, "allow-partial", false, "continue even if most of the export's messages cannot be read")
 	f.StringVar(&t.report, "report", "", "write a full JSON report to this file")
 	f.BoolVar(&t.dry, "dry-run", false, "validate the export without importing it; with --workspace, also preview the result")
 }
@@ -96,11 +99,7 @@ func importSlackCommand() *cobra.Command {
 			if t.dry {
 				return t.dryRun(cmd, im)
 			}
-			results, err := t.withProgress(cmd, im, "messages imported", im.Run)
-			if err != nil {
-				return err
-			}
-			return t.printResults(cmd, im, results, "imported")
+			return t.importAll(cmd, im)
 		})
 	}
 	return cmd
@@ -178,11 +177,11 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 		defer func() { err = errors.Join(err, t.out.Close()) }()
 	}
 	t.began = time.Now()
-	if t.export, err = slack.Open(file, time.Now()); err != nil {
+	if t.export, err = slack.OpenWorkspace(file, t.slackWorkspace, time.Now()); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.export.Close()) }()
-	if err := importer.Fits(t.export, t.options.Prefix); err != nil {
+	if err := t.options.Validate(t.export); err != nil {
 		return err
 	}
 	if t.workspace == "" {
@@ -190,7 +189,7 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 	}
 	c, err := newAdminClient(cmd, t.workspace)
 	switch {
-	case err != nil && t.dry && t.mappingFile == "" && !problem.Is(err, problem.NotFound):
+	case err != nil && t.dry && t.mappingFile == "" && operator.KindOf(err) != problem.NotFound:
 		fmt.Fprintf(cmd.ErrOrStderr(), "cannot access the workspace, validating only the export: %v\n", err)
 		return t.reportExportOnly(cmd)
 	case err != nil:
@@ -261,6 +260,17 @@ func (t *importJob) withProgress(cmd *cobra.Command, im *importer.Importer, labe
 	return do(cmd.Context())
 }
 
+func (t *importJob) importAll(cmd *cobra.Command, im *importer.Importer) error {
+	results, err := t.withProgress(cmd, im, "messages imported", im.Run)
+	if err == nil {
+		err = t.printResults(cmd, im, results, "imported")
+	}
+	if err == nil && slices.ContainsFunc(im.People(), func(p importer.Person) bool { return p.Outcome == chat.UserAdded }) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "to invite the imported users, run: %s invite all --workspace %s\n", programName(cmd), t.workspace)
+	}
+	return err
+}
+
 // dryRun prints what an import would do, and generates the --users file if it does not exist.
 func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 	results, err := im.Plan(cmd.Context())
@@ -272,10 +282,16 @@ func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "wrote user mapping %s: %d exported users have the same name as an existing user. "+
+		fmt.Fprintf(cmd.ErrOrStderr(), "wrote user mapping %s: %d exported users have the same name or email address as an existing user. "+
 			"Fill in the last column and run the command again to check it.\n", t.mappingFile, conflicts)
 	}
-	return t.printResults(cmd, im, results, "would be imported")
+	if err := t.printResults(cmd, im, results, "would be imported"); err != nil {
+		return err
+	}
+	if t.mappingFile == "" && slices.ContainsFunc(im.Notes(), func(n slack.Note) bool { return n.Kind == importer.NoteEmailTaken }) {
+		return problem.New(problem.Conflict, "the import would stop, because existing users have the email addresses of exported users; add --users users.csv to map them")
+	}
+	return nil
 }
 
 // report is the content of the --report file. Notes cannot be added to the -o json output, because

@@ -11,7 +11,7 @@ import (
 func (im *Importer) convert(m *slack.Message, ts chat.Timestamp) chat.ImportMessage {
 	out := chat.ImportMessage{
 		UserID: im.users[m.User], TS: ts, Text: im.rewriteMentions(m.Text), PinnedBy: im.users[m.PinnedBy], Broadcast: m.Broadcast,
-		Reactions: im.convertReactions(m),
+		Reactions: im.convertReactions(m), Rich: im.rewriteRich(m.Rich),
 	}
 	if m.Edited != 0 {
 		out.EditedTS = new(max(m.Edited, ts))

@@ -108,7 +108,7 @@ func (im *Importer) publish(ctx context.Context, c *channel) error {
 		return im.publishDirect(ctx, c)
 	}
 	for _, p := range c.all() {
-		touched := p.counts.messages > 0 || p.Importing || p.complete
+		touched := p.counts.messages > 0 || p.Importing || p.complete || c.takeOver
 		if !touched || p.Posted || p.Archived || p.isDirect() || p.Origin == "" {
 			continue
 		}
@@ -126,7 +126,10 @@ func (im *Importer) publishPart(ctx context.Context, c *channel, p *part) error 
 			return err
 		}
 	}
-	err := im.addMembers(ctx, c, p.ID, p.Importing)
+	err := im.addMembers(ctx, c, p.ID, p.Importing || c.takeOver)
+	if err == nil {
+		err = im.makeDefault(ctx, c, p)
+	}
 	if err == nil && c.Archived && !p.Default {
 		_, err = im.api.UpdateChannel(ctx, p.ID, chat.UpdateChannelRequest{Archived: new(true)})
 	}
@@ -250,7 +253,7 @@ func (im *Importer) results(all []*channel) []Result {
 			}
 			out = append(out, Result{
 				Channel: name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
-				Members: im.memberCount(c), Already: !p.Importing && added == 0, Added: added, From: c.Name,
+				Members: im.memberCount(c), Already: !p.Importing && added == 0 && !c.takeOver, Added: added, From: c.Name,
 				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments, FileTotals: p.counts.files,
 			})
 		}

@@ -15,6 +15,9 @@ import (
 // other exports and later posts, and modifies nothing. The first mismatch is returned as an error
 // that wraps ErrDiffers.
 func (im *Importer) Check(ctx context.Context) ([]Result, error) {
+	if err := im.export.CheckComplete(); err != nil && !im.AllowPartial {
+		return nil, err
+	}
 	made, err := im.listImported(ctx)
 	if err != nil {
 		return nil, err
@@ -63,7 +66,7 @@ func mismatchf(format string, args ...any) error {
 }
 
 func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
-	whole := im.digestOf(c.Channel, "")
+	whole := []string{im.digestOf(c.Channel, ""), im.digestOf(c.Channel, takeOverSubset)}
 	for i, p := range c.parts {
 		read, err := im.read(ctx, p.AdminChannel)
 		if err != nil {
@@ -90,7 +93,7 @@ func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
 			im.warn(warnUnverified, 1, c.Channel, c.Name)
 			continue
 		}
-		if err := im.compareMessage(p, s, &m, absent, p.ImportDigest == whole); err != nil {
+		if err := im.compareMessage(p, s, &m, absent, slices.Contains(whole, p.ImportDigest)); err != nil {
 			return err
 		}
 		im.countDifferences(c, s, &m)

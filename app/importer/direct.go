@@ -1,11 +1,16 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	"parley/client"
 	"parley/internal/slack"
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -35,10 +40,43 @@ func (p *part) readPeriod() error {
 	return nil
 }
 
+// A conversation starts open for a member if its last message is within recentPeriod of the export's
+// last, and it is one of the member's maxOpen most recent.
+const (
+	recentPeriod = 30 * 24 * time.Hour
+	maxOpen      = 20
+)
+
+// conversationOpener is used to open recent conversations if the API implements it.
+type conversationOpener interface {
+	FinishDMImportOpen(ctx context.Context, ch topology.ChannelID, us, openFor []topology.UserID) error
+}
+
+var _ conversationOpener = (*client.Client)(nil)
+
+// chooseOpen sets openFor in the recent direct conversations.
+func (im *Importer) chooseOpen(all []*channel) {
+	newest := slices.SortedFunc(slices.Values(all), func(a, b *channel) int { return cmp.Compare(b.Last, a.Last) })
+	open := map[topology.UserID]int{}
+	for _, c := range newest {
+		if !c.Direct || newest[0].Last.Time().Sub(c.Last.Time()) > recentPeriod {
+			continue
+		}
+		for _, u := range im.members(c) {
+			if open[u]++; open[u] <= maxOpen {
+				c.openFor = append(c.openFor, u)
+			}
+		}
+	}
+}
+
 // publishDirect hands a staged conversation over to its members.
 func (im *Importer) publishDirect(ctx context.Context, c *channel) error {
 	if c.staging == nil {
 		return nil
+	}
+	if api, ok := im.api.(conversationOpener); ok {
+		return api.FinishDMImportOpen(ctx, c.staging.ID, im.members(c), c.openFor)
 	}
 	return im.api.FinishDMImport(ctx, c.staging.ID, im.members(c))
 }

@@ -7,7 +7,8 @@
 //
 // Channels are ordered by commit. If users have posted since the last import, or a missing message
 // is older than the channel's newest, the remaining messages go to a separate overflow channel. New
-// channels stay hidden until all of them are filled.
+// channels stay hidden until all of them are filled. The exception is Slack's general channel, which
+// goes into the workspace's default channel if that is unused.
 package importer
 
 import (
@@ -114,6 +115,8 @@ type Options struct {
 	Downloader *slack.Downloader
 	// SkipFailedFiles imports a file as a link after a failure that would otherwise stop the import.
 	SkipFailedFiles bool
+	// AllowPartial accepts an export most of whose messages cannot be read.
+	AllowPartial bool
 }
 
 // Importer imports one export.
@@ -125,9 +128,11 @@ type Importer struct {
 	progress    *Progress
 	userResults []Person
 
-	users    map[string]topology.UserID    // by Slack ID
-	channels map[string]topology.ChannelID // by Slack ID
-	names    nameAllocator
+	users     map[string]topology.UserID    // by Slack ID
+	channels  map[string]topology.ChannelID // by Slack ID
+	sameEmail map[string]chat.User          // by Slack ID: the other user who has the address
+	names     nameAllocator
+	defaults  []chat.Channel // the workspace's default channels before the import
 
 	files     Files // nil if the workspace cannot store files
 	storage   chat.Storage
@@ -198,15 +203,18 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 		all = slices.DeleteFunc(all, func(c *channel) bool { return c.Direct })
 		return im.preview(ctx, all) // a legacy import matched users by name only, so they would all be duplicated
 	}
+	if err := im.checkEmailsFree(ctx); err != nil {
+		return nil, err
+	}
 	if err := im.putUsers(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := forEach(ctx, all, im.dropStale); err != nil {
-		return nil, err
+	for _, step := range []func(context.Context, *channel) error{im.dropStale, im.takeOverDefault, im.createStaging} {
+		if err := forEach(ctx, all, step); err != nil {
+			return nil, err
+		}
 	}
-	if err := forEach(ctx, all, im.createStaging); err != nil {
-		return nil, err
-	}
+	im.chooseOpen(all)
 	for _, c := range all { // needed to rewrite channel mentions
 		im.channels[c.ID] = c.primary().ID
 	}
@@ -228,9 +236,17 @@ func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
 	return im.preview(ctx, all)
 }
 
+// Validate returns an error if e cannot be imported with these options, whatever the workspace.
+func (o Options) Validate(e *slack.Export) error {
+	if err := e.CheckComplete(); err != nil && !o.AllowPartial {
+		return err
+	}
+	return Fits(e, o.Prefix)
+}
+
 // plan reads the workspace's current state and chooses names for new channels.
 func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
-	if err := Fits(im.export, im.Prefix); err != nil {
+	if err := im.Validate(im.export); err != nil {
 		return nil, err
 	}
 	if err := im.loadStorage(ctx); err != nil {

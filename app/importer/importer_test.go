@@ -499,3 +499,17 @@ func TestRun_RemovesFormerMembersBeforeNewerMessages(t *testing.T) {
 		t.Errorf("%v, %v", pay.members, kinds(im))
 	}
 }
+
+func TestRun_RefusesAnExportThatIsMostlyUnreadable(t *testing.T) {
+	w := newWorkspace()
+	e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{
+		"plans": {say("U1", 1, "one")}, "unlisted": {say("U1", 2, "two"), say("U1", 3, "three")},
+	}}.open(t)
+	if _, err := importer.New(w, e, importer.Options{}).Run(t.Context()); !problem.Is(err, problem.Invalid) || len(w.users) > 0 {
+		t.Fatalf("got %v and %d users, want a refusal", err, len(w.users))
+	}
+	run(t, w, e, importer.Options{AllowPartial: true})
+	if _, err := importer.New(w, e, importer.Options{}).Check(t.Context()); !problem.Is(err, problem.Invalid) {
+		t.Errorf("check: %v", err)
+	}
+}

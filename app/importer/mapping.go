@@ -143,7 +143,7 @@ func (r *userIndex) find(target string) (Is, error) {
 func (r *userIndex) nameMatches(u *slack.User) []chat.User {
 	var out []chat.User
 	seen := map[topology.UserID]bool{}
-	for _, us := range [][]chat.User{r.names[markup.Fold(u.Name)], r.display[markup.Fold(u.DisplayName)], r.names[markup.Fold(u.DisplayName)]} {
+	for _, us := range [][]chat.User{r.names[markup.Fold(u.Name)], r.display[markup.Fold(u.DisplayName)], r.display[markup.Fold(u.RealName)], r.names[markup.Fold(u.DisplayName)]} {
 		for _, u := range us {
 			if !seen[u.ID] {
 				seen[u.ID] = true
@@ -166,7 +166,7 @@ func labels(us []chat.User, between string) string {
 }
 
 // Draft writes a mapping file that lists the planned outcome for each exported user and any
-// workspace users with the same name. Rows with such conflicts come first, and Draft returns their
+// workspace users with the same name or email address. Rows with such conflicts come first, and Draft returns their
 // number.
 func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
 	us, err := listUsers(ctx, im.api)
@@ -181,6 +181,9 @@ func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
 		same := ""
 		if is.Outcome != chat.UserJoined {
 			same = labels(slices.DeleteFunc(index.nameMatches(u), func(u chat.User) bool { return u.ID == is.ID }), ", ")
+		}
+		if other, ok := im.sameEmail[u.ID]; ok {
+			same = label(other)
 		}
 		row := []string{is.Outcome, u.ID, u.Name, u.Email, u.DisplayName, is.Name, same, ""}
 		if same != "" {

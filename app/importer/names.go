@@ -44,18 +44,8 @@ func (n *nameAllocator) choose(preferred string) string {
 // chooseNames names the channels to create. Channels without a conflict go first, so that a renamed
 // "plans" cannot take the name of an exported "plans-2".
 func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[string][]chat.AdminChannel) error {
-	im.names.taken = map[string]bool{}
-	for after := ""; ; {
-		page, err := im.api.AllChannels(ctx, after, chat.PageMax)
-		if err != nil {
-			return err
-		}
-		for _, ch := range page.Channels {
-			im.names.taken[ch.Name] = true
-		}
-		if after = page.Next; after == "" {
-			break
-		}
+	if err := im.readNames(ctx); err != nil {
+		return err
 	}
 	for _, as := range made { // includes hidden channels
 		for _, a := range as {
@@ -66,6 +56,9 @@ func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[st
 		for _, a := range c.stale { // will be deleted
 			delete(im.names.taken, a.Name)
 		}
+	}
+	if err := im.planTakeOver(ctx, all); err != nil {
+		return err
 	}
 	var rest []*channel
 	for _, c := range all {
@@ -81,4 +74,24 @@ func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[st
 		c.name = im.names.choose(im.Prefix + c.Name)
 	}
 	return nil
+}
+
+// readNames records the names of the workspace's visible channels, and its default channels.
+func (im *Importer) readNames(ctx context.Context) error {
+	im.names.taken, im.defaults = map[string]bool{}, nil
+	for after := ""; ; {
+		page, err := im.api.AllChannels(ctx, after, chat.PageMax)
+		if err != nil {
+			return err
+		}
+		for _, ch := range page.Channels {
+			im.names.taken[ch.Name] = true
+			if ch.Default {
+				im.defaults = append(im.defaults, ch)
+			}
+		}
+		if after = page.Next; after == "" {
+			return nil
+		}
+	}
 }

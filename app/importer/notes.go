@@ -17,6 +17,9 @@ type warning struct {
 // NoteNamesake is the note kind for new users whose name matches an existing user.
 const NoteNamesake = "person-namesake"
 
+// NoteEmailTaken is the note kind with which a dry run reports the users that would stop the import.
+const NoteEmailTaken = "email-taken"
+
 //nolint:gochecknoglobals // constants
 var (
 	warnEdited            = warning{"edited-since", true, "messages edited in Slack after an earlier import; the original text is kept"}
@@ -45,6 +48,10 @@ var (
 	warnUnfinished        = warning{"unfinished", true, "hidden channels from an interrupted import of another export; rerun that import or drop them"}
 	warnNameConflict      = warning{NoteNamesake, false, "users created under a different name because an existing user has the same name"}
 	warnAlreadyMapped     = warning{"person-settled", false, "users marked as new in --users but matched by an earlier import; the match is kept unless you enter another user's name or ID"}
+	warnEmailTaken        = warning{NoteEmailTaken, true, "users whose email address an existing user has without being matched; the import stops until you map them with --users"}
+	warnEmailShared       = warning{"email-shared", false, "users who get an email address that another user has too; change one with `parley user email`"}
+	warnNickname          = warning{"nickname", false, "users shown by their full name instead of their display name in Slack"}
+	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
 	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}
 )
 
@@ -82,11 +89,14 @@ func (im *Importer) Notes() []slack.Note {
 	return out
 }
 
-// weight ranks skipped content highest and unrelated files, which every export has, lowest.
+// weight ranks shared email addresses highest, then skipped content, and unrelated files, which every
+// export has, lowest.
 func weight(n *slack.Note) int {
 	switch {
 	case n.Kind == "other-file":
 		return 0
+	case n.Kind == NoteEmailTaken, n.Kind == warnEmailShared.kind:
+		return 3
 	case n.Left:
 		return 2
 	}

@@ -29,6 +29,8 @@ type channel struct {
 	digest       string              // identifies the staging part's content, so that a rerun finds it
 	name         string              // name for the staging part
 	stale        []chat.AdminChannel // hidden channels left by other imports
+	takeOver     bool                // the only part is the workspace's unused default channel
+	openFor      []topology.UserID   // members for whom a direct conversation starts open
 
 	added  map[topology.ChannelID]int // messages imported by this run
 	warned bool                       // the destination warning has been recorded
@@ -42,7 +44,7 @@ type channel struct {
 
 // formatVersion is the version of the export conversion. Unfinished imports of another version
 // start over.
-const formatVersion = "3"
+const formatVersion = "4"
 
 // digestOf identifies the messages imported into a channel. An empty subset means all messages of
 // ch.
@@ -77,7 +79,7 @@ func (im *Importer) findParts(c *channel, made map[string][]chat.AdminChannel) (
 func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string][]chat.AdminChannel) error {
 	visible, hidden := im.findParts(c, made)
 	whole := im.digestOf(c.Channel, "")
-	*c = channel{Channel: c.Channel, added: c.added, warned: c.warned, needsStaging: true, digest: whole}
+	*c = channel{Channel: c.Channel, added: c.added, warned: c.warned, takeOver: c.takeOver, needsStaging: true, digest: whole}
 	for _, a := range visible {
 		if a.ImportDigest == whole || a.Origin == "" {
 			c.parts, c.needsStaging = []*part{{AdminChannel: a, complete: true}}, false

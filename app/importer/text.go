@@ -5,6 +5,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"parley/internal/mrkdwn"
+	"parley/internal/slackref"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
 )
@@ -40,6 +42,23 @@ func (im *Importer) rewriteMentions(s string) string {
 		}
 		return s.Raw
 	})
+}
+
+// rewriteRich is like rewriteMentions, for a bot's layout. It returns nil if the longer IDs push the
+// layout over the size limit.
+func (im *Importer) rewriteRich(rich *chat.Rich) *chat.Rich {
+	rich = slackref.Rewriter{Ref: func(ref slackref.Ref) slackref.Ref {
+		if id, ok := im.users[ref.ID]; ok && !ref.Channel {
+			ref.ID = string(id)
+		} else if id, ok := im.channels[ref.ID]; ok && ref.Channel {
+			ref.ID = string(id)
+		}
+		return ref
+	}}.Rich(rich)
+	if rich == nil || mrkdwn.Validate(rich) != nil {
+		return nil
+	}
+	return rich
 }
 
 // A copied message ends with a line that gives its original time, both for readers and so that the

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -37,6 +38,7 @@ func (im *Importer) userOrigin(u *slack.User) string {
 func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 	us := im.export.Users
 	im.users = make(map[string]topology.UserID, len(us))
+	im.sameEmail = map[string]chat.User{}
 	im.userResults = make([]Person, 0, len(us))
 	seenNames, emails := map[string]bool{}, im.countEmails()
 	for batch := range slices.Chunk(us, chat.BulkMax) {
@@ -53,9 +55,60 @@ func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 		}
 		for i := range batch {
 			im.recordUser(&batch[i], done.Users[i], done.Outcomes[i], seenNames)
+			if other, shared := done.SameEmail[r.Users[i].Origin]; shared {
+				im.warnSameEmail(&batch[i], &other, done.Outcomes[i])
+			}
 		}
 	}
 	return nil
+}
+
+// splitsAccount reports whether importing u would create a second active account for the address of
+// other. Either they are one person, whose history would end up in the wrong account, or other has
+// entered an address that is not theirs.
+func splitsAccount(u *slack.User, other *chat.User, outcome string) bool {
+	return outcome == chat.UserAdded && !u.Left && !other.Inactive
+}
+
+func describeSameEmail(u *slack.User, other *chat.User) string {
+	return u.Name + " (" + u.ID + ") and " + other.Name + " have " + u.Email
+}
+
+func (im *Importer) warnSameEmail(u *slack.User, other *chat.User, outcome string) {
+	im.sameEmail[u.ID] = *other
+	kind := warnEmailShared
+	if splitsAccount(u, other, outcome) {
+		kind = warnEmailTaken
+	}
+	im.warnAt(kind, 1, u.File, u.Line, describeSameEmail(u, other))
+}
+
+// checkEmailsFree returns Conflict if splitsAccount applies to an exported user. It changes nothing.
+func (im *Importer) checkEmailsFree(ctx context.Context) error {
+	emails := im.countEmails()
+	us := slices.DeleteFunc(slices.Clone(im.export.Users), func(u slack.User) bool { return im.newUser(&u, emails).Email == "" })
+	var taken []string
+	for batch := range slices.Chunk(us, chat.BulkMax) {
+		r := chat.PutUsersRequest{DryRun: true}
+		for i := range batch {
+			r.Users = append(r.Users, im.newUser(&batch[i], emails))
+		}
+		done, err := im.api.PutPeople(ctx, r)
+		if err != nil {
+			return err
+		}
+		for i := range min(len(batch), len(done.Outcomes)) {
+			if other, shared := done.SameEmail[r.Users[i].Origin]; shared && splitsAccount(&batch[i], &other, done.Outcomes[i]) {
+				taken = append(taken, describeSameEmail(&batch[i], &other))
+			}
+		}
+	}
+	if len(taken) == 0 {
+		return nil
+	}
+	return problem.New(problem.Conflict, "nothing was imported, because an existing user has an exported user's email address, but has not proved it or belongs to another Slack account: %s. "+
+		"Run with --dry-run --users users.csv to list all %d, and enter the existing user if they are the same person, or %q if not",
+		strings.Join(taken[:min(len(taken), maxLabels)], "; "), len(taken), newUserKeyword)
 }
 
 // recordUser stores the workspace user that u maps to and warns about unexpected outcomes.
@@ -75,6 +128,9 @@ func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, se
 		im.warnAt(kind, 1, u.File, u.Line, u.Name+" → "+user.Name)
 	}
 	seenNames[name] = true
+	if outcome == chat.UserAdded && u.RealName != "" && !slices.Contains([]string{name, markup.Fold(u.RealName)}, markup.Fold(u.DisplayName)) {
+		im.warnAt(warnNickname, 1, u.File, u.Line, u.DisplayName+" → "+u.RealName)
+	}
 }
 
 // emailKey is a normalized email address within one Slack team.
@@ -96,7 +152,7 @@ func (im *Importer) countEmails() map[emailKey]int {
 }
 
 func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser {
-	n := chat.NewUser{Name: u.Name, DisplayName: u.DisplayName, Origin: im.userOrigin(u), Email: u.Email}
+	n := chat.NewUser{Name: u.Name, DisplayName: cmp.Or(u.RealName, u.DisplayName), Title: u.Title, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
 	n.Bot, n.Guest, n.Inactive = u.Bot, u.Guest && !u.Bot, u.Left              // these apply only to a new user
 	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
 		n.Email = ""

@@ -168,13 +168,17 @@ func (w *writer) addProgress(n int) {
 // add puts a message into the batch.
 func (w *writer) add(ctx context.Context, l pendingMessage) error {
 	full := len(w.out)+w.reactions >= maxBatchMessages || w.files.Files >= maxBatchFiles || w.files.Bytes >= maxBatchFileBytes
-	if full || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
+	size := len(l.Text)
+	if l.Rich != nil {
+		size += len(l.Rich.Text) + len(l.Rich.Blocks) + len(l.Rich.Attachments)
+	}
+	if full || (w.size+size > maxBatchBytes && len(w.out) > 0) {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
 	}
 	w.out = append(w.out, l)
-	w.size += len(l.Text)
+	w.size += size
 	for _, r := range l.Reactions {
 		w.reactions += len(r.UserIDs)
 	}

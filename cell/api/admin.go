@@ -53,7 +53,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 	}
 	users := make([]directory.Person, len(in.Body.Users))
 	for i, u := range in.Body.Users {
-		if err := errors.Join(u.Check(), u.CheckOrigin()); err != nil {
+		if err := errors.Join(u.Check(), u.CheckOrigin(), normalizeLine("title", &u.Title)); err != nil {
 			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
 		if err := cmp.Or(a.checkMayPut(ctx, c, u), a.checkRoleEnforced(chat.RoleOf(u.Owner, u.Admin, u.Guest))); err != nil {
@@ -63,15 +63,22 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID,
 		}
+		users[i].Profile.Title = u.Title
+		if _, err := a.dnd.Zone(u.TimeZone); err == nil { // the caller's time zone database may be newer
+			users[i].Profile.TimeZone = u.TimeZone
+		}
 	}
 	placed, err := a.directory.PutPeople(ctx, c.Place, users, in.Body.DryRun)
 	if err != nil {
 		return nil, err
 	}
 	a.roster.LogDefaultJoins(ctx, c.Place)
-	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed))}
+	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed)), SameEmail: map[string]chat.User{}}
 	for i, u := range placed {
 		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
+		if u.SameEmail.ID != "" && users[i].Origin != "" {
+			out.SameEmail[users[i].Origin] = u.SameEmail.Wire(c.Place.Workspace, a.now())
+		}
 	}
 	return route.Respond(out), nil
 }
@@ -98,21 +105,10 @@ func prefixField(path string, err error) error {
 func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*route.Body[chat.AdminChannel], error) {
 	c := route.CallerOf(ctx)
 	r := in.Body
-	importing := r.ImportDigest != ""
-	switch {
-	case len(r.Members) > chat.BulkMax:
-		return nil, problem.Field("members", "must contain at most %d users; add the others later", chat.BulkMax)
-	case importing && len(r.Members) > 0:
-		return nil, problem.Field("members", "cannot be set for an import; add members after the import is finished")
-	case len(r.ImportDigest) > chat.ClientMsgIDBytesMax:
-		return nil, problem.Field("import_digest", "must have at most %d bytes", chat.ClientMsgIDBytesMax)
-	case r.Origin != "" && !importing:
-		return nil, problem.Field("origin", "can only be set for an import")
-	case r.Origin != "":
-		if err := chat.CheckChannelOrigin(r.Origin); err != nil {
-			return nil, err
-		}
+	if err := checkAdminChannel(&r); err != nil {
+		return nil, err
 	}
+	importing := r.ImportDigest != ""
 	if importing {
 		found, err := a.directory.ChannelByName(ctx, c.Place, r.Name)
 		// An export file can contain a public and a private channel with the same name.
@@ -133,6 +129,9 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*route.Body[
 		return nil, err
 	}
 	row.Importing, row.ImportDigest, row.Origin = importing, r.ImportDigest, r.Origin
+	if r.TakeOver != "" {
+		return a.takeOverChannel(ctx, c, r.TakeOver, &row)
+	}
 	if row, err = a.roster.Create(ctx, c.Place, row, r.Members); err != nil {
 		if problem.Is(err, problem.Invalid) { // only the members can be invalid; use this request's field name
 			err = problem.Field("members", "contains a user who is not in this workspace")
@@ -140,6 +139,24 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*route.Body[
 		return nil, err
 	}
 	return a.adminChannelResponse(ctx, c, row)
+}
+
+func checkAdminChannel(r *chat.AdminChannelRequest) error {
+	switch importing := r.ImportDigest != ""; {
+	case len(r.Members) > chat.BulkMax:
+		return problem.Field("members", "must contain at most %d users; add the others later", chat.BulkMax)
+	case importing && len(r.Members) > 0:
+		return problem.Field("members", "cannot be set for an import; add members after the import is finished")
+	case len(r.ImportDigest) > chat.ClientMsgIDBytesMax:
+		return problem.Field("import_digest", "must have at most %d bytes", chat.ClientMsgIDBytesMax)
+	case r.Origin != "" && !importing:
+		return problem.Field("origin", "can only be set for an import")
+	case r.TakeOver != "" && (r.Origin == "" || r.Private):
+		return problem.Field("take_over", "can only be set for the import of a public channel with an origin")
+	case r.Origin != "":
+		return chat.CheckChannelOrigin(r.Origin)
+	}
+	return nil
 }
 
 func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*route.Body[chat.AdminChannel], error) {

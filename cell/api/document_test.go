@@ -120,7 +120,8 @@ func (d *document) wrong(s schema, v any, at string) string {
 				if len(extra) == 0 {
 					continue
 				}
-				p, known = schema{Type: extra["type"]}, true
+				encoded, err := json.Marshal(extra)
+				known = err == nil && json.Unmarshal(encoded, &p) == nil
 			}
 			if !known {
 				return at + " has " + name

@@ -26,7 +26,7 @@ func guestRules() map[string]int {
 		200: `get-me update-profile get-away set-away get-dnd set-dnd delete-avatar get-preferences set-preferences list-sessions
 			get-notification-settings set-notification-settings list-devices send-test-notification explain-notification
 			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp get-retention get-storage
-			list-channels list-users list-presence search get-file get-file-content get-file-thumbnail
+			list-channels list-users resolve-slack-ids list-presence search get-file get-file-content get-file-thumbnail
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,

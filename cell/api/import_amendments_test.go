@@ -28,8 +28,7 @@ import (
 // appended to the messages of #team and of the conversation between ann and bob.
 func (c *cell) richExport(later string) *slack.Export {
 	c.t.Helper()
-	files := fstest.MapFS{}
-	for name, data := range map[string]string{
+	e := c.openExport(map[string]string{
 		"users.json":    `[{"id":"A","name":"ann","team_id":"T"},{"id":"B","name":"bob","team_id":"T"},{"id":"C","name":"cid","team_id":"T"}]`,
 		"channels.json": `[{"id":"C1","name":"team","members":["A","B"],"pins":[{"id":"1600000003.0","user":"B"}]}]`,
 		"groups.json":   `[{"id":"C2","name":"old","members":["A"],"is_archived":true}]`,
@@ -45,7 +44,18 @@ func (c *cell) richExport(later string) *slack.Export {
 		"old/2020-09-13.json":                  `[{"user":"A","ts":"1600000001.0","text":"bye"}]`,
 		"D1/2020-09-13.json":                   `[{"user":"A","ts":"1600000003.0","text":"psst pair"}` + later + `]`,
 		"mpdm-ann--bob--cid-1/2020-09-13.json": `[{"user":"C","ts":"1600000002.0","text":"psst group"}]`,
-	} {
+	})
+	c.as("", "POST", admin+"/users", chat.PutUsersRequest{Users: []chat.NewUser{
+		{Name: "ann", Origin: "slack:T/A", UserID: "Uann"}, {Name: "bob", Origin: "slack:T/B", UserID: "Ubob"}, {Name: "cid", Origin: "slack:T/C", UserID: "Ucid"},
+	}}).into(200, &chat.PutUsersResponse{})
+	return e
+}
+
+// openExport writes and reads an export with the given files.
+func (c *cell) openExport(content map[string]string) *slack.Export {
+	c.t.Helper()
+	files := fstest.MapFS{}
+	for name, data := range content {
 		files[name] = &fstest.MapFile{Data: []byte(data)}
 	}
 	var b bytes.Buffer
@@ -57,9 +67,6 @@ func (c *cell) richExport(later string) *slack.Export {
 	e, err := slack.Open(name, time.Now())
 	c.check(err)
 	c.t.Cleanup(func() { c.check(e.Close()) })
-	c.as("", "POST", admin+"/users", chat.PutUsersRequest{Users: []chat.NewUser{
-		{Name: "ann", Origin: "slack:T/A", UserID: "Uann"}, {Name: "bob", Origin: "slack:T/B", UserID: "Ubob"}, {Name: "cid", Origin: "slack:T/C", UserID: "Ucid"},
-	}}).into(200, &chat.PutUsersResponse{})
 	return e
 }
 

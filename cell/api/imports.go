@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/internal/route"
+	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -23,6 +25,31 @@ type ImportedConversations interface {
 type finishDirectIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	Body    chat.FinishDMImportRequest
+}
+
+// takeOverChannel makes an empty public channel the target of an import, with the name, topic and
+// origin of imported. A concurrent post does no harm, because the channel server then refuses batches.
+func (a *API) takeOverChannel(ctx context.Context, c route.Caller, id topology.ChannelID, imported *directory.Channel) (*route.Body[chat.AdminChannel], error) {
+	if _, err := a.router.AdminVisibleChannel(ctx, c, id); err != nil {
+		return nil, err
+	}
+	ref := topology.ChannelRef{Place: c.Place, Channel: id}
+	heads, err := a.channels.Heads(ctx, []topology.ChannelRef{ref})
+	if err != nil {
+		return nil, err
+	}
+	row, err := a.roster.Update(ctx, ref, c.User, func(row directory.Channel) (directory.Channel, error) {
+		if heads[0].Seq > 0 || row.Private || row.Archived || row.ImportDigest != "" {
+			return row, problem.New(problem.Conflict, "cannot import into this channel because it has messages or is private, archived or imported; omit take_over")
+		}
+		row.Name, row.Topic, row.CreatedTS = imported.Name, cmp.Or(imported.Topic, row.Topic), min(imported.CreatedTS, row.CreatedTS)
+		row.ImportDigest, row.Origin = imported.ImportDigest, imported.Origin
+		return row, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return a.adminChannelResponse(ctx, c, row)
 }
 
 func (a *API) importBatch(ctx context.Context, in *importIn) (*route.Body[chat.ImportResponse], error) {
@@ -42,7 +69,11 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*route.Body[chat.I
 	known := map[topology.UserID]bool{}
 	for i := range in.Body.Messages {
 		m := &in.Body.Messages[i]
-		if err := a.checkImportedUsers(ctx, c.Place, m, known); err != nil {
+		err := a.checkImportedUsers(ctx, c.Place, m, known)
+		if err == nil && m.Rich != nil {
+			err = mrkdwn.Validate(m.Rich)
+		}
+		if err != nil {
 			return nil, prefixField(fmt.Sprintf("messages[%d]", i), err)
 		}
 		im.Messages = append(im.Messages, toImported(m))
@@ -64,6 +95,9 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*route.Body[chat.I
 
 func toImported(m *chat.ImportMessage) channel.Imported {
 	out := channel.Imported{Author: m.UserID, TS: int64(m.TS), Text: m.Text, Root: m.RootSeq, PinnedBy: m.PinnedBy, Broadcast: m.Broadcast}
+	if m.Rich != nil {
+		out.Rich = string(chat.Encode(m.Rich))
+	}
 	if m.EditedTS != nil {
 		out.EditedTS = int64(*m.EditedTS)
 	}
@@ -138,7 +172,8 @@ func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*stru
 			return nil, err
 		}
 	}
-	if _, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
+	staged, err := a.directory.Channel(ctx, c.Place, in.Channel)
+	if err != nil {
 		return nil, err
 	}
 	ref := topology.ChannelRef{Place: c.Place, Channel: in.Channel}
@@ -150,7 +185,22 @@ func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*stru
 		return nil, err
 	}
 	a.log.Info("import of a direct conversation finished", "workspace", c.Place.Workspace, "channel", in.Channel, "by", c.User)
-	return nil, nil //nolint:nilnil // the response has no body
+	if !staged.Importing { // a repeated request must not reopen what a member has closed
+		in.Body.OpenFor = nil
+	}
+	return nil, a.openImported(ctx, ref, in.Body.OpenFor)
+}
+
+// openImported opens an imported conversation for the given members, unless it is a read-only
+// addition to one that they already have.
+func (a *API) openImported(ctx context.Context, ref topology.ChannelRef, us []topology.UserID) error {
+	row, err := a.directory.Channel(ctx, ref.Place, ref.Channel)
+	for _, u := range us {
+		if err == nil && !row.Archived && u != "" { // an empty ID would select all members
+			_, err = a.roles.OpenConversation(ctx, ref, u, "")
+		}
+	}
+	return err
 }
 
 // importedConversation describes an imported direct conversation to an admin. It has what the

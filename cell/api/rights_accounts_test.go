@@ -38,6 +38,7 @@ func accountsRights() rights {
 		"GET /api/v1/admin/sign_in_policy":                      {nil, admins(200)},
 		"PUT /api/v1/admin/sign_in_policy":                      {`{"require_sso":false,"require_second_factor":false}`, [5]int{403, 403, 403, 200, 401}},
 		"POST /api/v1/admin/invitations":                        {`{}`, admins(201)},
+		"POST /api/v1/admin/invitations/never_signed_in":        {`{}`, admins(200)},
 		"GET /api/v1/admin/invitations":                         {nil, admins(200)},
 		"POST /api/v1/admin/invitations/{invitation_id}/resend": {nil, admins(404)},
 		"DELETE /api/v1/admin/invitations/{invitation_id}":      {nil, admins(404)},

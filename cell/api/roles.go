@@ -13,7 +13,7 @@ import (
 type adminUsersIn struct {
 	Query  string `query:"q" maxLength:"320" doc:"part of a name or an email address, or the prefixes of words in a display name"`
 	Role   string `query:"role" enum:"owner,admin,member,guest,bot"`
-	Status string `query:"status" enum:"active,deactivated"`
+	Status string `query:"status" enum:"active,deactivated,never_signed_in"`
 	After  string `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 }
@@ -115,8 +115,12 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*route.Body
 		ids[i] = u.ID
 	}
 	addresses, err := a.roles.EmailAddresses(ctx, c.Place, ids)
+	if err != nil {
+		return nil, err
+	}
+	never, err := a.roles.NeverSignedIn(ctx, c.Place, ids)
 	for _, u := range rows {
-		row := chat.AdminUser{User: u.Wire(c.Place.Workspace, a.now()), Email: addresses[u.ID], Role: u.Role(), Status: chat.UserActive}
+		row := chat.AdminUser{User: u.Wire(c.Place.Workspace, a.now()), Email: addresses[u.ID], Role: u.Role(), Status: chat.UserActive, NeverSignedIn: never[u.ID]}
 		if u.Inactive {
 			row.Status = chat.UserDeactivated
 		}

@@ -72,6 +72,7 @@ type Imported struct {
 	Text   string
 	Root   topology.Seq
 	Files  []change.File // Text may be empty if there are any
+	Rich   string        // see change.Change.Rich; the caller has validated it
 
 	EditedTS  int64 // µs; 0 if the message was not edited
 	PinnedBy  topology.UserID

@@ -108,7 +108,7 @@ func (s *Server) checkImport(im Import) error {
 		if len(m.Files) > 0 {
 			check = checkCaption
 		}
-		if err := cmp.Or(check(field("text"), m.Text), checkFiles(field("file_ids"), m.Files), m.checkFollowUps(field, latest)); err != nil {
+		if err := cmp.Or(check(field("text"), m.Text), checkFiles(field("file_ids"), m.Files), checkRich(m.Rich), m.checkFollowUps(field, latest)); err != nil {
 			return err
 		}
 	}
@@ -118,9 +118,9 @@ func (s *Server) checkImport(im Import) error {
 // measureImport returns the size of a batch in the log, or an error if the log cannot take it.
 func (s *Server) measureImport(im Import) (changes, bytes int, err error) {
 	for i := range im.Messages {
-		changes, bytes = changes+1, bytes+len(im.Messages[i].Text)+change.FilesBytes(im.Messages[i].Files)
+		changes, bytes = changes+1, bytes+len(im.Messages[i].Text)+len(im.Messages[i].Rich)+change.FilesBytes(im.Messages[i].Files)
 		for _, c := range im.Messages[i].followUps() {
-			changes, bytes = changes+1, bytes+len(c.Text)+change.FilesBytes(c.Files)
+			changes, bytes = changes+1, bytes+c.ContentBytes()
 		}
 		if changes > chat.ImportBatchMax {
 			return 0, 0, problem.Field("messages", "must contain at most %d messages, edits, reactions, pins and broadcasts in total", chat.ImportBatchMax)
@@ -270,7 +270,7 @@ func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology
 	if i == 0 && op.missing > 0 {
 		return op.stageMissing(d, followUps)
 	}
-	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text, Files: m.Files}
+	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text, Rich: m.Rich, Files: m.Files}
 	if m.Broadcast {
 		c.Flags = change.Broadcast
 	}

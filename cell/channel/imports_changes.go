@@ -43,10 +43,10 @@ func CountImported(ctx context.Context, r Reader, ch topology.ChannelRef, head t
 func (m *Imported) followUps() (cs []change.Change) {
 	ts := m.lastTS()
 	if m.Broadcast {
-		cs = append(cs, change.Change{Kind: change.Message, Flags: change.Broadcast, Author: m.Author, Text: m.Text, Files: m.Files, TS: ts})
+		cs = append(cs, change.Change{Kind: change.Message, Flags: change.Broadcast, Author: m.Author, Text: m.Text, Rich: m.Rich, Files: m.Files, TS: ts})
 	}
 	if m.EditedTS != 0 {
-		cs = append(cs, change.Change{Kind: change.Edited, Author: m.Author, Text: m.Text, TS: max(ts, m.EditedTS)})
+		cs = append(cs, change.Change{Kind: change.Edited, Author: m.Author, Text: m.Text, Rich: m.Rich, TS: max(ts, m.EditedTS)})
 	}
 	for _, r := range m.Reactions {
 		for i, u := range r.Users {

@@ -98,10 +98,12 @@ func (p *Post) level() Level {
 func (im *Import) level() (level Level) {
 	for i := range im.Messages {
 		switch m := &im.Messages[i]; {
+		case m.Rich != "":
+			return LevelRich
 		case len(m.Files) > 0:
-			return LevelFiles
+			level = LevelFiles
 		case m.EditedTS != 0 || m.PinnedBy != "" || m.Broadcast || len(m.Reactions) > 0:
-			level = LevelAmendments
+			level = max(level, LevelAmendments)
 		}
 	}
 	return level

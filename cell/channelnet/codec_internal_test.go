@@ -28,7 +28,7 @@ func TestCodec_RequestsRoundTrip(t *testing.T) {
 	if got, err := decodeMember(memberRequest(member).GetMember()); err != nil || cmp.Diff(member, got) != "" {
 		t.Errorf("%v, %v", got, err)
 	}
-	im := channel.Import{Channel: refOfTest, From: 7, AtRev: 8, Messages: []channel.Imported{{Author: "U1", TS: -1, Text: "t", Root: 2}, {}}}
+	im := channel.Import{Channel: refOfTest, From: 7, AtRev: 8, Messages: []channel.Imported{{Author: "U1", TS: -1, Text: "t", Rich: "r", Root: 2}, {}}}
 	if got, err := decodeImport(importRequest(im).GetImport()); err != nil || cmp.Diff(im, got) != "" {
 		t.Errorf("%v, %v", got, err)
 	}

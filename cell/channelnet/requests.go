@@ -90,7 +90,7 @@ func importRequest(im channel.Import) *cellv1.Call {
 	out := &cellv1.Import{Channel: encodeRef(im.Channel), From: im.From, AtRev: uint64(im.AtRev), Messages: make([]*cellv1.Imported, len(im.Messages))}
 	for i, m := range im.Messages {
 		out.Messages[i] = &cellv1.Imported{
-			Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root), Files: encodeFiles(m.Files),
+			Author: []byte(m.Author), Ts: m.TS, Text: []byte(m.Text), Root: uint64(m.Root), Files: encodeFiles(m.Files), Rich: []byte(m.Rich),
 			EditedTs: m.EditedTS, PinnedBy: []byte(m.PinnedBy), Broadcast: m.Broadcast, Reactions: encodeReactions(m.Reactions),
 		}
 	}
@@ -102,7 +102,7 @@ func decodeImport(im *cellv1.Import) (channel.Import, error) {
 	out := channel.Import{Channel: ref, From: im.GetFrom(), AtRev: topology.Rev(im.GetAtRev()), Messages: make([]channel.Imported, len(im.GetMessages()))}
 	for i, m := range im.GetMessages() {
 		out.Messages[i] = channel.Imported{
-			Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot()), Files: decodeFiles(m.GetFiles()),
+			Author: topology.UserID(m.GetAuthor()), TS: m.GetTs(), Text: string(m.GetText()), Root: topology.Seq(m.GetRoot()), Files: decodeFiles(m.GetFiles()), Rich: string(m.GetRich()),
 			EditedTS: m.GetEditedTs(), PinnedBy: topology.UserID(m.GetPinnedBy()), Broadcast: m.GetBroadcast(), Reactions: decodeReactions(m.GetReactions()),
 		}
 	}

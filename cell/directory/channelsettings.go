@@ -42,9 +42,11 @@ func (d *Directory) UpdateChannel(ctx context.Context, ref topology.ChannelRef, 
 		if err := insertOutbox(ctx, tx, &e); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE channels SET name = $4, normalized = $5, topic = $6, archived = $7, is_default = $8, announcement = $9, posters = $10, entry = $11
+		_, err = tx.ExecContext(ctx, `UPDATE channels SET name = $4, normalized = $5, topic = $6, archived = $7, is_default = $8, announcement = $9, posters = $10, entry = $11,
+			import_digest = $12, origin = $13, created_ts = $14
 			WHERE workspace = $1 AND generation = $2 AND id = $3`, ref.Workspace, ref.Generation, ref.Channel,
-			row.Name, norm.NFC.String(row.Name), row.Topic, boolToInt(row.Archived), boolToInt(row.Default), boolToInt(row.Announcement), row.Posters, e.ID)
+			row.Name, norm.NFC.String(row.Name), row.Topic, boolToInt(row.Archived), boolToInt(row.Default), boolToInt(row.Announcement), row.Posters, e.ID,
+			row.ImportDigest, row.Origin, row.CreatedTS)
 		return err
 	})
 	if err != nil {
@@ -78,7 +80,7 @@ func checkSettings(old, row Channel) error {
 	case row.Default && row.Archived:
 		return problem.New(problem.Conflict, "cannot archive a default channel; an admin must first remove it from the default channels")
 	}
-	return errors.Join(validateKey("name", row.Name), validateText("topic", row.Topic))
+	return errors.Join(validateKey("name", row.Name), validateText("topic", row.Topic), validateText("import_digest", row.ImportDigest), validateText("origin", row.Origin))
 }
 
 // checkAgainstWorkspace validates an update against the workspace's users and other channels.

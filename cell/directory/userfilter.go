@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"parley/internal/problem"
@@ -15,7 +16,7 @@ type UserFilter struct {
 	// Text is part of a name or an email address, or the prefixes of words in a name or display name.
 	Text   string
 	Role   string // a chat.Role, or "bot"; the role member excludes bots
-	Status string // chat.UserActive or chat.UserDeactivated
+	Status string // chat.UserActive, chat.UserDeactivated or chat.UserNeverSignedIn
 }
 
 // FilterUsers returns a page of the matching users, sorted by name. It scans the users after the
@@ -28,9 +29,11 @@ func (d *Directory) FilterUsers(ctx context.Context, p topology.Place, f UserFil
 	if !ok {
 		return nil, problem.Field("role", "must be owner, admin, member, guest or bot")
 	}
-	status, ok := map[string]string{"": ``, chat.UserActive: ` AND inactive = 0`, chat.UserDeactivated: ` AND inactive = 1`}[f.Status]
+	status, ok := map[string]string{
+		"": ``, chat.UserActive: ` AND inactive = 0`, chat.UserDeactivated: ` AND inactive = 1`, chat.UserNeverSignedIn: ` AND ` + neverSignedIn,
+	}[f.Status]
 	if !ok {
-		return nil, problem.Field("status", "must be active or deactivated")
+		return nil, problem.Field("status", "must be active, deactivated or never_signed_in")
 	}
 	if !storable(f.Text) {
 		return nil, nil
@@ -41,6 +44,28 @@ func (d *Directory) FilterUsers(ctx context.Context, p topology.Place, f UserFil
 		where += ` AND (` + matchesText(&args, text) + `)`
 	}
 	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND name > $3`+where+` ORDER BY name LIMIT $4`, args...)
+}
+
+// neverSignedIn is the SQL condition for chat.AdminUser.NeverSignedIn.
+const neverSignedIn = `users.inactive + users.bot = 0 AND NOT EXISTS (SELECT 1 FROM accounts` + ofUser + ` AND o.password <> '')
+	AND NOT EXISTS (SELECT 1 FROM sso_identities` + ofUser + `) AND NOT EXISTS (SELECT 1 FROM signins` + ofUser + `)`
+
+// NeverSignedIn reports which of the given users match the status chat.UserNeverSignedIn.
+func (d *Directory) NeverSignedIn(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]bool, error) {
+	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
+	out := map[topology.UserID]bool{}
+	for part := range slices.Chunk(filterStorable(us), maxBatchSize) {
+		args := []any{p.Workspace, p.Generation}
+		query := d.selectUsers(`CASE WHEN `+neverSignedIn+` THEN users.id ELSE '' END`, `id`, placeholders(&args, part))
+		found, err := queryAll(ctx, d, scan, query, args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range found {
+			out[u] = u != ""
+		}
+	}
+	return out, nil
 }
 
 // matchesText returns the SQL condition for UserFilter.Text. Its subqueries do not depend on the

@@ -40,6 +40,9 @@ type Placed struct {
 	User
 
 	Outcome Outcome
+	// SameEmail is another user who already had the address that this one has just been given. Its ID
+	// is empty if there is none.
+	SameEmail User
 }
 
 // PutUsers is like PutPeople, for users without an external origin.
@@ -93,6 +96,7 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 
 func (u *Person) check(field func(name string) string) error {
 	err := errors.Join(validateKey("id", string(u.ID)), validateKey("name", u.Name), validateText("display_name", u.DisplayName),
+		validateText("title", u.Profile.Title), validateText("time_zone", u.Profile.TimeZone),
 		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email), u.checkRole(field))
 	switch {
 	case err != nil:
@@ -235,9 +239,13 @@ func (c *userMatcher) loadTyped(ctx context.Context, users []string) error {
 	return err
 }
 
-// holders returns the users who have an address, other than those for whom it is unverified.
+// holders returns the users who have an address, other than those for whom it is unverified. It
+// trusts the address of a user who joined as an owner, as with the setup link: no shared link creates
+// an owner, and an owner can export every message anyway.
 func (c *userMatcher) holders(address string) []topology.UserID {
-	return slices.DeleteFunc(slices.Clone(c.addresses[address]), func(u topology.UserID) bool { return c.typed[identity{address, u}] })
+	return slices.DeleteFunc(slices.Clone(c.addresses[address]), func(u topology.UserID) bool {
+		return c.typed[identity{address, u}] && (!c.users[u].Owner || c.users[u].RoleChanged != 0)
+	})
 }
 
 // loadTaken records which of the folded names are in use.
@@ -258,8 +266,15 @@ func (c *userMatcher) loadTaken(ctx context.Context, folded []string) error {
 func (c *userMatcher) matchAll(ctx context.Context, users []Person) (out []Placed, err error) {
 	out = make([]Placed, len(users))
 	for i := range users {
+		address := normalizeEmail(users[i].Email)
+		before := c.addresses[address]
 		if out[i], err = c.match(ctx, i, &users[i]); err != nil {
 			return nil, err
+		}
+		for _, other := range before {
+			if len(c.addresses[address]) > len(before) && (out[i].SameEmail.ID == "" || out[i].SameEmail.Inactive) {
+				out[i].SameEmail = c.users[other]
+			}
 		}
 	}
 	return out, nil
@@ -278,12 +293,12 @@ func (c *userMatcher) clearNewIDs(us []Placed) {
 func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, error) {
 	if u.Origin == "" {
 		if id, ok := c.names[u.Name]; ok {
-			return Placed{c.users[id], Found}, nil
+			return Placed{User: c.users[id], Outcome: Found}, nil
 		}
 		return c.add(u), nil
 	}
 	if id, ok := c.origins[u.Origin]; ok && (u.Is == "" || u.Is == id) {
-		return Placed{c.users[id], Found}, nil
+		return Placed{User: c.users[id], Outcome: Found}, nil
 	}
 	if u.Is != "" {
 		if _, ok := c.users[u.Is]; !ok {
@@ -309,12 +324,12 @@ func (c *userMatcher) add(u *Person) Placed {
 	c.isNew[u.ID] = true
 	c.added = append(c.added, user)
 	c.linkIdentities(u, u.ID)
-	return Placed{user, Added}
+	return Placed{User: user, Outcome: Added}
 }
 
 func (c *userMatcher) join(u *Person, id topology.UserID) Placed {
 	c.linkIdentities(u, id)
-	return Placed{c.users[id], Joined}
+	return Placed{User: c.users[id], Outcome: Joined}
 }
 
 // linkIdentities associates u's origin and email address with the user id.
@@ -378,7 +393,7 @@ func (c *userMatcher) store(ctx context.Context) error {
 	names := make([]userNames, len(c.added))
 	audit := make([]AuditEntry, 0, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), boolToInt(u.Inactive), markup.Fold(u.Name), c.p.Generation}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), boolToInt(u.Inactive), markup.Fold(u.Name), c.p.Generation, u.Profile.Title, u.Profile.TimeZone}
 		names[i] = userNames{u.Name, u.DisplayName}
 		role := u.Role()
 		if u.Bot {
@@ -389,7 +404,7 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := insertPrefixes(ctx, c.tx, c.p, names); err != nil {
 		return err
 	}
-	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation)`, users, ``); err != nil {
+	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation, title, time_zone)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`

@@ -126,6 +126,9 @@ func (r response) post(ctx context.Context, origin cellapi.CommandOrigin, c cont
 	if err == nil {
 		err = b.joinToPost(ctx, ch)
 	}
+	if err == nil {
+		err = b.resolveImported(ctx, c.rewriteIDs)
+	}
 	if err != nil {
 		return err
 	}

@@ -96,6 +96,9 @@ func (a *Adapter) call(w http.ResponseWriter, r *http.Request, m method) (object
 			return nil, err
 		}
 	}
+	if err := b.resolveImported(r.Context(), arguments.rewriteIDs); err != nil {
+		return nil, err
+	}
 	return m.handle(r.Context(), &request{bot: b, args: arguments})
 }
 

@@ -58,6 +58,9 @@ func (a *Adapter) receiveWebhook(r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if err := b.resolveImported(r.Context(), payload.rewriteIDs); err != nil {
+		return err
+	}
 	call := &request{bot: b, args: payload}
 	c, err := call.content()
 	if err != nil {

@@ -87,13 +87,16 @@ func newFile(zf *zip.File) (file, bool) {
 func (f file) isJSON() bool { return strings.EqualFold(path.Ext(f.base), ".json") }
 
 // indexFiles groups the files by folder, relative to the export root. The root is the shallowest
-// folder that contains one of listNames.
+// folder that contains one of listNames, directly or in teams/NAME.
 func indexFiles(files []file) archive {
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.path, b.path) })
 	root, found := "", false
 	for _, f := range files {
-		if slices.Contains(listNames, f.base) && (!found || strings.Count(f.folder, "/") < strings.Count(root, "/")) {
-			root, found = f.folder, true
+		if !slices.Contains(listNames, f.base) {
+			continue
+		}
+		if folder := gridFolder.ReplaceAllString(f.folder, "$1"); !found || strings.Count(folder, "/") < strings.Count(root, "/") {
+			root, found = folder, true
 		}
 	}
 	a := archive{lists: map[string][]file{}, folders: map[string][]file{}}

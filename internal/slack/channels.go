@@ -2,6 +2,8 @@ package slack
 
 import (
 	"cmp"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,7 +18,8 @@ import (
 type channelEntry struct {
 	Channel
 
-	folder         string // the channel's original name in the export
+	folder         string   // the channel's original name in the export
+	parents        []string // the folders of the lists that name the channel, relative to the export root
 	topic, purpose string
 	pins           []pinJSON
 	files          []file
@@ -66,7 +69,9 @@ func (r *reader) listChannels() (all []channelEntry, err error) {
 				return nil
 			}
 			l := r.convertChannel(c, f.base, where)
+			l.parents = []string{f.folder}
 			if i, known := at[l.ID]; known {
+				all[i].parents = append(all[i].parents, f.folder)
 				r.warnings.add("listed-twice", 1, where, l.ID)
 				all[i].restrict(&l.Channel)
 				return nil
@@ -88,6 +93,7 @@ func (l *channelEntry) restrict(other *Channel) {
 		l.Channel, l.topic, l.purpose = *other, "", ""
 	}
 	l.Private = l.Private || other.Private
+	l.General = l.General && !l.Private
 }
 
 // convertChannel converts an entry of the named list to a valid Parley channel.
@@ -106,6 +112,7 @@ func (r *reader) convertChannel(c channelJSON, list string, at position) channel
 	} else if l.Name != norm.NFC.String(c.Name) {
 		r.warnings.add("channel-name", 1, at, c.Name+" → "+l.Name)
 	}
+	l.General = c.General && !l.Private
 	if c.Created >= earliest.Unix() && c.Created <= r.now.Add(maxCreatedSkew).Unix() {
 		l.Created = chat.Timestamp(c.Created * 1_000_000)
 	} else if !l.Direct {
@@ -142,20 +149,32 @@ func (r *reader) assignFolders(all []channelEntry) {
 		}
 		return cmp.Or(cmp.Compare(len(all[a].Members), len(all[b].Members)), cmp.Compare(all[a].ID, all[b].ID))
 	})
-	index := newFolderIndex()
+	indexes := map[string]folderIndex{"": newFolderIndex()} // by parent folder
 	for _, i := range order {
-		index.add(i, all[i].ID, all[i].folder)
+		for _, parent := range all[i].parents {
+			if _, ok := indexes[parent]; !ok {
+				indexes[parent] = newFolderIndex()
+			}
+			indexes[parent].add(i, all[i].ID, all[i].folder)
+		}
 	}
 	for folder, files := range r.folders {
-		i, ok := index.find(folder)
+		i, ok := indexes[""].find(folder)
+		if parent, name := path.Split(folder); !ok && parent != "" {
+			i, ok = indexes[path.Clean(parent)].find(name)
+		}
 		if !ok {
 			continue
 		}
 		all[i].files = append(all[i].files, files...)
 		delete(r.folders, folder)
 	}
+	r.warnSharedFolders(all, indexes)
+}
+
+func (r *reader) warnSharedFolders(all []channelEntry, indexes map[string]folderIndex) {
 	for _, l := range all {
-		if i, ok := index.exact[norm.NFC.String(l.folder)]; ok && all[i].ID != l.ID && len(all[i].files) > 0 && len(l.files) == 0 {
+		if i, ok := indexes[l.parents[0]].exact[norm.NFC.String(l.folder)]; ok && all[i].ID != l.ID && len(all[i].files) > 0 && len(l.files) == 0 {
 			r.warnings.add("same-folder", 1, position{l.File, l.Line}, l.folder)
 		}
 	}
@@ -193,7 +212,7 @@ func (r *reader) loadChannel(l *channelEntry) error {
 
 // topic returns the channel's topic, followed by its purpose if both fit.
 func (r *reader) topic(l *channelEntry) string {
-	line := func(s string) string { return strings.Join(strings.Fields(plainText(s, r)), " ") }
+	line := func(s string) string { return strings.Join(strings.Fields(plainText(spellOutLinks(s), r)), " ") }
 	topic, purpose := line(l.topic), line(l.purpose)
 	at := position{l.File, l.Line}
 	switch both := topic + " — " + purpose; {
@@ -210,6 +229,19 @@ func (r *reader) topic(l *channelEntry) string {
 		r.warnings.add("topic-cut", 1, at, topic)
 	}
 	return short
+}
+
+var labeledLink = regexp.MustCompile(`<(https?://[^|<>]+)\|([^<>]+)>`)
+
+// spellOutLinks puts the address of each link in mrkdwn after its label, because a topic is plain text.
+func spellOutLinks(s string) string {
+	return labeledLink.ReplaceAllStringFunc(s, func(link string) string {
+		address, label, _ := strings.Cut(link[1:len(link)-1], "|")
+		if _, bare, _ := strings.Cut(address, "://"); label == bare || label == address {
+			return "<" + address + ">"
+		}
+		return label + " (<" + address + ">)"
+	})
 }
 
 // cleanChannel converts s to a valid Parley channel name. It returns "" if no usable characters

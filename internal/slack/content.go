@@ -31,7 +31,9 @@ func (m *messageJSON) contentWithout(files []int) string {
 		}
 	}
 	for _, a := range m.Attachments {
-		w.Add(a.content(m.Text))
+		if !a.isQuotation() {
+			w.Add(a.content(m.Text))
+		}
 	}
 	for i, f := range m.allFiles() {
 		w.Add(f.InitialComment.Comment)
@@ -39,7 +41,41 @@ func (m *messageJSON) contentWithout(files []int) string {
 			w.Add(s)
 		}
 	}
-	return w.String()
+	return m.withQuotations(w.String())
+}
+
+// withQuotations appends the forwarded messages and link previews to text. A Builder would merge a
+// quotation with the author's own words if they are similar.
+func (m *messageJSON) withQuotations(text string) string {
+	for _, a := range m.Attachments {
+		if !a.isQuotation() {
+			continue
+		}
+		if s := a.content(m.Text); s != "" {
+			text = strings.TrimLeft(text+"\n"+quote(s), "\n")
+		}
+	}
+	return text
+}
+
+// quote formats mrkdwn as a quotation. It leaves the lines inside a code block as they are.
+func quote(s string) string {
+	lines, inCode := strings.Split(s, "\n"), false
+	for i, line := range lines {
+		if !inCode {
+			lines[i] = "&gt; " + line
+		}
+		inCode = inCode != (strings.Count(line, codeBlock)%2 == 1)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// isForwarded reports whether the attachment is a copy of another message.
+func (a attachmentJSON) isForwarded() bool { return a.IsShare || a.IsUnfurl }
+
+// isQuotation reports whether the attachment is a forwarded message or the preview of a link.
+func (a attachmentJSON) isQuotation() bool {
+	return a.isForwarded() || a.IsAppUnfurl || a.FromURL != "" || a.OriginalURL != ""
 }
 
 // blocksRedundant reports whether the blocks only repeat the text, as they do in messages typed by
@@ -60,7 +96,7 @@ func (m *messageJSON) allFiles() []fileJSON {
 // content returns the text of an attachment. A forwarded message is rendered as "author: text".
 func (a attachmentJSON) content(text string) string {
 	w := mrkdwn.Builder{}
-	forwarded := a.IsShare || a.IsUnfurl
+	forwarded := a.isForwarded()
 	title := a.Title
 	if a.TitleLink != "" && title != "" && !strings.Contains(text, mrkdwn.Escape(a.TitleLink)) && !strings.Contains(title, "<") {
 		title = mrkdwn.Link(mrkdwn.Unescape(a.TitleLink), title)

@@ -1,11 +1,13 @@
 package slack_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"parley/internal/slack"
+	"parley/internal/wire/chat"
 )
 
 // post returns the JSON for a message by Ann with the given fields.
@@ -91,11 +93,15 @@ func TestText_Attachments(t *testing.T) {
 		"the text again":  {`"text":"3 lamps are sold","attachments":[{"text":"3 lamps are sold.","fallback":"3 lamps"}]`, "3 lamps are sold"},
 		"forwarded": {
 			`"text":"yes","attachments":[{"is_share":true,"author_name":"Bob Orr","text":"yes we can","footer":"Posted in #secret","fallback":"[Nov 1] bob: yes we can"}]`,
-			"yes\nBob Orr: yes we can",
+			"yes\n> Bob Orr: yes we can",
 		},
 		"forwarded blocks": {
 			`"text":"","attachments":[{"is_msg_unfurl":true,"author_name":"Bob Orr","message_blocks":[{"message":{"blocks":[{"type":"section","text":{"type":"mrkdwn","text":"look"}}]}}],"files":[{"name":"a.png","permalink":"https://x.org/a"}]}]`,
-			"Bob Orr: look\n<https://x.org/a|a.png>",
+			"> Bob Orr: look\n> <https://x.org/a|a.png>",
+		},
+		"a link preview": {
+			`"text":"read <https://x.org>","attachments":[{"from_url":"https://x.org","title":"Lamps","title_link":"https://x.org","text":"Buy now"}]`,
+			"read https://x.org\n> Lamps\n> Buy now",
 		},
 		"a file": {
 			`"text":"here","files":[{"id":"F1","name":"sum.ods","title":"Sums","url_private":"https://x.org/F1/sum.ods?t=xoxe-9"},{"name":"b.txt","title":"b.txt"},{"mode":"tombstone"}]`,
@@ -114,7 +120,7 @@ func TestUsers_MessageAuthors(t *testing.T) {
 	bot := func(id, name string) slack.User {
 		return slack.User{ID: id, Team: "T7", Name: name, DisplayName: name, Bot: true, File: "general/2020-09-14.json", Line: 1}
 	}
-	eve := slack.User{ID: "U9", Team: "T8", Name: "eve.k", DisplayName: "Eve", File: "general/2020-09-14.json", Line: 1}
+	eve := slack.User{ID: "U9", Team: "T8", Name: "eve.k", DisplayName: "Eve", RealName: "Eve K", File: "general/2020-09-14.json", Line: 1}
 	for name, c := range map[string]struct {
 		fields string
 		want   slack.User
@@ -126,7 +132,7 @@ func TestUsers_MessageAuthors(t *testing.T) {
 		"nobody":               {`"user":null`, bot("unknown", "Unknown")},
 		"Slackbot":             {`"user":"USLACKBOT"`, slack.User{ID: "USLACKBOT", Team: "T7", Name: "slackbot", DisplayName: "Slackbot", Bot: true, File: "general/2020-09-14.json", Line: 1}},
 		"a stranger":           {`"user":"U9","user_profile":{"name":"eve.k","display_name":"Eve","real_name":"Eve K","team":"T8"}`, eve},
-		"a stranger's team":    {`"user":"U9","user_team":"T8","user_profile":{"name":"eve.k","real_name":"Eve"}`, eve},
+		"a stranger's team":    {`"user":"U9","user_team":"T8","user_profile":{"name":"eve.k","display_name":"Eve","real_name":"Eve K"}`, eve},
 		"of a file's comment": {
 			`"subtype":"file_comment","comment":{"user":"U5","comment":"fine"}`, slack.User{ID: "U5", Team: "T7", Name: "U5", DisplayName: "U5", File: "general/2020-09-14.json", Line: 1},
 		},
@@ -140,6 +146,39 @@ func TestUsers_MessageAuthors(t *testing.T) {
 			}
 			if m := said(t, &e.Channels[0]); len(m) != 1 || m[0].User != c.want.ID {
 				t.Errorf("wrong author or message count: %v", m)
+			}
+		})
+	}
+}
+
+func TestTopic_KeepsLinks(t *testing.T) {
+	e := open(t, write(t, with(map[string]string{
+		"channels.json": `[{"id":"C1","name":"general","topic":{"value":"<https://x.org/?a=1&amp;b=2|handbook>, <http://x.org|x.org>"}}]`,
+	})))
+	if got, want := e.Channels[0].Topic, "handbook (https://x.org/?a=1&b=2), http://x.org"; got != want {
+		t.Errorf("topic = %q, want %q", got, want)
+	}
+}
+
+func TestRich_RevealsNoSecrets(t *testing.T) {
+	for name, c := range map[string]struct {
+		fields string
+		rich   bool
+	}{
+		"private channel": {`"attachments":[{"text":"see <#G1|layoffs>"}]`, true},
+		"access token":    {`"attachments":[{"text":"see","image_url":"https://x.org/a.png?t=xoxe-1"}]`, true},
+		"forwarded":       {`"attachments":[{"is_share":true,"text":"see","footer":"Posted in #layoffs"}]`, false},
+		"invalid":         {`"text":"see","blocks":[{"type":"section"}]`, false},
+		"with a file":     {`"attachments":[{"text":"see"}],"files":[{"name":"a.txt"}]`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := open(t, write(t, with(map[string]string{
+				"groups.json": `[{"id":"G1","name":"layoffs"}]`, "general/2020-09-14.json": "[" + post(`"bot_id":"B1",`+c.fields) + "]", "general/2020-09-15.json": "[]",
+			})))
+			m := said(t, &e.Channels[0])[0]
+			all := m.Text + string(chat.Encode(m.Rich))
+			if (m.Rich != nil) != c.rich || !strings.Contains(m.Text, "see") || strings.Contains(all, "layoffs") || strings.Contains(all, "xoxe") {
+				t.Errorf("imported as %s", all)
 			}
 		})
 	}

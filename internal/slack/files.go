@@ -25,9 +25,10 @@ type File struct {
 	Title string // the message's line for the file if it is attached; usually empty
 }
 
-// Attachments holds the files of a message, at most chat.FilesPerMessageMax.
+// Attachments holds the files of a message, at most chat.FilesPerMessageMax, or a bot's layout.
 type Attachments struct {
 	Files []File
+	Rich  *chat.Rich // mentions still use Slack IDs
 
 	Caption string // the message's text without the lines for Files
 }
@@ -216,6 +217,7 @@ func (a *Attachments) fits() bool {
 
 func (f *recordBuffer) putAttachments(a Attachments) {
 	f.putText(a.Caption)
+	f.putRich(a.Rich)
 	f.putInt(int64(len(a.Files)))
 	for i := range a.Files {
 		x := &a.Files[i]
@@ -232,7 +234,7 @@ func (f *recordBuffer) putAttachments(a Attachments) {
 }
 
 func (f *recordBuffer) attachments() Attachments {
-	a := Attachments{Caption: f.text()}
+	a := Attachments{Caption: f.text(), Rich: f.rich()}
 	for range f.int() {
 		a.Files = append(a.Files, File{
 			ID: f.text(), Name: f.text(), URL: f.text(), Link: f.text(), Title: f.text(),

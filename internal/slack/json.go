@@ -14,6 +14,7 @@ type profileJSON struct {
 	Email       string `json:"email"`
 	Team        string `json:"team"`
 	BotID       string `json:"bot_id"`
+	Title       string `json:"title"`
 }
 
 type userJSON struct {
@@ -22,6 +23,7 @@ type userJSON struct {
 	Name                 string      `json:"name"`
 	RealName             string      `json:"real_name"`
 	Email                string      `json:"email"`
+	TimeZone             string      `json:"tz"`
 	Deleted              bool        `json:"deleted"`
 	IsBot                bool        `json:"is_bot"`
 	IsGuest              bool        `json:"is_restricted"`
@@ -39,6 +41,7 @@ type channelJSON struct {
 	Created     int64     `json:"created"`
 	Archived    bool      `json:"is_archived"`
 	Private     bool      `json:"is_private"`
+	General     bool      `json:"is_general"`
 	ContextTeam string    `json:"context_team_id"`
 	Members     []string  `json:"members"`
 	Topic       valueJSON `json:"topic"`
@@ -120,6 +123,9 @@ type attachmentJSON struct {
 	ImageURL      string         `json:"image_url"`
 	IsShare       bool           `json:"is_share"`
 	IsUnfurl      bool           `json:"is_msg_unfurl"`
+	IsAppUnfurl   bool           `json:"is_app_unfurl"`
+	FromURL       string         `json:"from_url"`
+	OriginalURL   string         `json:"original_url"`
 	Fields        []fieldJSON    `json:"fields"`
 	Blocks        []mrkdwn.Block `json:"blocks"`
 	MessageBlocks []sharedJSON   `json:"message_blocks"`

@@ -16,6 +16,8 @@ const (
 	bufferSize          = 64 << 10
 	exampleRunes        = 80
 	maxExtensionBytes   = 16
+	maxTitleRunes       = 100
+	maxTimeZoneRunes    = 64
 	maxIDBytes          = 64
 	macMetadataDir      = "__MACOSX"
 	maxClockSkew        = 5 * time.Minute // how far in the future a message timestamp may be

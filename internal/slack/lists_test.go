@@ -30,12 +30,12 @@ func TestUsers_Lists(t *testing.T) {
 	}{
 		"of an organisation": {
 			map[string]string{"users.json": "", "org_users.json": good()["users.json"]},
-			[]slack.User{{ID: "U1", Team: "T7", Name: "ann", DisplayName: "Ann Lee", Email: "ann@example.org"}, {ID: "U2", Team: "T7", Name: "bob", DisplayName: "bobby"}},
+			[]slack.User{{ID: "U1", Team: "T7", Name: "ann", DisplayName: "Ann Lee", RealName: "Ann Lee", Email: "ann@example.org"}, {ID: "U2", Team: "T7", Name: "bob", DisplayName: "bobby", RealName: "Bob Orr"}},
 			counts{},
 		},
 		"none": {
 			map[string]string{"users.json": "", "general/2020-09-16.json": profiles},
-			[]slack.User{{ID: "U1", Name: "U1", DisplayName: "U1"}, {ID: "U2", Name: "Bob Orr-Lee", DisplayName: "Bob Orr-Lee"}},
+			[]slack.User{{ID: "U1", Name: "U1", DisplayName: "U1"}, {ID: "U2", Name: "Bob Orr-Lee", DisplayName: "Bob Orr-Lee", RealName: "Bob Orr-Lee"}},
 			counts{"no-users": 1, "stranger": 2},
 		},
 		"odd entries": {
@@ -43,8 +43,8 @@ func TestUsers_Lists(t *testing.T) {
 				`{"id":"U3","name":"","real_name":"Kim","profile":null},{"id":"U4"},{"id":5,"name":7,"is_bot":"true"},{"id":"U6","name":"` + strings.Repeat("é", 81) + `"}]`},
 			[]slack.User{
 				{ID: "U1", Team: "T1", Name: "ann", DisplayName: "ann"},
-				{ID: "U2", Team: "T1", Name: "ann", DisplayName: "Ann Two", Left: true},
-				{ID: "U3", Team: "T1", Name: "Kim", DisplayName: "Kim"},
+				{ID: "U2", Team: "T1", Name: "ann", DisplayName: "Ann Two", RealName: "Ann Two", Left: true},
+				{ID: "U3", Team: "T1", Name: "Kim", DisplayName: "Kim", RealName: "Kim"},
 				{ID: "U4", Team: "T1", Name: "U4", DisplayName: "U4"},
 				{ID: "5", Team: "T1", Name: "7", DisplayName: "7", Bot: true},
 				{ID: "U6", Team: "T1", Name: strings.Repeat("é", 79) + "…", DisplayName: strings.Repeat("é", 79) + "…"},
@@ -86,7 +86,7 @@ func TestChannels(t *testing.T) {
 		},
 		"topic and purpose": {
 			`"name":"general","created":1500000000,"topic":{"value":"See <https://x.org/a|notes>\n&amp; <@U2>"},"purpose":{"value":"all"}`,
-			slack.Channel{Name: "general", Created: 1_500_000_000_000_000, Topic: "See notes & @bobby — all"},
+			slack.Channel{Name: "general", Created: 1_500_000_000_000_000, Topic: "See notes (https://x.org/a) & @bobby — all"},
 			counts{},
 		},
 		"a long topic": {

@@ -56,7 +56,7 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 			if r.total++; r.total > maxMessages {
 				return fileError(at.file, at.line, "the export contains more than %d messages: export fewer days at a time", maxMessages)
 			}
-			offset, err := r.stage.add(r.convertMessage(&m, ts, at).encode(i))
+			offset, err := r.stage.add(r.convertMessage(&m, raw, ts, at).encode(i))
 			keys = append(keys, sortKey{ts, offset})
 			return err
 		})
@@ -99,7 +99,7 @@ func (r *reader) messageTime(m *messageJSON, at position) (ts chat.Timestamp, ok
 	return 0, false
 }
 
-func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) stagedMessage {
+func (r *reader) convertMessage(m *messageJSON, raw []byte, ts chat.Timestamp, at position) stagedMessage {
 	s := stagedMessage{at: at, author: -1, user: m.User}
 	if m.ThreadTS != "" {
 		if thread, ok := parseTS(m.ThreadTS); ok && !thread.Time().Before(earliest) {
@@ -109,7 +109,10 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 		}
 	}
 	r.users.teamHints[cleanID(m.Team)]++
-	s.text = convert(m.content(), r)
+	var rich *chat.Rich
+	if s.text, rich = r.convertRich(m, raw, at); rich == nil {
+		s.text = convert(m.content(), r)
+	}
 	switch {
 	case systemSubtypes[m.Subtype]:
 		s.kind = noticeKind + m.Subtype
@@ -127,6 +130,7 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 		r.warnings.add("star", 1, at, m.Text)
 	}
 	s.attachments = r.convertFiles(m, at)
+	s.attachments.Rich = rich
 	s.author = r.users.author(m, ts, at)
 	s.amendments = r.convertAmendments(m, s.author, ts, at)
 	if s.thread != 0 && s.thread < ts {

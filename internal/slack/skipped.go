@@ -3,13 +3,23 @@ package slack
 import (
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
+
+	"parley/internal/problem"
 )
 
 // countSkipped records warnings for content that is not imported: folders that match no channel,
 // and other files.
 func (r *reader) countSkipped() {
+	r.other = slices.DeleteFunc(r.other, func(f file) bool {
+		if !dayFile.MatchString(f.base) {
+			return false
+		}
+		r.folders[path.Dir(f.path)] = append(r.folders[path.Dir(f.path)], f) // outside the export root
+		return true
+	})
 	for _, folder := range slices.Sorted(maps.Keys(r.folders)) {
 		kind := "unknown-folder"
 		if strings.HasPrefix(folder, "mpdm-") {
@@ -31,6 +41,31 @@ func (r *reader) countSkipped() {
 		}
 		r.warnings.add("other-file", 1, position{file: f.path}, f.path)
 	}
+}
+
+// dayFile matches the name of a file with one day's messages.
+var dayFile = regexp.MustCompile(`^\d{4}-\d\d-\d\d\.json$`)
+
+// CheckComplete returns an error if more messages could not be read than could. Messages that are
+// skipped on purpose, such as Slack's system messages, do not count.
+func (e *Export) CheckComplete() error {
+	read, lost := 0, 0
+	for i := range e.Channels {
+		read += e.Channels[i].Count
+	}
+	var most Note
+	for _, n := range e.Notes {
+		if slices.Contains([]string{"unknown-folder", "direct-message", "bad-time", "old-time", "future"}, n.Kind) {
+			if lost += n.Count; n.Count > most.Count {
+				most = n
+			}
+		}
+	}
+	if lost <= read {
+		return nil
+	}
+	return problem.New(problem.Invalid, "only %d of the export's %d messages can be imported: it has %d %s, such as in %s. "+
+		"Use one ZIP file as Slack provides it, or add --allow-partial to continue without them", read, read+lost, most.Count, most.What, most.File)
 }
 
 // appLog is the app installation log. Every export has one, so it is skipped without a warning.

@@ -31,6 +31,7 @@ import (
 // User is a Slack user or bot.
 type User struct {
 	ID, Team, Name, DisplayName, Email string // Name is valid in Parley but may not be unique
+	RealName, Title, TimeZone          string
 	Bot, Guest, Left                   bool   // Left means deactivated in Slack
 	File                               string // File and Line locate the user's first appearance
 	Line                               int
@@ -40,6 +41,7 @@ type User struct {
 type Channel struct {
 	ID, Name, Topic   string // Name is valid in Parley; a public and a private channel may share it
 	Private, Archived bool
+	General           bool           // the public channel that every member of the Slack workspace is in
 	Direct            bool           // a direct conversation, which is private and has at least one message
 	Created           chat.Timestamp // always earlier than the first message
 	Members           []string       // unique user IDs
@@ -156,7 +158,11 @@ func (e *Export) addLabels(text string) string {
 }
 
 // Open reads an export. It uses now to skip messages dated in the future.
-func Open(file string, now time.Time) (_ *Export, err error) {
+func Open(file string, now time.Time) (*Export, error) { return OpenWorkspace(file, "", now) }
+
+// OpenWorkspace is like Open. Of an Enterprise Grid export, it reads the named workspace and the
+// conversations that belong to the whole organization. The name may be empty if there is only one.
+func OpenWorkspace(file, workspace string, now time.Time) (_ *Export, err error) {
 	digest, size, err := hashFile(file)
 	if err != nil {
 		return nil, err
@@ -175,6 +181,10 @@ func Open(file string, now time.Time) (_ *Export, err error) {
 	if err != nil {
 		return nil, err
 	}
+	n := warnings{}
+	if err := a.selectWorkspace(file, workspace, n); err != nil {
+		return nil, err
+	}
 	stage, err := newSpool()
 	if err != nil {
 		return nil, err
@@ -183,7 +193,6 @@ func Open(file string, now time.Time) (_ *Export, err error) {
 	if e.spool, err = newSpool(); err != nil {
 		return nil, err
 	}
-	n := warnings{}
 	e.users = newUserTable(n)
 	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
 	if err := r.readAll(file); err != nil {

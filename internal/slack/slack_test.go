@@ -101,8 +101,8 @@ func TestOpen(t *testing.T) {
 	want := &slack.Export{
 		Team: "T7",
 		Users: []slack.User{
-			{ID: "U1", Team: "T7", Name: "ann", DisplayName: "Ann Lee", Email: "ann@example.org", File: "users.json", Line: 1},
-			{ID: "U2", Team: "T7", Name: "bob", DisplayName: "bobby", File: "users.json", Line: 2},
+			{ID: "U1", Team: "T7", Name: "ann", DisplayName: "Ann Lee", RealName: "Ann Lee", Email: "ann@example.org", File: "users.json", Line: 1},
+			{ID: "U2", Team: "T7", Name: "bob", DisplayName: "bobby", RealName: "Bob Orr", File: "users.json", Line: 2},
 		},
 		Channels: []slack.Channel{{
 			File: "channels.json", Line: 1, ID: "C1", Name: "general", Topic: "talk", Created: 1_600_000_000_000_000, Members: []string{"U1", "U2"},

@@ -74,6 +74,7 @@ func (p *userTable) addListed(u userJSON, at position) {
 	name := firstNonBlank(u.Name, u.Profile.Name, u.RealName, u.Profile.RealName, u.Profile.DisplayName)
 	i := p.add(User{
 		ID: id, Team: cleanID(firstNonBlank(u.TeamID, u.Profile.Team)), Name: name, DisplayName: shown, Email: firstNonBlank(u.Profile.Email, u.Email),
+		RealName: cleanName(firstNonBlank(u.Profile.RealName, u.RealName)), Title: cleanLine(u.Profile.Title, maxTitleRunes), TimeZone: cleanLine(u.TimeZone, maxTimeZoneRunes),
 		Bot: u.IsBot || id == slackbot, Guest: u.IsGuest || u.IsSingleChannelGuest, Left: u.Deleted, File: at.file, Line: at.line,
 	})
 	if got := p.all[i].Name; got != u.Name {
@@ -122,6 +123,7 @@ func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp)
 	}
 	u.Name, u.DisplayName = cleanName(firstNonBlank(profile.Name, shown)), cleanName(shown)
 	u.Team, u.Email = cleanID(firstNonBlank(profile.Team, u.Team)), firstNonBlank(profile.Email, u.Email)
+	u.RealName = cleanName(firstNonBlank(profile.RealName, u.RealName))
 	p.asOf[i] = ts
 }
 
@@ -205,14 +207,17 @@ func firstNonBlank(all ...string) string {
 }
 
 // cleanName converts s to a valid Parley username or display name.
-func cleanName(s string) string {
+func cleanName(s string) string { return cleanLine(s, chat.NameRunesMax) }
+
+// cleanLine converts s to one line of at most maxRunes runes.
+func cleanLine(s string, maxRunes int) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
 		return r
 	}, s))
-	return strings.TrimSpace(truncate(s, chat.NameRunesMax))
+	return strings.TrimSpace(truncate(s, maxRunes))
 }
 
 // cleanID makes an ID safe to embed in a mention or in an import origin (slack:TEAM/ID). An

@@ -205,8 +205,15 @@ func TestExport_RoundTrip(t *testing.T) {
 	}
 	s.Parley("export", "slack", file, "--workspace", "acme", "--private", "--as", "ann")
 	s.createWorkspace("copy")
+	if _, err := s.Try("import", "slack", file, "--workspace", "kopy", "--dry-run"); err == nil {
+		t.Error("a dry run for an unknown workspace succeeded")
+	}
 	s.Parley("channel", "delete", "general", "--workspace", "copy", "--yes")
 	s.Parley("import", "slack", file, "--workspace", "copy")
+	var invited chat.CreatedInvitations
+	if s.Decode(&invited, "invite", "all", "--workspace", "copy"); len(invited.Invitations) != 2 || invited.Invitations[1].Email != "bob@example.com" {
+		t.Errorf("invite all: %+v", invited)
+	}
 	requireSameDump(t, dumpWorkspace(t, s.client("copy", "ann"), true), dumpWorkspace(t, users[0], true))
 
 	// The download that the admin page offers is a valid export too.

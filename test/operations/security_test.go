@@ -104,7 +104,7 @@ func TestScopes(t *testing.T) {
 		for _, line := range []string{
 			"user create ann --channel general", "user list", "user link ann", "user email ann --set ann@example.com", "search hello --user ann",
 			"user reset-password ann", "user reset-second-factor ann", "sign-in-policy show", "sign-in-policy set --require-sso=false",
-			"invite create bea@example.com", "invite list", "invite resend bea@example.com", "invite revoke bea@example.com",
+			"invite create bea@example.com", "invite all --dry-run", "invite list", "invite resend bea@example.com", "invite revoke bea@example.com",
 			"user role ann admin", "workspace audit", "export slack acme.zip", "webhook create --channel general", "webhook list",
 			"bot create deploybot", "bot list", "bot scopes deploybot --set chat:write,commands", "bot rotate deploybot", "bot command list", "bot revoke deploybot",
 			"channel create plans --member ann", "channel list", "channel delete plans --yes",

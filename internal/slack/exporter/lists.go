@@ -39,6 +39,7 @@ type channelJSON struct {
 	Created  int64              `json:"created"`
 	Creator  topology.UserID    `json:"creator,omitempty"`
 	Archived bool               `json:"is_archived"`
+	General  bool               `json:"is_general,omitempty"`
 	Members  []topology.UserID  `json:"members"`
 	Topic    valueJSON          `json:"topic"`
 	Purpose  valueJSON          `json:"purpose"`
@@ -158,7 +159,7 @@ func (w *writer) writeList(ctx context.Context, name string, channels []chat.Exp
 
 func (w *writer) convertChannel(ctx context.Context, c *chat.ExportChannel) (channelJSON, error) {
 	out := channelJSON{
-		ID: c.ID, Name: c.Name, Created: c.CreatedTS.Time().Unix(), Creator: c.CreatedBy, Archived: c.Archived,
+		ID: c.ID, Name: c.Name, Created: c.CreatedTS.Time().Unix(), Creator: c.CreatedBy, Archived: c.Archived, General: c.Default && c.Name == "general",
 		Members: append([]topology.UserID{}, c.UserIDs...), Topic: valueJSON{mrkdwn.Escape(c.Topic)},
 	}
 	if c.Kind != "" {

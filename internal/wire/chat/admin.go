@@ -26,6 +26,8 @@ type NewUser struct {
 	Guest       bool   `json:"guest,omitempty" doc:"a guest does not join the default channels"`
 	Bot         bool   `json:"bot,omitempty" doc:"a bot cannot sign in or have another role than member"`
 	Inactive    bool   `json:"inactive,omitempty" doc:"create the user deactivated"`
+	Title       string `json:"title,omitempty" maxLength:"100"`
+	TimeZone    string `json:"time_zone,omitempty" maxLength:"64" doc:"IANA time zone name; an unknown name is ignored"`
 
 	// Origin is the user's ID in an external system. If it is set, users are not matched by name:
 	// an existing user with the same name is treated as a different person, and the new user gets
@@ -106,6 +108,8 @@ const (
 type PutUsersResponse struct {
 	Users    []User   `json:"users"`
 	Outcomes []string `json:"outcomes" doc:"outcome for each user: found, joined (origin linked to an existing user) or added"`
+
+	SameEmail map[string]User `json:"same_email,omitempty" doc:"by origin: another user who already has the email address that the request gives to this one"`
 }
 
 // AdminChannelRequest is the body of POST /api/v1/admin/channels. It creates a channel on behalf of
@@ -118,6 +122,8 @@ type AdminChannelRequest struct {
 	Members      []topology.UserID `json:"members,omitempty" maxItems:"1000" nullable:"true" doc:"initial members; not allowed for an import"`
 	ImportDigest string            `json:"import_digest,omitempty" doc:"digest of the import file; a request with the same digest returns the same channel"`
 	Origin       string            `json:"origin,omitempty" maxLength:"200" doc:"external channel ID in the form slack:TEAM/CHANNEL; for imports only"`
+
+	TakeOver topology.ChannelID `json:"take_over,omitempty" doc:"with import_digest and origin: use this public channel, which must never have had a message, instead of creating one; it stays visible and keeps its ID, members and settings"`
 }
 
 // AdminChannel is a channel with its import status.
@@ -154,6 +160,7 @@ type ImportMessage struct {
 	Broadcast bool             `json:"broadcast,omitempty" doc:"also show the reply in the channel; the copy takes the next seq and the microsecond after ts"`
 
 	FileIDs []topology.FileID `json:"file_ids,omitempty" maxItems:"10" doc:"completed uploads of the caller to attach; the text may then be empty"`
+	Rich    *Rich             `json:"rich,omitempty" doc:"a bot's blocks and attachments; text must have their words, for search and for clients that do not render them"`
 }
 
 // ImportReaction lists the users who reacted to an imported message with one emoji.
@@ -165,6 +172,17 @@ type ImportReaction struct {
 // FinishDMImportRequest is the body of POST /api/v1/admin/channels/{id}/import/finish_dm.
 type FinishDMImportRequest struct {
 	UserIDs []topology.UserID `json:"user_ids" minItems:"1" maxItems:"9" doc:"all members of the conversation"`
+	OpenFor []topology.UserID `json:"open_for,omitempty" maxItems:"9" doc:"members for whom the conversation starts open, unless they already have another"`
+}
+
+// SlackIDsMax limits the IDs in one request for SlackIDs.
+const SlackIDsMax = 200
+
+// SlackIDs is the response to GET /api/v1/slack_ids?ids=. It maps the IDs that imported users and
+// channels had in Slack to those in the workspace, and omits what the caller may not see.
+type SlackIDs struct {
+	Users    map[string]topology.UserID      `json:"users"`
+	Channels map[string][]topology.ChannelID `json:"channels" doc:"the channel for new posts, followed by those that later imports added"`
 }
 
 // ImportRequest is the body of POST /api/v1/admin/channels/{id}/import.

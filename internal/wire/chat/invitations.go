@@ -82,6 +82,20 @@ type CreatedInvitations struct {
 	Skipped     []SkippedEmail `json:"skipped,omitempty"`
 }
 
+// InviteAllRequest is the body of POST /api/v1/admin/invitations/never_signed_in, which invites one
+// page of the users who have never signed in.
+type InviteAllRequest struct {
+	After string `json:"after,omitempty" doc:"the next field of the previous response"`
+}
+
+// InviteAllResponse is the response to an InviteAllRequest.
+type InviteAllResponse struct {
+	CreatedInvitations
+	Pending      int      `json:"pending" doc:"number of users who keep the pending invitation that they already have"`
+	WithoutEmail []string `json:"without_email,omitempty" doc:"names of the users who have no valid email address"`
+	Next         string   `json:"next,omitempty"`
+}
+
 // InvitationPage is a page of invitations.
 type InvitationPage struct {
 	Invitations []Invitation `json:"invitations"`

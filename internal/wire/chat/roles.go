@@ -64,6 +64,9 @@ type GuestChannel struct {
 const (
 	UserActive      = "active"
 	UserDeactivated = "deactivated"
+
+	// UserNeverSignedIn is only a filter. It selects the users who have AdminUser.NeverSignedIn.
+	UserNeverSignedIn = "never_signed_in"
 )
 
 // AdminUser is a user as admins see it.
@@ -72,6 +75,8 @@ type AdminUser struct {
 	Email  string `json:"email,omitempty"`
 	Role   Role   `json:"role" enum:"owner,admin,member,guest"`
 	Status string `json:"status" enum:"active,deactivated"`
+
+	NeverSignedIn bool `json:"never_signed_in,omitempty" doc:"the user is active and not a bot, and has no password, single sign-on link or session"`
 }
 
 // AdminUserPage is the response to GET /api/v1/admin/users?q=&role=&status=&after=&limit=, sorted

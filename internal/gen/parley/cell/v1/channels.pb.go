@@ -2006,6 +2006,7 @@ type Imported struct {
 	Broadcast     bool                   `protobuf:"varint,7,opt,name=broadcast,proto3" json:"broadcast,omitempty"`
 	Reactions     []*ImportedReaction    `protobuf:"bytes,8,rep,name=reactions,proto3" json:"reactions,omitempty"`
 	Files         []*File                `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
+	Rich          []byte                 `protobuf:"bytes,10,opt,name=rich,proto3" json:"rich,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2099,6 +2100,13 @@ func (x *Imported) GetReactions() []*ImportedReaction {
 func (x *Imported) GetFiles() []*File {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *Imported) GetRich() []byte {
+	if x != nil {
+		return x.Rich
 	}
 	return nil
 }
@@ -3184,7 +3192,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x124\n" +
 	"\bmessages\x18\x03 \x03(\v2\x18.parley.cell.v1.ImportedR\bmessages\x12\x15\n" +
-	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"\x9e\x02\n" +
+	"\x06at_rev\x18\x04 \x01(\x04R\x05atRev\"\xb2\x02\n" +
 	"\bImported\x12\x16\n" +
 	"\x06author\x18\x01 \x01(\fR\x06author\x12\x0e\n" +
 	"\x02ts\x18\x02 \x01(\x03R\x02ts\x12\x12\n" +
@@ -3194,7 +3202,9 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\tpinned_by\x18\x06 \x01(\fR\bpinnedBy\x12\x1c\n" +
 	"\tbroadcast\x18\a \x01(\bR\tbroadcast\x12>\n" +
 	"\treactions\x18\b \x03(\v2 .parley.cell.v1.ImportedReactionR\treactions\x12*\n" +
-	"\x05files\x18\t \x03(\v2\x14.parley.cell.v1.FileR\x05files\">\n" +
+	"\x05files\x18\t \x03(\v2\x14.parley.cell.v1.FileR\x05files\x12\x12\n" +
+	"\x04rich\x18\n" +
+	" \x01(\fR\x04rich\">\n" +
 	"\x10ImportedReaction\x12\x14\n" +
 	"\x05emoji\x18\x01 \x01(\fR\x05emoji\x12\x14\n" +
 	"\x05users\x18\x02 \x03(\fR\x05users\"<\n" +
