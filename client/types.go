@@ -15,6 +15,8 @@ type (
 	AckEvent                    = chat.AckEvent
 	AdminChannel                = chat.AdminChannel
 	AdminChannelRequest         = chat.AdminChannelRequest
+	AdminUser                   = chat.AdminUser
+	AdminUserPage               = chat.AdminUserPage
 	Amended                     = chat.Amended
 	AmendmentEvent              = chat.AmendmentEvent
 	AuditEntry                  = chat.AuditEntry
@@ -79,6 +81,7 @@ type (
 	Invitation                  = chat.Invitation
 	InvitationPreview           = chat.InvitationPreview
 	InvitationRequest           = chat.InvitationRequest
+	InviteAllResponse           = chat.InviteAllResponse
 	LinkResponse                = chat.LinkResponse
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
@@ -136,6 +139,7 @@ type (
 	SessionWorkspace            = chat.SessionWorkspace
 	SignInPolicy                = chat.SignInPolicy
 	SkippedEmail                = chat.SkippedEmail
+	SlackIDs                    = chat.SlackIDs
 	Storage                     = chat.Storage
 	TOTPEnrollment              = chat.TOTPEnrollment
 	ThreadState                 = chat.ThreadState
