@@ -201,8 +201,9 @@ func TestTimeline_Rollback(t *testing.T) {
 				defer abort()
 				time.AfterFunc(time.Second, func() { c.meanwhile(cluster, abort) })
 				err := r.runTimeline(ctx)
-				got := []string{cluster.read("data/store"), cluster.read("data.*/store"), cluster.read("data/append.jsonl")}
-				if want := []string{c.data, c.kept, "newer"}; !slices.Equal(got, want) {
+				appended, record, _ := strings.Cut(cluster.read("data/append.jsonl"), "{")
+				got := []string{cluster.read("data/store"), cluster.read("data.*/store"), appended}
+				if want := []string{c.data, c.kept, "newer"}; !slices.Equal(got, want) || strings.Contains(record, "rolled_back") != (c.kept != "") {
 					t.Errorf("the data, the other copies and the append log are %q, want %q; error: %v", got, want, err)
 				}
 				happened := c.kept != ""
