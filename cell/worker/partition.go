@@ -25,6 +25,7 @@ type partition struct {
 	due       time.Time // when to commit, if at is ahead of committed
 	lastBatch time.Time
 	started   bool
+	earlier   eventlog.Position // the end of the log at the start
 	lastRev   map[topology.ChannelRef]topology.Rev
 
 	dueCtx    context.Context //nolint:containedctx // cached by untilDue; ends with the context of consume
@@ -81,6 +82,9 @@ func (p *partition) poll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if p.earlier, err = p.w.deps.Events.End(ctx, p.id); err != nil {
+			return err
+		}
 		p.at.Store(uint64(at))
 		p.committed, p.started = at, true
 	}
@@ -134,7 +138,13 @@ func (p *partition) processBatch(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	events, last, err := p.w.deps.Events.Read(ctx, p.id, p.position(), p.w.cfg.Batch)
+	// Events from before the start may be of changes that a rollback of the message log has undone. Their
+	// revs are used again, so they must not make later events look like duplicates.
+	limit, old := p.w.cfg.Batch, p.position() < p.earlier
+	if old {
+		limit = int(min(p.earlier-p.position(), eventlog.Position(limit))) //nolint:gosec // at most batchMax
+	}
+	events, last, err := p.w.deps.Events.Read(ctx, p.id, p.position(), limit)
 	if err != nil || last <= p.position() { // last can also advance without events, past those deleted by retention
 		return err
 	}
@@ -155,6 +165,9 @@ func (p *partition) processBatch(ctx context.Context) error {
 	}
 	for _, e := range events {
 		p.lastRev[e.Channel] = max(p.lastRev[e.Channel], e.Rev)
+	}
+	if old && last >= p.earlier {
+		clear(p.lastRev)
 	}
 	return nil
 }

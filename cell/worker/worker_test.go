@@ -105,7 +105,9 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	w := newWorker(t, cfg, worker.Deps{Events: l, Handle: r.handle})
 	stop := testutil.Run(t, w.Run)
 	testutil.Eventually(t, "12 are handled", func() bool { return w.Handled() == 12 })
-	add(t, l, 3, revs(9, 20))
+	add(t, l, 3, revs(13, 18))
+	testutil.Eventually(t, "18 are handled", func() bool { return w.Handled() == 18 })
+	add(t, l, 3, revs(15, 20))
 	testutil.Eventually(t, "20 are handled", func() bool { return w.Handled() == 20 })
 	stop()
 	if d := cmp.Diff(revs(1, 20), r.all()); d != "" {
@@ -124,6 +126,21 @@ func TestRun_HandlesEventsOnceAndInOrder(t *testing.T) {
 	testutil.Eventually(t, "the rest is handled", func() bool { return w.Handled() == 5 })
 	if d := cmp.Diff(revs(1, 25), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
+	}
+}
+
+// After a rollback of the message log alone, the event log still has the events of the lost revs.
+func TestRun_HandlesRevsThatAreUsedAgain(t *testing.T) {
+	l := openEvents(t)
+	var r record
+	add(t, l, 3, revs(1, 10))
+	w := newWorker(t, worker.Config{Group: "g", Batch: 7}, worker.Deps{Events: l, Handle: r.handle})
+	defer testutil.Run(t, w.Run)()
+	testutil.Eventually(t, "the worker has started", func() bool { return w.Handled() > 0 })
+	add(t, l, 3, revs(9, 11))
+	testutil.Eventually(t, "rev 11 is handled", func() bool { all := r.all(); return all[len(all)-1].Rev == 11 })
+	if d := cmp.Diff(append(revs(1, 10), revs(9, 11)...), r.all()); d != "" {
+		t.Errorf("handled (-want +got):\n%s", d)
 	}
 }
 
