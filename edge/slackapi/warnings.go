@@ -32,9 +32,8 @@ func (r *request) warnings(ctx context.Context) (out []warning) {
 			"the text was shortened to fit the limit of %d characters; split the message or upload a file", chat.TextRunesMax)})
 	}
 	if unresolved := r.unresolvedMentions(ctx); len(unresolved) > 0 {
-		out = append(out, warning{"unresolved_mention", fmt.Sprintf(
-			"%s: no such user, channel or user group, so nobody was notified; use an ID from users.list or conversations.list",
-			strings.Join(unresolved, ", "))})
+		detail := strings.Join(unresolved, ", ") + ": no such user, channel or user group; use an ID from users.list or conversations.list"
+		out = append(out, warning{"unresolved_mention", detail})
 	}
 	return out
 }

@@ -17,11 +17,11 @@ import (
 func Compose(in chat.Rich, o Options) (text string, rich *chat.Rich, err error) {
 	in.Blocks, in.Attachments = normalizeList(in.Blocks), normalizeList(in.Attachments)
 	in.Literal, in.LinkNames = o.Literal, o.LinkNames
-	err = Validate(&in)
-	if text = ToText(in.Text, o); !needsRich(&in, text) && (err != nil || ForBot(text, nil) == in.Text) {
+	isValid := func() bool { return Validate(&in) == nil }
+	if text = ToText(in.Text, o); !needsRich(&in, text) && (ForBot(text, nil) == in.Text || !isValid()) {
 		return text, nil, nil
 	}
-	if err != nil {
+	if err := Validate(&in); err != nil {
 		return "", nil, err
 	}
 	return Fallback(&in), &in, nil
