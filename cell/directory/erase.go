@@ -29,12 +29,16 @@ const (
 // RunErasure removes deleted rows from the files of a SQLite directory until ctx is done.
 func (d *Directory) RunErasure(ctx context.Context, ready func()) error {
 	ready()
-	for sleep.For(ctx, eraseInterval) == nil {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(eraseInterval):
+		}
 		if err := d.erase(ctx); err != nil && ctx.Err() == nil {
 			d.log.Warn("failed to erase deleted directory rows from disk; will retry", "err", err)
 		}
 	}
-	return nil
 }
 
 func (d *Directory) erase(ctx context.Context) error {
