@@ -78,7 +78,11 @@ func TestSMTP_OnlyAMissingMailboxIsGone(t *testing.T) {
 			}
 			return ""
 		})
-		got := push.Classify(newSMTP(t, mail.SMTPConfig{Address: addr, Security: mail.Plain}).Send(t.Context(), message()))
+		var out strings.Builder
+		got := push.Classify(newSMTP(t, mail.SMTPConfig{Address: addr, Security: mail.Plain}).SendWithTranscript(t.Context(), message(), &out))
+		if !strings.Contains(out.String(), "S: "+reply[:3]+" "+reply[4:9]) {
+			t.Errorf("the transcript lacks the reply %s:\n%s", reply, &out)
+		}
 		if got == nil || got.Class != want.class || !strings.Contains(got.Reason, want.reason) {
 			t.Errorf("%s: got %+v", reply, got)
 		}

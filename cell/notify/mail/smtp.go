@@ -135,6 +135,7 @@ func (s *SMTP) send(ctx context.Context, m Message, log transcript) error {
 	if err != nil {
 		return fmt.Errorf("configure the SMTP client: %w", err)
 	}
+	client.ErrorHandlerRegistry.SetDefaultHandler(log)
 	err = client.DialAndSendWithContext(ctx, msg)
 	if err == nil || msg.IsDelivered() { // a failed QUIT must not cause a duplicate
 		log.print("*", "the server accepted the message: "+msg.ServerResponse())

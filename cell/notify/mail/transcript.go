@@ -1,8 +1,10 @@
 package mail
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"net/textproto"
 	"strings"
 
 	maillog "github.com/wneessen/go-mail/log"
@@ -17,6 +19,14 @@ func (t transcript) print(prefix, text string) {
 	for line := range strings.Lines(text) {
 		fmt.Fprintln(t.w, prefix, oneLine(line, lineRunesMax))
 	}
+}
+
+// HandleError writes a negative reply, which the library does not log, and returns err.
+func (t transcript) HandleError(_, _ string, _ *textproto.Conn, err error) error {
+	if reply, ok := errors.AsType[*textproto.Error](err); ok {
+		t.print("S:", fmt.Sprintf("%d %s", reply.Code, reply.Msg))
+	}
+	return err
 }
 
 // Debugf implements maillog.Logger.
