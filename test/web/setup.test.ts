@@ -46,6 +46,7 @@ test('the first user creates the workspace and becomes its owner', async () => {
   await click('Create workspace')
   await page.getByRole('alert').getByText('Enter a name.').waitFor()
   await page.getByLabel('Workspace name').fill('Müller <b>& Söhne')
+  await page.getByText('is muller-b-sohne.').waitFor()
   expect(await defects(page, 'setup')).toEqual([])
   await page.setViewportSize({ width: 360, height: 740 })
   expect(await defects(page, 'setup-phone')).toEqual([])
@@ -56,6 +57,7 @@ test('the first user creates the workspace and becomes its owner', async () => {
   // She leaves before she has an account, and opens the link again.
   await page.goto(link)
   await page.getByText('it has no owner yet').waitFor()
+  await page.getByText('is muller-b-sohne.').waitFor()
   expect(await defects(page, 'setup-resume')).toEqual([])
   await click('Create your account')
   await page.getByLabel('Full name').fill('Ann Müller')

@@ -82,7 +82,10 @@ export class Navigation {
     return fits.find((w) => w.id === this.#workspaceId) ?? fits[0] ?? workspaces[0]
   })
 
-  /** The channel in the main area. Except on phones, it defaults to the last opened channel or else the first one. */
+  /**
+   * The channel in the main area. Except on phones, it defaults to the last opened channel, or else to one that new
+   * users join, or else to the first one.
+   */
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
     if (!ws || this.route.view || this.route.admin) return ''
@@ -90,7 +93,9 @@ export class Navigation {
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
     const listed = [...ws.channels, ...ws.directs]
-    return (listed.find((c) => c.id === last) ?? listed[0])?.id ?? ''
+    const defaults = ws.channels.filter((c) => c.default)
+    const start = defaults.find((c) => c.name === 'general') ?? defaults[0] ?? listed[0]
+    return (listed.find((c) => c.id === last) ?? start)?.id ?? ''
   })
 
   readonly channel: Channel | undefined = $derived(this.workspace?.channel(this.channelId))

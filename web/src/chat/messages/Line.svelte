@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { findImported, parseSlackLink } from '../model/slack-links'
   import type { Inline } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -16,6 +17,17 @@
     const known = id ? nav.workspace?.user(id) : undefined
     return known?.known ? known.label : label
   }
+
+  /** Opens the imported copy of what a link to Slack names. Without one, the link opens as usual. */
+  async function follow(event: MouseEvent, href: string) {
+    const { workspace } = nav
+    const link = parseSlackLink(href)
+    if (!workspace || !link || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return
+    event.preventDefault()
+    const target = await findImported(workspace.api, link).catch(() => undefined)
+    if (target) nav.openMessage(target, workspace)
+    else window.open(href, '_blank', 'noopener,noreferrer')
+  }
 </script>
 
 <!-- prettier-ignore -->
@@ -24,7 +36,7 @@
 {:else if part.type === 'bold'}<strong><Line content={part.content} {inLink} /></strong>
 {:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>
-{:else if part.type === 'link'}<a dir="auto" href={part.href} target="_blank" rel="noopener noreferrer"><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
+{:else if part.type === 'link'}<a dir="auto" href={part.href} target="_blank" rel="noopener noreferrer" onclick={(event) => follow(event, part.href)}><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
 {:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label, part.typed)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
 {:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}

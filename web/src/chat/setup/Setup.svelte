@@ -7,6 +7,7 @@
   import { browser, request } from '../model/api'
   import { toApiError, type ApiError } from '../model/problem'
   import { t } from '../t'
+  import { slugOf } from './slug'
   import { s } from './strings'
 
   /** Creates the first workspace of `parley serve`, and continues with its owner's invitation. */
@@ -14,6 +15,7 @@
 
   interface SetupResponse {
     name?: string
+    slug?: string
     invitation_url?: string
   }
 
@@ -23,6 +25,8 @@
   /** The name of the workspace if an earlier visit has created it, '' if not, and undefined while unknown. */
   let existing = $state<string>()
   let name = $state('')
+  let existingSlug = $state<string>()
+  const slug = $derived(existingSlug ?? (name.trim() && slugOf(name)))
   let problem = $state.raw<ApiError>()
   let missing = $state(false)
   let busy = $state(false)
@@ -40,6 +44,7 @@
   async function look() {
     const found = await call('/api/v1/setup/look', { secret })
     if (found) existing = found.name ?? ''
+    existingSlug = found?.slug
   }
 
   async function create(event: SubmitEvent) {
@@ -90,6 +95,7 @@
           bind:value={name}
         />
       {/if}
+      <p>{slug ? s.slug(slug) : s.slugPending}</p>
       {#if problem && !problem.field}<Notice kind="bad">{problem.message}</Notice>{/if}
       <div><Button type="submit" kind="primary" {busy}>{existing ? s.createAccount : s.create}</Button></div>
     </form>

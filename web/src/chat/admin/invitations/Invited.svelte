@@ -1,4 +1,5 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import Notice from '../../../ui/Notice.svelte'
   import { formatDeadline } from '../../time'
   import Secrets from '../Secrets.svelte'
@@ -6,7 +7,7 @@
   import { urlOf, type Created } from './api'
 
   /** Shows the links of new invitations, and the addresses that were skipped. */
-  let { created, onclose }: { created: Created; onclose: () => void } = $props()
+  let { created, onclose, children }: { created: Created; onclose: () => void; children?: Snippet } = $props()
 
   const invitations = $derived(created.invitations ?? [])
   const first = $derived(invitations[0])
@@ -32,4 +33,5 @@
       {#each created.skipped as { email, reason } (email)}<p>{a.skipped[reason](email)}</p>{/each}
     </Notice>
   {/if}
+  {@render children?.()}
 </Secrets>

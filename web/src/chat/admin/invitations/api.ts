@@ -48,6 +48,18 @@ export function invite({ api }: Workspace, request: InvitationRequest): Promise<
   return api.post(path, request, { idempotent: false })
 }
 
+export interface InvitedPage extends Created {
+  /** The number of users who keep the invitation that they already have. */
+  pending: number
+  without_email?: string[]
+  next?: string
+}
+
+/** Invites one page of the users who have never signed in. */
+export function inviteAll({ api }: Workspace, after?: string): Promise<InvitedPage> {
+  return api.post(`${path}/never_signed_in`, { after }, { idempotent: false })
+}
+
 export function resend({ api }: Workspace, id: string): Promise<Invitation> {
   return api.post(`${path}/${encodeURIComponent(id)}/resend`, {}, { idempotent: false })
 }

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Ellipsis, UserPlus, Users } from 'lucide'
+  import { Ellipsis, MailPlus, UserPlus, Users } from 'lucide'
   import Button from '../../../ui/Button.svelte'
   import Field from '../../../ui/Field.svelte'
   import Menu, { type MenuItem } from '../../../ui/Menu.svelte'
@@ -12,6 +12,7 @@
   import { roleOf } from '../../people/role'
   import { t } from '../../t'
   import Columns from '../Columns.svelte'
+  import InviteAll from '../invitations/InviteAll.svelte'
   import List from '../List.svelte'
   import { loaded, loadOnChange, Pager } from '../resource.svelte'
   import Section from '../Section.svelte'
@@ -31,6 +32,7 @@
   const methods = loaded(() => getMethods(workspace))
 
   let dialog = $state.raw<{ kind: 'role' | 'password'; member: Member; name: string }>()
+  let invitingAll = $state(false)
   const onclose = () => (dialog = undefined)
 
   const nameOf = (member: Member) => member.display_name || member.name
@@ -78,6 +80,7 @@
 
 <Section hint={a.membersHint}>
   {#snippet actions()}
+    <Button icon={MailPlus} onclick={() => (invitingAll = true)}>{a.inviteAll}</Button>
     <Button kind="primary" icon={UserPlus} onclick={() => (nav.dialog = 'invite')}>{t.invitePeople}</Button>
   {/snippet}
   <Columns>
@@ -96,11 +99,14 @@
         <Tag text={t.roles[roleOf(member)]} />
         {#if member.id === workspace.me.id}<Tag text={t.you} />{/if}
         {#if member.inactive}<Tag text={t.deactivated} warn />{/if}
+        {#if member.never_signed_in}<Tag text={a.statuses.never_signed_in} />{/if}
       </Summary>
       {#if items.length > 0}<Menu icon={Ellipsis} label={a.actionsFor(nameOf(member))} align="end" {items} />{/if}
     {/snippet}
   </List>
 </Section>
+
+{#if invitingAll}<InviteAll {workspace} mail={methods.value?.mail} onclose={() => (invitingAll = false)} />{/if}
 
 {#if dialog?.kind === 'role'}
   <EditRole {workspace} member={dialog.member} name={dialog.name} onsaved={members.load} {onclose} />

@@ -7,6 +7,7 @@ import { pageSize } from '../resource.svelte'
 export interface Member extends WireUser {
   email?: string
   role: Role
+  never_signed_in?: boolean
   /** Undefined for a bot. */
   account?: Account
 }

@@ -36,7 +36,12 @@ export const de: typeof en = {
   findMembers: 'Mitglieder suchen',
   findMembersHint: 'Name oder E-Mail-Adresse',
   noMembers: 'Keine Mitglieder gefunden',
-  statuses: { active: 'Aktiv', deactivated: 'Deaktiviert' },
+  statuses: { active: 'Aktiv', deactivated: 'Deaktiviert', never_signed_in: 'Noch nie angemeldet' },
+  inviteAll: 'Alle einladen',
+  inviteAllHint:
+    'Alle, die sich noch nie angemeldet haben, etwa aus Slack importierte Mitglieder, erhalten eine Einladung zu ihrem eigenen Konto und behalten ihre Rolle. Offene Einladungen bleiben gültig. Deaktiviere vorher alle, die keinen Zugang erhalten sollen.',
+  alreadyInvited: (n) => `${plural(n, 'Person hat', 'Personen haben')} bereits eine offene Einladung.`,
+  withoutEmail: (names) => `Mangels gültiger E-Mail-Adresse nicht eingeladen: ${names}`,
   hasSecondFactor: 'Zweiter Faktor aktiv',
   manageIntegrations: 'Integrationen verwalten',
   role: 'Rolle',

@@ -36,7 +36,12 @@ export const en = {
   findMembers: 'Search members',
   findMembersHint: 'Name or email address',
   noMembers: 'No members found',
-  statuses: { active: 'Active', deactivated: 'Deactivated' },
+  statuses: { active: 'Active', deactivated: 'Deactivated', never_signed_in: 'Never signed in' },
+  inviteAll: 'Invite everyone',
+  inviteAllHint:
+    'Everyone who has never signed in, such as members imported from Slack, gets an invitation to their own account and keeps their role. Pending invitations are kept. Deactivate anyone who should not have access first.',
+  alreadyInvited: (n: number) => `${plural(n, 'person has', 'people have')} a pending invitation already.`,
+  withoutEmail: (names: string) => `Not invited for lack of a valid email address: ${names}`,
   hasSecondFactor: 'Second factor on',
   manageIntegrations: 'Manage integrations',
   role: 'Role',
