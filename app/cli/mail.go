@@ -77,7 +77,7 @@ func loadMailSettings(file string, flags *pflag.FlagSet) (func(context.Context, 
 	cellErr := settings.Load(file, &cell, flags, os.Getenv)
 	switch {
 	case cellErr == nil:
-		return cell.Notifications.SendTestEmail, nil
+		return cell.SendTestEmail, nil
 	case serveErr == nil:
 		return installation.SendTestEmail, nil
 	case serveErr.Error() == cellErr.Error():

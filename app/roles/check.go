@@ -68,7 +68,11 @@ func (c Cell) Check(ctx context.Context) error {
 // CheckServices verifies the file store, the backup destination, the secret key and the files that notifications need.
 // The configuration must be valid.
 func (c Cell) CheckServices(ctx context.Context) error {
-	_, err := c.Secrets.load()
+	c, err := c.withOutboundProxy(nil)
+	if err != nil {
+		return err
+	}
+	_, err = c.Secrets.load()
 	return errors.Join(err, c.checkFiles(ctx), c.checkBackup(ctx), c.checkNotifications())
 }
 

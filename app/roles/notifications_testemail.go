@@ -11,7 +11,12 @@ import (
 
 // SendTestEmail sends one message through the configured mail server, and writes the SMTP
 // conversation to transcript.
-func (n Notifications) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+func (c Cell) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+	c, err := c.withOutboundProxy(nil)
+	if err != nil {
+		return err
+	}
+	n := c.Notifications
 	var f validator
 	n.validate(&f)
 	if err := f.err(); err != nil {

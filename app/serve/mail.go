@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"parley/app/roles"
 	"parley/internal/problem"
 )
 
@@ -17,5 +18,5 @@ func (c Config) SendTestEmail(ctx context.Context, to string, transcript io.Writ
 	if n.Email.SMTP.Address == "" {
 		return problem.Field("smtp", "is not set, so there is no mail server to test")
 	}
-	return n.SendTestEmail(ctx, to, transcript)
+	return roles.Cell{Notifications: n, Outbound: c.Outbound}.SendTestEmail(ctx, to, transcript)
 }

@@ -50,7 +50,6 @@ func (a *API) registerAccountAdmin(r *route.Router) {
 	route.Add(r, route.Admins, http.MethodGet, base+"/sign_in_policy", "admin-get-sign-in-policy", "Get the sign-in policy", http.StatusOK, 0, a.getSignInPolicy)
 	route.Add(r, route.Owners, http.MethodPut, base+"/sign_in_policy", "admin-set-sign-in-policy", "Set the sign-in policy, and end the sessions that do not meet it", http.StatusOK, authBodyBytesMax, a.setSignInPolicy)
 	route.Add(r, route.Admins, http.MethodPost, invitations, "admin-create-invitations", "Invite email addresses, or create an invitation link", http.StatusCreated, chat.BodyBytesMax, a.createInvitations)
-	route.Add(r, route.Admins, http.MethodPost, invitations+"/never_signed_in", "admin-invite-all", "Invite a page of the users who have never signed in", http.StatusOK, authBodyBytesMax, a.inviteAll)
 	route.Add(r, route.Admins, http.MethodGet, invitations, "admin-list-invitations", "List invitations, newest first", http.StatusOK, 0, a.listInvitations)
 	route.Add(r, route.Admins, http.MethodPost, invitations+"/{invitation_id}/resend", "admin-resend-invitation", "Replace an invitation's link, and send its email again", http.StatusOK, 0, a.resendInvitation)
 	route.Add(r, route.Admins, http.MethodDelete, invitations+"/{invitation_id}", "admin-revoke-invitation", "Revoke an invitation", http.StatusNoContent, 0, a.revokeInvitation)

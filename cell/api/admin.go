@@ -136,7 +136,7 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*route.Body[
 	}
 	row.Importing, row.ImportDigest, row.Origin = importing, r.ImportDigest, r.Origin
 	if r.TakeOver != "" {
-		return a.takeOverChannel(ctx, c, r.TakeOver, &row)
+		return takeOverChannel(ctx, a, c, r.TakeOver, &row)
 	}
 	if row, err = a.roster.Create(ctx, c.Place, row, r.Members); err != nil {
 		if problem.Is(err, problem.Invalid) { // only the members can be invalid; use this request's field name

@@ -20,6 +20,7 @@ import (
 	"parley/cell/inbox"
 	"parley/cell/internal/addressapi"
 	"parley/cell/internal/botsapi"
+	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
 	"parley/cell/notify"
@@ -170,6 +171,7 @@ func Handler(d Deps) http.Handler {
 	a.registerExport(r)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
+	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	documentEdge(r)
 

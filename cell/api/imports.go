@@ -29,7 +29,7 @@ type finishDirectIn struct {
 
 // takeOverChannel makes an empty public channel the target of an import, with the name, topic and
 // origin of imported. A concurrent post does no harm, because the channel server then refuses batches.
-func (a *API) takeOverChannel(ctx context.Context, c route.Caller, id topology.ChannelID, imported *directory.Channel) (*route.Body[chat.AdminChannel], error) {
+func takeOverChannel(ctx context.Context, a *API, c route.Caller, id topology.ChannelID, imported *directory.Channel) (*route.Body[chat.AdminChannel], error) {
 	if _, err := a.router.AdminVisibleChannel(ctx, c, id); err != nil {
 		return nil, err
 	}
@@ -188,12 +188,12 @@ func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*stru
 	if !staged.Importing { // a repeated request must not reopen what a member has closed
 		in.Body.OpenFor = nil
 	}
-	return nil, a.openImported(ctx, ref, in.Body.OpenFor)
+	return nil, openImported(ctx, a, ref, in.Body.OpenFor)
 }
 
 // openImported opens an imported conversation for the given members, unless it is a read-only
 // addition to one that they already have.
-func (a *API) openImported(ctx context.Context, ref topology.ChannelRef, us []topology.UserID) error {
+func openImported(ctx context.Context, a *API, ref topology.ChannelRef, us []topology.UserID) error {
 	row, err := a.directory.Channel(ctx, ref.Place, ref.Channel)
 	for _, u := range us {
 		if err == nil && !row.Archived && u != "" { // an empty ID would select all members

@@ -45,7 +45,6 @@ func (a *API) registerUsers(r *route.Router) {
 	a.registerProfiles(r)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/presence", "list-presence", "List the presence of the connected users", http.StatusOK, 0, a.listPresence)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users", "list-users", "List the workspace's users", http.StatusOK, 0, a.listUsers)
-	route.Add(r, route.Guests, http.MethodGet, "/api/v1/slack_ids", "resolve-slack-ids", "Find imported users and channels by their IDs in Slack", http.StatusOK, 0, a.resolveSlackIDs)
 }
 
 func (a *API) listUsers(ctx context.Context, in *usersIn) (*route.Body[chat.UserPage], error) {

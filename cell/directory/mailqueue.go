@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"parley/internal/problem"
@@ -51,13 +52,13 @@ func (t *AccountTx) QueueMail(ctx context.Context, urgent bool, now time.Time, m
 // and appends its arguments to args.
 func (ks secretKeys) dueMailCondition(args *[]any, now time.Time) string {
 	at := placeholders(args, []any{now.UnixMicro()})
-	condition := `due <= ` + at + ` AND until > ` + at + ` AND (message NOT LIKE '` + encryptedPrefix + `%'`
+	readable := []string{`message NOT LIKE '` + encryptedPrefix + `%'`}
 	for _, k := range []*SecretKey{ks.cell, ks.process} {
 		if k != nil {
-			condition += ` OR message LIKE ` + placeholders(args, []any{k.prefix + "%"})
+			readable = append(readable, `message LIKE `+placeholders(args, []any{k.prefix + "%"}))
 		}
 	}
-	return condition + `)`
+	return `due <= ` + at + ` AND until > ` + at + ` AND (` + strings.Join(readable, ` OR `) + `)`
 }
 
 // DueMailQueues returns the queues of open workspaces in which ClaimMail finds a message.

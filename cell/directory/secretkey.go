@@ -54,7 +54,7 @@ func NewSecretKey(random string) (*SecretKey, error) {
 func (k *SecretKey) encrypt(plain string) string {
 	switch {
 	case k != nil && plain != "":
-		return k.prefix + base64.RawStdEncoding.EncodeToString(k.aead.Seal(nil, nil, []byte(plain), nil))
+		return k.prefix + base64.RawStdEncoding.EncodeToString(k.aead.Seal(nil, nil, []byte(plain), nil)) //nolint:gosec // the AEAD chooses a random nonce
 	case strings.HasPrefix(plain, encryptedPrefix):
 		return escapedPrefix + plain
 	default:

@@ -58,6 +58,7 @@ func TestSignIn_WithUnverifiedAddresses(t *testing.T) {
 }
 
 func TestConfigure_AChangedIssuerHandsOverNoAccount(t *testing.T) {
+	t.Parallel()
 	for _, links := range []string{chat.SSOLinksKeep, chat.SSOLinksDrop} {
 		t.Run(links, func(t *testing.T) {
 			f := newFixture(t)

@@ -26,8 +26,11 @@ func TestImportedIDs(t *testing.T) {
 		}
 	}
 	for _, call := range [][]string{
-		{"users.info", "user", "U0BOB12345"}, {"users.info", "users", "U0BOB12345,U0NOBODY00"}, {"conversations.open", "users", `["U0BOB12345"]`},
-		{"conversations.members", "channel", "C0GEN12345"}, {"chat.postMessage", "channel", "U0BOB12345", "text", "hi <@U0BOB12345>"},
+		{"users.info", "user", "U0BOB12345"},
+		{"users.info", "users", "U0BOB12345,U0NOBODY00"},
+		{"conversations.open", "users", `["U0BOB12345"]`},
+		{"conversations.members", "channel", "C0GEN12345"},
+		{"chat.postMessage", "channel", "U0BOB12345", "text", "hi <@U0BOB12345>"},
 	} {
 		if r := b.wantResult("", call[0], call[1:]...); !strings.Contains(r.body, string(w.bobID)) {
 			t.Errorf("%v does not return bob: %s", call, r.body)

@@ -68,10 +68,11 @@ func (p reverseProxy) start(config, program string, args ...string) {
 // startNginx runs nginx as one process that writes only to p.dir.
 func (p reverseProxy) startNginx(site string) {
 	p.t.Helper()
+	var paths strings.Builder
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		site += fmt.Sprintf("%s_temp_path %[1]s;\n", kind)
+		fmt.Fprintf(&paths, "%s_temp_path %[1]s;\n", kind)
 	}
-	p.start("daemon off; master_process off; pid pid; error_log stderr; events {}\nhttp {\naccess_log off;\n"+site+"}\n", "nginx", "-p", p.dir, "-e", "stderr", "-c")
+	p.start("daemon off; master_process off; pid pid; error_log stderr; events {}\nhttp {\naccess_log off;\n"+site+paths.String()+"}\n", "nginx", "-p", p.dir, "-e", "stderr", "-c")
 }
 
 func (p reverseProxy) client(token string) *client.Client {

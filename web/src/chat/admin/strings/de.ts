@@ -36,7 +36,6 @@ export const de: typeof en = {
   findMembers: 'Mitglieder suchen',
   findMembersHint: 'Name oder E-Mail-Adresse',
   noMembers: 'Keine Mitglieder gefunden',
-  statuses: { active: 'Aktiv', deactivated: 'Deaktiviert' },
   unconfirmed: (email) => `${email} (nicht bestätigt)`,
   statuses: { active: 'Aktiv', deactivated: 'Deaktiviert', never_signed_in: 'Noch nie angemeldet' },
   inviteAll: 'Alle einladen',

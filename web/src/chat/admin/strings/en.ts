@@ -36,7 +36,6 @@ export const en = {
   findMembers: 'Search members',
   findMembersHint: 'Name or email address',
   noMembers: 'No members found',
-  statuses: { active: 'Active', deactivated: 'Deactivated' },
   unconfirmed: (email: string) => `${email} (not confirmed)`,
   statuses: { active: 'Active', deactivated: 'Deactivated', never_signed_in: 'Never signed in' },
   inviteAll: 'Invite everyone',

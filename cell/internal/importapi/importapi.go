@@ -1,0 +1,28 @@
+// Package importapi has the routes for the time after a Slack import: they invite the imported users, and
+// resolve Slack's IDs.
+package importapi
+
+import (
+	"net/http"
+
+	"parley/cell/accounts"
+	"parley/cell/directory"
+	"parley/cell/internal/route"
+	"parley/internal/wire/chat"
+)
+
+type handlers struct {
+	router    *route.Router
+	directory *directory.Cache
+	accounts  *accounts.Service
+}
+
+// Register adds the routes to r. It omits the invitations if a is nil.
+func Register(r *route.Router, d *directory.Cache, a *accounts.Service) {
+	h := &handlers{router: r, directory: d, accounts: a}
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/slack_ids", "resolve-slack-ids", "Find imported users and channels by their IDs in Slack", http.StatusOK, 0, h.resolveSlackIDs)
+	if a != nil {
+		route.Add(r, route.Admins, http.MethodPost, "/api/v1/admin/invitations/never_signed_in", "admin-invite-all", "Invite a page of the users who have never signed in",
+			http.StatusOK, chat.BodyBytesMax, h.inviteAll)
+	}
+}
