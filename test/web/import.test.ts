@@ -116,7 +116,7 @@ test('the owner imports a Slack export and invites everyone, who find their hist
   await inGeneral(max.page)
   await max.page.getByRole('link', { name: 'the reason' }).click()
   await max.pane.getByText('rolled back').waitFor()
-  await max.channel('Ida Roth').click()
+  await max.page.getByRole('navigation', { name: 'Direct messages' }).getByText('Ida Roth').click()
   await max.sees('lunch at noon?')
   expect([...ida.errors, ...max.errors]).toEqual([])
 })

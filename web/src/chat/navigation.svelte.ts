@@ -83,8 +83,8 @@ export class Navigation {
   })
 
   /**
-   * The channel in the main area. Except on phones, it defaults to the last opened channel, or else to one that new
-   * users join, or else to the first one.
+   * The channel in the main area. Except on phones, it defaults to the last opened channel, or else to #general,
+   * to one that new users join, or to the first one.
    */
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
@@ -93,8 +93,7 @@ export class Navigation {
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
     const listed = [...ws.channels, ...ws.directs]
-    const defaults = ws.channels.filter((c) => c.default)
-    const start = defaults.find((c) => c.name === 'general') ?? defaults[0] ?? listed[0]
+    const start = ws.channels.find((c) => c.name === 'general') ?? ws.channels.find((c) => c.default) ?? listed[0]
     return (listed.find((c) => c.id === last) ?? start)?.id ?? ''
   })
 
