@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"parley/cell/backup"
+	"parley/internal/s3test"
 	"parley/internal/testutil"
 )
 
@@ -21,6 +22,7 @@ func TestS3BackupRoundTrip(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
+	defer s3test.LockEngine(t)()
 	c := newCell(t)
 	open := func(url string) {
 		var err error

@@ -20,6 +20,7 @@ import (
 	"parley/cell/blob/blobtest"
 	"parley/cell/blob/s3"
 	"parley/internal/credential/credentialtest"
+	"parley/internal/s3test"
 )
 
 // engineConfig returns the configuration of an empty folder on the test server.
@@ -50,6 +51,7 @@ func TestS3Conformance(t *testing.T) {
 		},
 		Crash: func(t *testing.T, s blob.Store) blob.Store {
 			t.Helper()
+			defer s3test.LockEngine(t)()
 			control(t, "kill")
 			wantUnavailable(t, s.Put(t.Context(), "during-outage", strings.NewReader("x"), 1), "connection to the S3 server failed")
 			control(t, "start")
