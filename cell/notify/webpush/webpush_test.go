@@ -131,7 +131,7 @@ func TestSend_RetriesWhenWNSThrottles(t *testing.T) {
 	}
 }
 
-// The mock copies Apple's response to a subject at localhost (web-push-libs/web-push, issue 947).
+// The mock copies Apple's response to a subject at localhost (https://github.com/web-push-libs/web-push/issues/947).
 func TestSend_ExplainsARejectedContact(t *testing.T) {
 	e := sendTo(t, func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, `{"reason":"BadJwtToken"}`, http.StatusForbidden)
