@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"parley/cell/directory"
+	"parley/internal/disk"
 	"parley/internal/problem"
 )
 
@@ -43,31 +44,11 @@ func readSecretKey(file string) (*directory.SecretKey, error) {
 func processKey(dir string) (*directory.SecretKey, error) {
 	file := filepath.Join(dir, processKeyFile)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		if err := writeDurably(file, rand.Text()+rand.Text()+"\n"); err != nil {
+		if err := disk.Replace(file, []byte(rand.Text()+rand.Text()+"\n"), 0o600); err != nil {
 			return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s: %v", file, unwrapPathError(err))
 		}
 	}
 	return readSecretKey(file)
-}
-
-// writeDurably creates a file that survives a power failure either completely or not at all.
-func writeDurably(file, content string) error {
-	f, err := os.OpenFile(file+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), file); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(file))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // protectDirectory encrypts the directory's secrets, and then erases what earlier releases have left
