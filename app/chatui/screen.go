@@ -7,6 +7,7 @@ import (
 	"time"
 
 	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/x/ansi"
 	"golang.org/x/sync/errgroup"
 
 	"parley/app/chatui/typeset"
@@ -36,12 +37,16 @@ func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error 
 		return nil
 	})
 	_, err = p.Run()
+	// If the first view is slow, bubbletea draws an empty one, which hides the main screen's cursor.
+	// It does not undo that, and some terminals keep the cursor's visibility per screen.
+	_, _ = io.WriteString(out, ansi.ShowCursor) // the terminal may be gone
+	interrupted := ctx.Err() != nil || errors.Is(err, tea.ErrInterrupted)
 	cancel()
 	m.s.awaitTransfers()
 	if failed := g.Wait(); failed != nil {
 		return failed
 	}
-	if ctx.Err() != nil {
+	if interrupted {
 		return nil
 	}
 	return err
