@@ -66,6 +66,7 @@ type Deps struct {
 	Metrics  prometheus.Registerer // nil disables metrics
 	Log      *slog.Logger          // nil discards logs
 	Tracer   *tracing.Tracer       // nil disables tracing
+	Importer Importer              // nil disables imports from the admin pages
 }
 
 // Edge is an edge server. Create it with New and call Run once. For a graceful shutdown, call Drain
@@ -83,6 +84,7 @@ type Edge struct {
 	transfers         *transfers
 	local             *localListener
 	slack             *slackapi.Adapter
+	importer          Importer
 	tickets           token.Tickets
 	signIns           signInCache
 	slugs             slugCache
@@ -120,7 +122,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
 		lookupLimiter: newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS), warnLimiter: newRateLimiter[warning](warningsPerS, warningsBurst),
 		signIns: newSignInCache(), slugs: slugCache{entries: cache.New[string, cachedSlug](slugCacheSize)},
-		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}), local: newLocalListener(),
+		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}), local: newLocalListener(), importer: deps.Importer,
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)

@@ -74,6 +74,7 @@ func (e *Edge) handler() http.Handler {
 	e.routeSSO(mux)
 	e.slack.Route(mux)
 	e.routeExport(mux)
+	e.routeImport(mux)
 	for pattern, h := range e.cfg.Handlers {
 		mux.Handle(pattern, h)
 	}

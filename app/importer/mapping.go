@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"parley/internal/problem"
@@ -22,6 +21,8 @@ type Mapping map[string]Is
 type Is struct {
 	New    bool            // create a new user
 	Person topology.UserID // existing user to map to, or ""
+	// WithoutEmail keeps the exported address from being added to Person.
+	WithoutEmail bool
 }
 
 // newUserKeyword in the mapping file requests a new user.
@@ -169,31 +170,19 @@ func labels(us []chat.User, between string) string {
 // workspace users with the same name or email address. Rows with such conflicts come first, and Draft returns their
 // number.
 func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
-	us, err := listUsers(ctx, im.api)
+	matches, err := im.Matches(ctx)
 	if err != nil {
 		return 0, err
 	}
-	index := newUserIndex(us)
-	rows := [][]string{{colOutcome, colID, colName, colEmail, colDisplay, colLocalName, colSame, colTarget}}
-	var rest [][]string
-	for i := range im.userResults {
-		u, is := &im.export.Users[i], &im.userResults[i]
-		same := ""
-		if is.Outcome != chat.UserJoined {
-			same = labels(slices.DeleteFunc(index.nameMatches(u), func(u chat.User) bool { return u.ID == is.ID }), ", ")
-		}
-		if other, ok := im.sameEmail[u.ID]; ok {
-			same = label(other)
-		}
-		row := []string{is.Outcome, u.ID, u.Name, u.Email, u.DisplayName, is.Name, same, ""}
-		if same != "" {
-			rows = append(rows, row)
-		} else {
-			rest = append(rest, row)
+	rows, conflicts := [][]string{{colOutcome, colID, colName, colEmail, colDisplay, colLocalName, colSame, colTarget}}, 0
+	for i := range matches {
+		m := &matches[i]
+		rows = append(rows, []string{m.Outcome, m.SlackID, m.SlackName, m.Email, m.DisplayName, m.Name, labels(m.Candidates, ", "), ""})
+		if len(m.Candidates) > 0 {
+			conflicts++
 		}
 	}
-	conflicts := len(rows) - 1
-	if err := writeCSV(file, append(rows, rest...)); err != nil {
+	if err := writeCSV(file, rows); err != nil {
 		return 0, fmt.Errorf("%s: %w", file, err)
 	}
 	return conflicts, nil

@@ -162,6 +162,9 @@ func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser
 		n.Email = "" // the address could match an existing user
 	case is.Person != "":
 		n.UserID = is.Person
+		if is.WithoutEmail {
+			n.Email = ""
+		}
 	}
 	return n
 }

@@ -85,7 +85,7 @@ type pendingMessage struct {
 // posts; batches of 1000 delay them by 60 ms without speeding up the import.
 const (
 	maxBatchMessages = 200
-	maxBatchBytes    = 1 << 20
+	maxBatchBytes    = 256 << 10 // with JSON escapes, a batch stays below the default body limit of nginx
 )
 
 func (im *Importer) stream(ctx context.Context, c *channel) error {

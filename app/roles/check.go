@@ -45,7 +45,8 @@ func (c Edge) Check(ctx context.Context) error {
 		_, public := pki.LoadPublicCert(c.PublicCerts)
 		err = errors.Join(err, withSection("public_cert_dir", public))
 	}
-	return errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()))
+	_, proxy := c.Outbound.Load(nil)
+	return errors.Join(err, proxy, checkDir("dir", c.Dir, c.dirOwner()))
 }
 
 // Check verifies all configured files and servers without modifying any data. It reports every

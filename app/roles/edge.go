@@ -13,9 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/app/internal/importjob"
 	"parley/edge"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
+	"parley/internal/outbound"
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/internal/tracing"
@@ -42,6 +44,8 @@ type Edge struct {
 	SocketsMax        int               `yaml:"sockets_max" doc:"maximum concurrent client connections, 1 to 1000000; 0 selects the default"`
 	TraceOneIn        int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
 	ColdCells         []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
+
+	Outbound outbound.Config `yaml:",inline"` // for the files that an import downloads from Slack
 
 	PublicCert PublicCert              `yaml:"-"` // a certificate that renews itself; replaces PublicCerts
 	Handlers   map[string]http.Handler `yaml:"-"` // see edge.Config
@@ -82,6 +86,7 @@ func (c Edge) Validate() error {
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
 	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000, or 0 for the default")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
+	f.list = append(f.list, c.Outbound.Validate())
 	f.prefixes("trusted_proxies", c.Proxies)
 	f.prefixes("proxy_protocol_from", c.ProxyProtocolFrom)
 	for _, cell := range c.ColdCells {
@@ -167,6 +172,10 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	if err != nil {
 		return nil, nil, nil, nil, err
 	}
+	proxy, err := c.Outbound.Load(log)
+	if err != nil {
+		return nil, nil, nil, nil, err
+	}
 	registry, err := regions.Open(regions.Config{
 		Region: c.Region, Endpoints: c.Etcd, TLS: identity.Client(pki.RoleEtcd), Dir: c.Dir, Verify: identity.SignedBy(pki.RoleControl),
 		AcceptCluster: c.AcceptCluster, Log: log.With("edge", string(c.ID)),
@@ -195,7 +204,8 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	metrics := newMetrics()
 	registry.RegisterMetrics(metrics)
 	c.registerHostMetrics(metrics, certs)
-	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer})
+	imports := importjob.New(&http.Transport{Proxy: proxy.ForRequest, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}, log.With("edge", string(c.ID)))
+	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer, Importer: imports})
 	return e, registry, metrics, certs, err
 }
 

@@ -138,6 +138,6 @@ func (c Config) edge(a addresses) roles.Edge {
 	r := roles.DefaultEdge()
 	r.Process, r.ID, r.Region, r.Etcd = c.process(string(edgeID)), edgeID, region, []string{a.Etcd}
 	r.Listen, r.URL, r.PlainHTTP, r.PublicCerts, r.Proxies = c.listen(), c.origin().String(), !c.servesTLS(), c.PublicCerts, c.proxies()
-	r.DrainSpread = drainTimeout / 2
+	r.DrainSpread, r.Outbound = drainTimeout/2, c.Outbound
 	return r
 }

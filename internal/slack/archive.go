@@ -30,7 +30,7 @@ var listNames = []string{"channels.json", "groups.json", "dms.json", "mpims.json
 
 // newArchive checks the size limits and indexes the files without decompressing anything. size is
 // the actual size of the ZIP file, because the sizes in its headers cannot be trusted.
-func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
+func newArchive(name string, z *zip.Reader, size int64, maxUnpacked uint64) (archive, error) {
 	if len(z.File) > maxFiles {
 		return archive{}, problem.New(problem.TooLarge, "%s contains %d files, but the limit is %d: export fewer days at a time", name, len(z.File), maxFiles)
 	}
@@ -53,8 +53,8 @@ func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
 			return archive{}, problem.New(problem.TooLarge, "%s: file has %d bytes, but the limit is %d", printable(f.path), f.UncompressedSize64, int64(maxFileBytes))
 		}
 		switch unpacked += f.UncompressedSize64; {
-		case unpacked > maxUnpackedBytes:
-			return archive{}, problem.New(problem.TooLarge, "%s: %s brings the uncompressed size to more than %d GiB: export fewer days at a time", name, printable(f.path), maxUnpackedBytes>>30)
+		case unpacked > maxUnpacked:
+			return archive{}, problem.New(problem.TooLarge, "%s: %s brings the uncompressed size to more than %d GiB: export fewer days at a time", name, printable(f.path), maxUnpacked>>30)
 		case unpacked > growthMax:
 			return archive{}, problem.New(problem.TooLarge, "%s: %s brings the uncompressed size to %d bytes, over the limit of %d for a %d-byte ZIP file: it may be a ZIP bomb",
 				name, printable(f.path), unpacked, growthMax, size)

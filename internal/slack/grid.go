@@ -17,6 +17,11 @@ const gridPrefix = "teams/"
 // gridFolder matches the folder of a workspace's lists. Its group is the export root.
 var gridFolder = regexp.MustCompile(`(^|/)teams/[^/]+/$`)
 
+// GridError is the cause of the error for an Enterprise Grid export whose workspace must be chosen.
+type GridError struct{ Workspaces []string }
+
+func (*GridError) Error() string { return "no workspace was chosen" }
+
 // workspaces returns the sorted names of the workspaces of an Enterprise Grid export.
 func (a archive) workspaces() (names []string) {
 	for _, folder := range slices.Sorted(maps.Keys(a.folders)) {
@@ -40,7 +45,7 @@ func (a archive) selectWorkspace(export, name string, n warnings) error {
 	case len(all) == 1 && name == "":
 		name = all[0]
 	case !slices.Contains(all, name):
-		return problem.New(problem.Invalid, "%s is an Enterprise Grid export with these workspaces: %s. Import them one at a time with --slack-workspace NAME, "+
+		return problem.Wrap(&GridError{all}, problem.Invalid, "%s is an Enterprise Grid export with these workspaces: %s. Import them one at a time with --slack-workspace NAME, "+
 			"into separate Parley workspaces or into one; in one, all members can read the public channels of all", export, list)
 	}
 	for _, f := range a.folders[gridPrefix+name] {

@@ -13,11 +13,13 @@ package slack
 
 import (
 	"archive/zip"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"io"
 	"iter"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -114,7 +116,7 @@ type Export struct {
 	// archive.
 	ArchivedFiles, AbsentFiles FileTotals
 
-	zip           *zip.ReadCloser
+	zip           io.Closer
 	uploads       map[string]*zip.File // the archive's entries that messages refer to, by file ID
 	filePositions map[string]position  // by file ID
 	spool         *spool
@@ -162,27 +164,46 @@ func Open(file string, now time.Time) (*Export, error) { return OpenWorkspace(fi
 
 // OpenWorkspace is like Open. Of an Enterprise Grid export, it reads the named workspace and the
 // conversations that belong to the whole organization. The name may be empty if there is only one.
-func OpenWorkspace(file, workspace string, now time.Time) (_ *Export, err error) {
-	digest, size, err := hashFile(file)
+func OpenWorkspace(file, workspace string, now time.Time) (*Export, error) {
+	f, err := os.Open(file)
 	if err != nil {
-		return nil, err
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
-	z, err := zip.OpenReader(file)
-	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file or is truncated: %v", file, err)
-	}
-	e := &Export{Digest: digest, zip: z, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
+	return Read(f, Options{Name: file, Workspace: workspace, Now: now})
+}
+
+// Options configures Read.
+type Options struct {
+	Name      string    // of the ZIP file, for errors
+	Workspace string    // see OpenWorkspace
+	Now       time.Time // see Open
+	// MaxUnpackedBytes lowers the limit on the total size of the JSON files, unless it is 0.
+	MaxUnpackedBytes uint64
+}
+
+// Read reads the export in f from its start. It closes f if it fails, and Export.Close does otherwise.
+func Read(f *os.File, o Options) (_ *Export, err error) {
 	defer func() {
 		if err != nil {
-			_ = z.Close() // read-only
+			_ = f.Close() // read-only
 		}
 	}()
-	a, err := newArchive(file, &z.Reader, size)
+	h := sha256.New()
+	size, err := io.Copy(h, io.NewSectionReader(f, 0, math.MaxInt64))
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s", o.Name)
+	}
+	z, err := zip.NewReader(f, size)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file or is truncated: %v", o.Name, err)
+	}
+	e := &Export{Digest: hex.EncodeToString(h.Sum(nil)), zip: f, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
+	a, err := newArchive(o.Name, z, size, cmp.Or(o.MaxUnpackedBytes, maxUnpackedBytes))
 	if err != nil {
 		return nil, err
 	}
 	n := warnings{}
-	if err := a.selectWorkspace(file, workspace, n); err != nil {
+	if err := a.selectWorkspace(o.Name, o.Workspace, n); err != nil {
 		return nil, err
 	}
 	stage, err := newSpool()
@@ -194,24 +215,11 @@ func OpenWorkspace(file, workspace string, now time.Time) (_ *Export, err error)
 		return nil, err
 	}
 	e.users = newUserTable(n)
-	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
-	if err := r.readAll(file); err != nil {
+	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: o.Now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
+	if err := r.readAll(o.Name); err != nil {
 		return nil, errors.Join(err, e.spool.close())
 	}
 	return e, nil
-}
-
-func hashFile(file string) (digest string, size int64, err error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", 0, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, errors.Unwrap(err))
-	}
-	defer func() { _ = f.Close() }() // read-only
-	h := sha256.New()
-	if size, err = io.Copy(h, f); err != nil {
-		return "", 0, problem.Wrap(err, problem.Invalid, "cannot read %s", file)
-	}
-	return hex.EncodeToString(h.Sum(nil)), size, nil
 }
 
 // reader reads one export.
