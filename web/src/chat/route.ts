@@ -9,7 +9,16 @@ export const views = ['threads', 'mentions', 'saved'] as const
 export type View = (typeof views)[number]
 
 /** The admin pages, in menu order. Each name is the last part of the page's URL. */
-export const adminPages = ['members', 'invitations', 'sign-in', 'settings', 'integrations', 'export', 'audit'] as const
+export const adminPages = [
+  'members',
+  'invitations',
+  'sign-in',
+  'settings',
+  'integrations',
+  'import',
+  'export',
+  'audit',
+] as const
 export type AdminPage = (typeof adminPages)[number]
 
 /** The navigation state encoded in the URL, used for links and browser history. */

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { ArrowLeft, Blocks, Download, KeyRound, Lock, MailPlus, ScrollText, Settings2, Users } from 'lucide'
+  import { ArrowLeft, Blocks, Download, KeyRound, Lock, MailPlus, ScrollText, Settings2, Upload, Users } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
@@ -9,6 +9,7 @@
   import Status from '../Status.svelte'
   import Audit from './audit/Audit.svelte'
   import Export from './Export.svelte'
+  import Import from './import/Import.svelte'
   import Integrations from './integrations/Integrations.svelte'
   import Invitations from './invitations/Invitations.svelte'
   import Members from './members/Members.svelte'
@@ -33,6 +34,7 @@
     'sign-in': { icon: KeyRound, content: SignIn },
     settings: { icon: Settings2, content: Settings },
     integrations: { icon: Blocks, content: Integrations },
+    import: { icon: Upload, content: Import },
     export: { icon: Download, content: Export },
     audit: { icon: ScrollText, content: Audit },
   }

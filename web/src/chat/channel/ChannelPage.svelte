@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Hash, Lock, UserPlus } from 'lucide'
+  import { Hash, Lock, Upload, UserPlus } from 'lucide'
   import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
@@ -113,6 +113,9 @@
         {#if workspace.me.admin && channel?.default && channel.memberCount === 1}
           <p class="explanation">{t.inviteHint}</p>
           {@render invite()}
+          {#if workspace.me.owner}
+            <Button icon={Upload} onclick={() => nav.openAdmin('import')}>{t.importFromSlack}</Button>
+          {/if}
         {/if}
       </div>
     {/snippet}

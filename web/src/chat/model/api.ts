@@ -185,6 +185,13 @@ export async function request<T>(
       timer = setTimeout(() => limit.abort(), downloadTimeoutMs)
       return (await res.blob()) as T
     }
+    if (res.ok && res.body && call.onLine) {
+      await readLines(res.body, call.onLine, () => {
+        clearTimeout(timer)
+        timer = setTimeout(() => limit.abort(), call.timeoutMs ?? requestTimeoutMs)
+      })
+      return undefined as T
+    }
     if (res.ok) return (res.status === 204 ? undefined : await res.json()) as T
     problem = await responseError(res)
   } catch {
@@ -194,6 +201,18 @@ export async function request<T>(
     clearTimeout(timer)
   }
   throw problem
+}
+
+async function readLines(body: ReadableStream<Uint8Array>, onLine: (value: unknown) => void, onData: () => void) {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()]
+  let rest = ''
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    onData()
+    const lines = decoder.decode(chunk.value, { stream: true }).split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop() ?? ''
+    for (const line of lines) onLine(JSON.parse(line))
+  }
 }
 
 export async function responseError(res: Response): Promise<ApiError> {

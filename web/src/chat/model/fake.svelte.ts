@@ -168,6 +168,7 @@ class FakeWorkspace implements T.Workspace {
   account: FakeAccount
   session = 'S1'
   api = { get: noServer, post: noServer, call: noServer }
+  upload = noServer
   notifications = new FakeNotifications()
   retention = new FakeRetention()
   files = new FakeFiles((channelId) =>

@@ -115,6 +115,8 @@ export interface Workspace {
   search(query: string, options?: SearchOptions): Promise<SearchPage>
   /** Finds channels and users for autocomplete, from the cache and from the server if it responds in time. */
   find(text: string, options?: FindOptions): Promise<Found>
+  /** Uploads a file that is not for a message. It keeps `transfer` up to date. */
+  upload(file: File, transfer: { id: string; sent: number }, signal: AbortSignal): Promise<StoredFile>
   /** Lists the channels that the user has joined or can join. */
   browse(options?: { query?: string; cursor?: string }): Promise<Page<ChannelInfo>>
   users(options?: { query?: string; cursor?: string }): Promise<Page<User>>
@@ -168,6 +170,8 @@ export interface RequestOptions {
   timeoutMs?: number
   /** Returns the response as a Blob instead of parsing it as JSON. */
   blob?: boolean
+  /** Receives each line of a response that streams JSON lines. The timeout then applies between lines. */
+  onLine?: (value: unknown) => void
 }
 
 export interface Page<T> {

@@ -27,6 +27,7 @@ import type { Tabs } from './tabs'
 import { Threads } from './threads.svelte'
 import type { TimelineModel } from './timeline.svelte'
 import { Timelines } from './timelines.svelte'
+import { upload, type Transfer } from './transfer'
 import type * as T from './types'
 import { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
@@ -220,6 +221,10 @@ export class WorkspaceModel implements T.Workspace {
 
   search(query: string, options: T.SearchOptions = {}): Promise<T.SearchPage> {
     return search(this, query, options)
+  }
+
+  upload(file: File, transfer: Transfer, signal: AbortSignal) {
+    return upload(this.api, file, transfer, signal)
   }
 
   find(text: string, options: T.FindOptions = {}): Promise<T.Found> {

@@ -11,6 +11,7 @@ export const de: typeof en = {
     'sign-in': 'Anmeldung',
     settings: 'Einstellungen',
     integrations: 'Integrationen',
+    import: 'Import aus Slack',
     export: 'Export',
     audit: 'Audit-Log',
   },

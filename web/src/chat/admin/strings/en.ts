@@ -10,6 +10,7 @@ export const en = {
     'sign-in': 'Sign-in',
     settings: 'Settings',
     integrations: 'Integrations',
+    import: 'Import from Slack',
     export: 'Export',
     audit: 'Audit log',
   },

@@ -1,0 +1,31 @@
+<script lang="ts">
+  import Section from '../Section.svelte'
+  import Summary from '../Summary.svelte'
+  import type { Report } from './api'
+  import { i } from './strings'
+
+  /** Lists what an import skips or adjusts. */
+  let { notes }: { notes: Report['notes'] } = $props()
+</script>
+
+{#if notes.length > 0}
+  <Section title={i.notes}>
+    <ul aria-label={i.notes}>
+      {#each notes as note, index (index)}
+        <li>
+          <Summary
+            title="{note.count.toLocaleString()} × {i.noteTexts[note.kind] ?? note.what}"
+            details={[note.left_out ? i.skipped : i.adjusted, note.example || note.file]}
+          />
+        </li>
+      {/each}
+    </ul>
+  </Section>
+{/if}
+
+<style>
+  ul {
+    display: grid;
+    gap: var(--s2);
+  }
+</style>
