@@ -9,6 +9,7 @@
   import { formatSize } from '../../files/format'
   import type { Workspace } from '../../model/types'
   import { getNavigation } from '../../navigation.svelte'
+  import { t } from '../../t'
   import InviteAll from '../invitations/InviteAll.svelte'
   import { loaded } from '../resource.svelte'
   import Section from '../Section.svelte'
@@ -79,7 +80,7 @@
         }
       />
     {:else if !job.plan}
-      <div><Button kind="primary" onclick={() => job.check()}>{i.review}</Button></div>
+      <div><Button kind="primary" onclick={() => job.check()}>{job.problem ? t.tryAgain : i.review}</Button></div>
     {/if}
     {#if job.plan}<p>{i.planned(totalsOf(job.plan))}</p>{/if}
   </Section>

@@ -27,5 +27,8 @@
   ul {
     display: grid;
     gap: var(--s2);
+    margin: 0;
+    padding: 0;
+    list-style: none;
   }
 </style>
