@@ -32,6 +32,7 @@ func devCommand() *cobra.Command {
 	f.IntVar(&c.PortBase, "port-base", c.PortBase, "first port to assign (edges, then control nodes, then the rest), or 0 for any free ports; ports are reused until this flag changes, and Raft and etcd ports never change")
 	f.BoolVar(&c.TLS, "tls", c.TLS, "serve clients over TLS, using the development CA in DATA/ca/ca.pem")
 	f.BoolVar(&c.Admin, "admin", c.Admin, "serve health checks, metrics and profiles on a separate port per role (listed in dev.json)")
+	f.BoolVar(&c.QUIC, "quic", c.QUIC, "connect edges to the cells of their own region over QUIC, as separate processes do, instead of through memory")
 	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "simulated round-trip time between regions, e.g. 90ms for a transatlantic link")
 	addNotificationFlags(f, &c.Notifications)
 	ephemeral := f.Bool("ephemeral", false, "use a temporary data directory and remove it on exit")

@@ -10,6 +10,7 @@ import (
 	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/internal/lifecycle"
+	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/regions"
@@ -22,12 +23,14 @@ const drainTimeout = 2 * time.Second
 // cluster holds the state shared by the roles of a development cluster.
 type cluster struct {
 	Config
-	plan     plan
-	latency  *distance.Regions
-	ca       *pki.Authority
-	operator string
-	log      *slog.Logger
-	ready    func(Info)
+	plan    plan
+	latency *distance.Regions
+	// inProcess has the gateways that each region's edges reach through memory. It is empty with Config.QUIC.
+	inProcess map[topology.RegionID]*network.InProcess
+	ca        *pki.Authority
+	operator  string
+	log       *slog.Logger
+	ready     func(Info)
 }
 
 // Run runs the cluster until ctx is done. It calls ready once all roles are serving and the demo
@@ -45,6 +48,12 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 	w := &cluster{Config: c, ready: ready, log: group.Log, latency: distance.New(c.RoundTrip)}
 	if w.plan, err = newPlan(ctx, c, log); err != nil {
 		return err
+	}
+	w.inProcess = map[topology.RegionID]*network.InProcess{}
+	for _, r := range w.plan.regions {
+		if !c.QUIC {
+			w.inProcess[r.id] = &network.InProcess{}
+		}
 	}
 	if w.operator, err = oneprocess.OperatorToken(c.Data); err != nil {
 		return err
@@ -165,7 +174,7 @@ func (w *cluster) cellParts() []oneprocess.Runner {
 				cfg := roles.DefaultCell()
 				cfg.Process, cfg.WorkspacePostsPerS = w.process(string(c.id), dir, r.id), 0
 				cfg.ID, cfg.Region, cfg.Etcd, cfg.Servers = c.id, r.id, []string{r.etcdClient}, c.servers
-				cfg.SSO.AllowPrivate = true
+				cfg.SSO.AllowPrivate, cfg.Net.Offer = true, w.inProcess[r.id]
 				w.configureNotifications(&cfg.Notifications)
 				for _, g := range c.gateways {
 					cfg.Gateways = append(cfg.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.link, APIAddr: g.api})
@@ -190,8 +199,10 @@ func (w *cluster) edgeParts() []oneprocess.Runner {
 				if err != nil {
 					return err
 				}
+				process := w.process(string(e.id), dir, r.id)
+				process.Net.Local = w.inProcess[r.id]
 				return roles.RunEdge(ctx, ready, roles.Edge{
-					Process: w.process(string(e.id), dir, r.id), ID: e.id, Region: r.id, Listen: e.addr, RelayAddr: e.relay,
+					Process: process, ID: e.id, Region: r.id, Listen: e.addr, RelayAddr: e.relay,
 					URL: scheme + "://" + e.addr, PlainHTTP: !w.TLS, Etcd: []string{r.etcdClient}, ColdCells: w.seeds(), DrainSpread: drainTimeout / 2,
 				}, w.log)
 			})

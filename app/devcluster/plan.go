@@ -30,6 +30,8 @@ type Config struct {
 	PortBaseGiven bool // PortBase was set explicitly and overrides the saved ports
 	TLS           bool // serve clients over TLS
 	Admin         bool // serve health checks, metrics and profiles on a separate port per role
+	// QUIC makes edges reach the cells of their own region over QUIC too, instead of through memory.
+	QUIC bool
 	// RoundTrip is the simulated round-trip time between regions, 0 to 2 s.
 	RoundTrip     time.Duration
 	Notifications Notifications

@@ -17,6 +17,7 @@ import (
 	"parley/app/roles"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
+	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/problem"
 )
@@ -35,16 +36,17 @@ type Started struct {
 // server holds what the roles of an installation share.
 type server struct {
 	Config
-	state    state
-	log      *slog.Logger
-	certs    *issuer
-	operator devcluster.Info
-	trust    *tls.Config // for clients of the control plane and of the edge's operator listener
-	client   *oneprocess.Control
-	setup    *setup
-	acme     *acmeCert // nil unless the public certificate comes from ACME
-	monitor  roles.Monitor
-	revoked  bool // the control plane refuses the operator token
+	state     state
+	log       *slog.Logger
+	certs     *issuer
+	operator  devcluster.Info
+	trust     *tls.Config // for clients of the control plane and of the edge's operator listener
+	client    *oneprocess.Control
+	setup     *setup
+	acme      *acmeCert // nil unless the public certificate comes from ACME
+	monitor   roles.Monitor
+	inProcess network.InProcess // lets the edge reach the cell through memory
+	revoked   bool              // the control plane refuses the operator token
 }
 
 // Run runs the installation until ctx is done. It calls ready once users can connect.
@@ -203,13 +205,13 @@ func (s *server) runControl(ctx context.Context, ready func()) error {
 
 func (s *server) runCell(ctx context.Context, ready func()) error {
 	c := s.cell(s.state.Addresses)
-	c.Monitor = &s.monitor
+	c.Monitor, c.Net.Offer = &s.monitor, &s.inProcess
 	return roles.RunCell(ctx, ready, c, s.log)
 }
 
 func (s *server) runEdge(ctx context.Context, ready func()) error {
 	c := s.edge(s.state.Addresses)
-	c.Monitor, c.Handlers = &s.monitor, s.setup.handlers()
+	c.Monitor, c.Handlers, c.Net.Local = &s.monitor, s.setup.handlers(), &s.inProcess
 	if s.acme != nil {
 		c.PublicCert = s.acme
 	}

@@ -33,6 +33,8 @@ type Config struct {
 	// Push accepts Web Push endpoints on loopback and sends notifications without a delay.
 	Push bool
 	TLS  bool // the edges serve clients over TLS
+	// QUIC connects edges and cells as if they were separate processes. Builds without `--quic` always do.
+	QUIC bool
 }
 
 // Cluster is a running `parley dev` process.
@@ -110,6 +112,9 @@ func (cfg Config) flags(ctx context.Context) ([]string, error) {
 		args = append(args, "--admin-base", "0")
 	case strings.Contains(help.Output(), "--admin "):
 		args = append(args, "--admin")
+	}
+	if cfg.QUIC && strings.Contains(help.Output(), "--quic ") {
+		args = append(args, "--quic")
 	}
 	return args, nil
 }

@@ -63,18 +63,24 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(socket) }()
+	stopInProcess := s.offer(socket.LocalAddr().String())
 	ready()
 	select {
 	case err = <-served:
+		stop, cancel := context.WithCancel(ctx)
+		cancel()
+		stopInProcess(stop)
 		return err
 	case <-ctx.Done():
 	}
-	if failpoint.Crashed(ctx) {
-		_ = socket.Close() // close first: a crashed server sends no shutdown frames
-	}
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if err := srv.Shutdown(stop); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+	if failpoint.Crashed(ctx) {
+		cancel()
+		_ = socket.Close() // close first: a crashed server sends no shutdown frames
+	}
+	stopInProcess(stop)
+	if err := srv.Shutdown(stop); err != nil && stop.Err() == nil {
 		s.Log.Warn("graceful HTTP/3 shutdown failed", "addr", s.Addr, "err", err)
 	}
 	_ = srv.Close() // abort the remaining requests

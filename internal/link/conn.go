@@ -22,13 +22,13 @@ import (
 // Conn is one end of a link. Its methods are safe to call from any goroutine, including from the
 // handler.
 type Conn struct {
-	quic     *quic.Conn
+	wire     transport
 	peer     pki.Identity
 	handler  Handler
 	log      *slog.Logger
 	liveness Liveness
 	release  func() // frees the resources that only this link uses
-	shared   bool   // the socket belongs to a server and outlives the link
+	shared   bool   // the link has no socket of its own
 	protocol string // negotiated ALPN protocol
 
 	lanes          [lanes]lane
@@ -49,7 +49,7 @@ type Conn struct {
 
 // lane is one ordered stream. A goroutine never holds the mutexes of two lanes at the same time.
 type lane struct {
-	stream    *quic.Stream
+	stream    stream
 	readAhead []byte // bytes that the handshake read past its own frame
 
 	mu           sync.Mutex
@@ -58,11 +58,11 @@ type lane struct {
 	wake         chan struct{} // wakes writeLane; capacity 1
 }
 
-func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Conn {
+func newConn(q transport, peer pki.Identity, l Liveness, log *slog.Logger) *Conn {
 	c := &Conn{
-		quic: q, peer: peer, log: log, liveness: l.withDefaults(), release: func() {},
+		wire: q, peer: peer, log: log, liveness: l.withDefaults(), release: func() {},
 		started: time.Now(), done: make(chan struct{}), ended: make(chan struct{}),
-		protocol: q.ConnectionState().TLS.NegotiatedProtocol,
+		protocol: q.tlsState().NegotiatedProtocol,
 	}
 	for i := range c.lanes {
 		c.lanes[i].wake = make(chan struct{}, 1)
@@ -189,7 +189,7 @@ func (c *Conn) Close(err error) {
 		c.err = mapClose(err)
 		close(c.done)
 		c.flushTimer.Stop()
-		_ = c.quic.CloseWithError(codeOf(c.err), reasonOf(c.err)) // the error is not actionable
+		_ = c.wire.CloseWithError(codeOf(c.err), reasonOf(c.err)) // the error is not actionable
 	})
 }
 
@@ -234,7 +234,7 @@ func (c *Conn) Moving() bool { return c.protocol == alpnMoving || c.Presence() }
 func (c *Conn) Presence() bool { return c.protocol == alpnPresence }
 
 // Remote returns the peer's address.
-func (c *Conn) Remote() string { return c.quic.RemoteAddr().String() }
+func (c *Conn) Remote() string { return c.wire.RemoteAddr().String() }
 
 func (c *Conn) isClosed() bool {
 	select {
@@ -366,7 +366,7 @@ func (c *Conn) pingLoop() {
 		}
 		c.pings[n%uint64(len(c.pings))].Store(int64(time.Since(c.started)))
 		padding := minPaddingBytes
-		if now := c.quic.ConnectionStats().PacketsLost; now != lost { // the path may drop only large packets
+		if now := c.wire.packetsLost(); now != lost { // the path may drop only large packets
 			lost, padding = now, pathmtu.PacketBytes
 		}
 		c.sendPadding(padding)
@@ -398,7 +398,7 @@ func (c *Conn) sendPadding(size int) {
 
 // fail closes the link after a stream error.
 func (c *Conn) fail(err error) {
-	if cause := context.Cause(c.quic.Context()); cause != nil && !errors.Is(cause, context.Canceled) {
+	if cause := context.Cause(c.wire.Context()); cause != nil && !errors.Is(cause, context.Canceled) {
 		err = cause // the connection error is more specific than the stream error
 	}
 	c.Close(mapError(err))

@@ -35,6 +35,9 @@ func Dial(ctx context.Context, cfg DialConfig) (*Conn, frame.Welcome, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if s, ok := cfg.Net.Local.Find(cfg.Addr).(*Server); ok {
+		return dialInProcess(ctx, s, cfg)
+	}
 	addr, err := net.ResolveUDPAddr("udp", cfg.Addr)
 	if err != nil {
 		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "cannot resolve address " + cfg.Addr, Cause: err}
@@ -43,12 +46,12 @@ func Dial(ctx context.Context, cfg DialConfig) (*Conn, frame.Welcome, error) {
 	if err != nil {
 		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "cannot open UDP socket", Cause: err}
 	}
-	transport := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(cfg.ResetKey)}
+	tr := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(cfg.ResetKey)}
 	release := func() {
-		_ = transport.Close() // best-effort cleanup
+		_ = tr.Close() // best-effort cleanup
 		_ = socket.Close()
 	}
-	c, welcome, err := dialOn(ctx, transport, addr, cfg)
+	c, welcome, err := dialOn(ctx, tr, addr, cfg)
 	if err != nil {
 		release()
 		return nil, frame.Welcome{}, mapError(err)
@@ -63,7 +66,28 @@ func dialOn(ctx context.Context, tr *quic.Transport, addr net.Addr, cfg DialConf
 	if err != nil {
 		return nil, frame.Welcome{}, err
 	}
-	peer, err := pki.PeerIdentity(q.ConnectionState().TLS)
+	return greet(ctx, quicTransport{q}, cfg)
+}
+
+func dialInProcess(ctx context.Context, s *Server, cfg DialConfig) (*Conn, frame.Welcome, error) {
+	atClient, atServer, err := network.Authenticate(ctx, cfg.Addr, withALPN(cfg.TLS), withALPN(s.cfg.TLS))
+	if err != nil {
+		return nil, frame.Welcome{}, &Error{Kind: ErrRefused, Detail: tlsFailed, Cause: err}
+	}
+	near, far := newMemoryTransports(s.addr, atClient, atServer)
+	s.admit(far)
+	c, welcome, err := greet(ctx, near, cfg)
+	if err != nil {
+		return nil, frame.Welcome{}, mapError(err)
+	}
+	c.shared = true
+	c.start(cfg.Handler)
+	return c, welcome, nil
+}
+
+// greet identifies the gateway and performs the link's handshake.
+func greet(ctx context.Context, q transport, cfg DialConfig) (*Conn, frame.Welcome, error) {
+	peer, err := pki.PeerIdentity(q.tlsState())
 	if err != nil {
 		err = &Error{Kind: ErrRefused, Detail: "invalid gateway certificate", Cause: err}
 		_ = q.CloseWithError(codeOf(err), "certificate has no identity")
@@ -84,14 +108,14 @@ func dialOn(ctx context.Context, tr *quic.Transport, addr net.Addr, cfg DialConf
 func (c *Conn) clientHandshake(ctx context.Context, hello frame.Hello) (frame.Welcome, error) {
 	hello.Version = frame.Version
 	for i := range c.lanes {
-		s, err := c.quic.OpenStreamSync(ctx)
+		s, err := c.wire.openStream(ctx)
 		if err != nil {
 			return frame.Welcome{}, err
 		}
 		c.lanes[i].stream = s
 		first := []byte{byte(i)}
 		if i == frame.Control {
-			s.SetPriority(0, true) // prioritize pings and resumes over bulk data
+			prioritize(s)
 			if first, err = frame.Append(first, hello); err != nil {
 				return frame.Welcome{}, err
 			}

@@ -71,6 +71,8 @@ const (
 	codeDead     quic.ApplicationErrorCode = 5
 )
 
+const tlsFailed = "TLS handshake failed (certificate, role or protocol name)"
+
 // reasonBytesMax keeps a close reason within one packet.
 const reasonBytesMax = 400
 
@@ -148,7 +150,7 @@ func mapError(err error) error {
 	case errors.As(err, &version):
 		return errorf(ErrVersion, "no QUIC version in common")
 	case errors.As(err, &transport) && transport.ErrorCode.IsCryptoError():
-		return &Error{Kind: ErrRefused, Detail: "TLS handshake failed (certificate, role or protocol name)", Remote: transport.Remote, Cause: err}
+		return &Error{Kind: ErrRefused, Detail: tlsFailed, Remote: transport.Remote, Cause: err}
 	case errors.As(err, &transport):
 		return &Error{Kind: ErrProtocol, Remote: transport.Remote, Cause: err}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -21,7 +21,10 @@ var ErrNotSent = errors.New("the request was not sent")
 
 // Requests sends HTTP/3 requests over pooled connections. These are separate from links, so history
 // and file transfers never consume the flow control window of live frames.
-type Requests struct{ transport *http3.Transport }
+type Requests struct {
+	transport *http3.Transport
+	local     *localRequests
+}
 
 // dialTimeout limits the QUIC handshake of an HTTP/3 connection.
 const dialTimeout = 3 * time.Second
@@ -51,7 +54,7 @@ func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Request
 	cfg.HandshakeIdleTimeout, cfg.MaxIdleTimeout = dialTimeout, idleTimeout
 	cfg.KeepAlivePeriod = idleTimeout / 3 // keeps connections warm and finds dead ones
 	cfg.Allow0RTT = false                 // 0-RTT can be replayed
-	return &Requests{transport: &http3.Transport{
+	return &Requests{local: newLocalRequests(tc, via.Local), transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: pathmtu.Limit(cfg), MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // the client and the cell negotiate compression end to end
 		Dial: func(ctx context.Context, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
@@ -92,8 +95,14 @@ func dialDedicated(ctx context.Context, via network.Network, addr string, tc *tl
 
 // RoundTrip sends one request; see http.RoundTripper and pathmtu.WithPadding.
 func (r *Requests) RoundTrip(q *http.Request) (*http.Response, error) {
+	if r.local.serves(q.URL.Host) {
+		return r.local.roundTrip(q)
+	}
 	return r.transport.RoundTrip(pathmtu.PadRequest(q))
 }
 
 // Close closes all connections. In-flight requests fail.
-func (r *Requests) Close() error { return r.transport.Close() }
+func (r *Requests) Close() error {
+	r.local.close()
+	return r.transport.Close()
+}

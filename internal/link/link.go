@@ -1,6 +1,7 @@
 // Package link carries frames between an edge and a gateway. A link is one QUIC connection with a
 // control lane and frame.Lanes channel lanes. Each lane is a separate ordered stream, so a stalled
-// lane does not block the others.
+// lane does not block the others. If the gateway is in the edge's process (network.InProcess), the
+// streams are pipes in memory.
 //
 // Throughput comes from batching: all frames buffered on a lane are sent in one stream write, and
 // all frames available to a lane's reader are delivered in one call. Gather computes how long to

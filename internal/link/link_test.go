@@ -110,6 +110,25 @@ type world struct {
 	ca      *pki.Authority
 	gateway *pki.Bundle
 	edge    *pki.Bundle
+	local   *network.InProcess // nil for QUIC
+}
+
+func onEachTransport(t *testing.T, test func(*testing.T, *world)) {
+	t.Helper()
+	t.Run("QUIC", func(t *testing.T) { test(t, newWorld(t)) })
+	t.Run("in process", func(t *testing.T) {
+		w := newWorld(t)
+		w.local = &network.InProcess{}
+		test(t, w)
+	})
+}
+
+// dialer returns the edge's network, which has no UDP if the gateway is in its process.
+func (w *world) dialer() network.Network {
+	if w.local == nil {
+		return network.Network{}
+	}
+	return network.Network{Local: w.local, Packets: func(*net.UDPAddr) (net.PacketConn, error) { return nil, errors.ErrUnsupported }}
 }
 
 func newWorld(tb testing.TB) *world {
@@ -158,6 +177,7 @@ func (w *world) serve(tb testing.TB, o serverOptions) *running {
 			return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}, o.handler, nil
 		}
 	}
+	o.net.Offer = w.local
 	s, err := link.NewServer(link.ServerConfig{
 		Addr: o.addr, TLS: w.gateway.Server(pki.RoleEdge), Accept: o.accept, ResetKey: o.reset, Liveness: o.liveness, Net: o.net,
 	})
@@ -187,7 +207,7 @@ func (w *world) serve(tb testing.TB, o serverOptions) *running {
 func (w *world) dial(tb testing.TB, addr string, h link.Handler, change ...func(*link.DialConfig)) (*link.Conn, frame.Welcome, error) {
 	tb.Helper()
 	cfg := link.DialConfig{
-		Addr: addr, TLS: w.edge.Client(pki.RoleGateway), Hello: frame.Hello{Edge: "edge-1", Region: "eu", Incarnation: 3}, Handler: h,
+		Addr: addr, TLS: w.edge.Client(pki.RoleGateway), Hello: frame.Hello{Edge: "edge-1", Region: "eu", Incarnation: 3}, Handler: h, Net: w.dialer(),
 	}
 	for _, c := range change {
 		c(&cfg)
@@ -212,53 +232,55 @@ func (w *world) mustDial(tb testing.TB, addr string, h link.Handler, change ...f
 }
 
 func TestHandshake_ExchangesIdentities(t *testing.T) {
-	w := newWorld(t)
-	hellos, peers := make(chan frame.Hello, 1), make(chan pki.Identity, 1)
-	s := w.serve(t, serverOptions{accept: func(h frame.Hello, p pki.Identity) (frame.Welcome, link.Handler, error) {
-		hellos <- h
-		peers <- p
-		return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}, newRecorder(), nil
-	}})
-	c, welcome, err := w.dial(t, s.Addr(), newRecorder())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := (frame.Welcome{Version: frame.Version, Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}); welcome != want {
-		t.Errorf("welcome %+v, want %+v", welcome, want)
-	}
-	hello, peer := <-hellos, <-peers
-	if want := (frame.Hello{Version: frame.Version, Edge: "edge-1", Region: "eu", Incarnation: 3}); hello != want {
-		t.Errorf("hello %+v, want %+v", hello, want)
-	}
-	if c.Peer().Name != "gw-1" || peer.Name != "edge-1" || c.Remote() != s.Addr() {
-		t.Errorf("peers are %+v at %s and %+v", c.Peer(), c.Remote(), peer)
-	}
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		hellos, peers := make(chan frame.Hello, 1), make(chan pki.Identity, 1)
+		s := w.serve(t, serverOptions{accept: func(h frame.Hello, p pki.Identity) (frame.Welcome, link.Handler, error) {
+			hellos <- h
+			peers <- p
+			return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}, newRecorder(), nil
+		}})
+		c, welcome, err := w.dial(t, s.Addr(), newRecorder())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := (frame.Welcome{Version: frame.Version, Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}); welcome != want {
+			t.Errorf("welcome %+v, want %+v", welcome, want)
+		}
+		hello, peer := <-hellos, <-peers
+		if want := (frame.Hello{Version: frame.Version, Edge: "edge-1", Region: "eu", Incarnation: 3}); hello != want {
+			t.Errorf("hello %+v, want %+v", hello, want)
+		}
+		if c.Peer().Name != "gw-1" || peer.Name != "edge-1" || c.Remote() != s.Addr() {
+			t.Errorf("peers are %+v at %s and %+v", c.Peer(), c.Remote(), peer)
+		}
+	})
 }
 
 // I1: each lane delivers frames exactly once and in order, in both directions.
 func TestLink_I1_FramesArriveInOrderOnce(t *testing.T) {
-	w := newWorld(t)
-	up := newRecorder()
-	down := newRecorder()
-	conns := make(chan *link.Conn, 1)
-	s := w.serve(t, serverOptions{handler: &echoing{recorder: up, conns: conns}})
-	c := w.mustDial(t, s.Addr(), down)
-	const n = 2000
-	for i := range n {
-		for lane := range frame.Lanes + 1 {
-			if err := c.Send(lane, frame.Typing{Session: topology.SessionID(i), Channel: topology.ChannelID(strconv.Itoa(lane))}); err != nil {
-				t.Fatal(err)
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		up := newRecorder()
+		down := newRecorder()
+		conns := make(chan *link.Conn, 1)
+		s := w.serve(t, serverOptions{handler: &echoing{recorder: up, conns: conns}})
+		c := w.mustDial(t, s.Addr(), down)
+		const n = 2000
+		for i := range n {
+			for lane := range frame.Lanes + 1 {
+				if err := c.Send(lane, frame.Typing{Session: topology.SessionID(i), Channel: topology.ChannelID(strconv.Itoa(lane))}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if i%7 == 0 {
+				c.Flush()
 			}
 		}
-		if i%7 == 0 {
-			c.Flush()
+		c.Flush()
+		for lane := range frame.Lanes + 1 {
+			checkOrder(t, "up", lane, up.await(t, lane, n))
+			checkOrder(t, "down", lane, down.await(t, lane, n))
 		}
-	}
-	c.Flush()
-	for lane := range frame.Lanes + 1 {
-		checkOrder(t, "up", lane, up.await(t, lane, n))
-		checkOrder(t, "down", lane, down.await(t, lane, n))
-	}
+	})
 }
 
 func checkOrder(t *testing.T, way string, lane int, fs []frame.Frame) {
@@ -284,152 +306,156 @@ func (e *echoing) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 }
 
 func TestLink_LargeFrames(t *testing.T) {
-	w := newWorld(t)
-	r := newRecorder()
-	s := w.serve(t, serverOptions{handler: r})
-	c := w.mustDial(t, s.Addr(), newRecorder())
-	text := strings.Repeat("parley ", 140_000)
-	for range 3 {
-		if err := c.Send(4, frame.Post{Session: 1, Text: text}); err != nil {
-			t.Fatal(err)
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		r := newRecorder()
+		s := w.serve(t, serverOptions{handler: r})
+		c := w.mustDial(t, s.Addr(), newRecorder())
+		text := strings.Repeat("parley ", 140_000)
+		for range 3 {
+			if err := c.Send(4, frame.Post{Session: 1, Text: text}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if err := c.Send(4, frame.Post{Session: 1, Text: text + text}); err == nil {
-		t.Error("an oversized frame was accepted")
-	}
-	c.Flush()
-	for i, f := range r.await(t, 4, 3) {
-		if p, ok := f.(frame.Post); !ok || p.Text != text {
-			t.Fatalf("frame %d was corrupted", i)
+		if err := c.Send(4, frame.Post{Session: 1, Text: text + text}); err == nil {
+			t.Error("an oversized frame was accepted")
 		}
-	}
-	if c.Err() != nil {
-		t.Fatalf("an encoding error closed the link: %v", c.Err())
-	}
+		c.Flush()
+		for i, f := range r.await(t, 4, 3) {
+			if p, ok := f.(frame.Post); !ok || p.Text != text {
+				t.Fatalf("frame %d was corrupted", i)
+			}
+		}
+		if c.Err() != nil {
+			t.Fatalf("an encoding error closed the link: %v", c.Err())
+		}
+	})
 }
 
 // I2 and I3: a peer that stops reading a lane blocks neither the sender nor the other lanes. The
 // link eventually closes with ErrOverrun.
 func TestLink_I2_I3_StalledLanes(t *testing.T) {
-	w := newWorld(t)
-	r := newRecorder()
-	release := make(chan struct{})
-	r.block = func(lane int) {
-		if lane >= 2 {
-			<-release
-		}
-	}
-	s := w.serve(t, serverOptions{handler: r})
-	sender := newRecorder()
-	c := w.mustDial(t, s.Addr(), sender)
-	payload := frame.Post{Text: strings.Repeat("x", 32<<10)}
-	for lane := 2; lane <= frame.Lanes; lane++ { // every lane but 1 fills its window
-		for range 64 {
-			if err := c.Send(lane, payload); err != nil {
-				t.Fatal(err)
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		r := newRecorder()
+		release := make(chan struct{})
+		r.block = func(lane int) {
+			if lane >= 2 {
+				<-release
 			}
 		}
-	}
-	c.Flush()
-	for i := range 100 {
-		start := time.Now()
-		if err := c.Send(1, frame.Typing{Session: topology.SessionID(i)}); err != nil {
-			t.Fatal(err)
+		s := w.serve(t, serverOptions{handler: r})
+		sender := newRecorder()
+		c := w.mustDial(t, s.Addr(), sender)
+		payload := frame.Post{Text: strings.Repeat("x", 32<<10)}
+		for lane := 2; lane <= frame.Lanes; lane++ { // every lane but 1 fills its window
+			for range 64 {
+				if err := c.Send(lane, payload); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
 		c.Flush()
-		r.await(t, 1, i+1)
-		if d := time.Since(start); d > 2*time.Second {
-			t.Fatalf("the healthy lane took %s behind stalled ones", d)
+		for i := range 100 {
+			start := time.Now()
+			if err := c.Send(1, frame.Typing{Session: topology.SessionID(i)}); err != nil {
+				t.Fatal(err)
+			}
+			c.Flush()
+			r.await(t, 1, i+1)
+			if d := time.Since(start); d > 2*time.Second {
+				t.Fatalf("the healthy lane took %s behind stalled ones", d)
+			}
 		}
-	}
-	var err error
-	for range 2 * link.LaneBytesMax / (32 << 10) {
-		if err = c.Send(2, payload); err != nil {
-			break
+		var err error
+		for range 2 * link.LaneBytesMax / (32 << 10) {
+			if err = c.Send(2, payload); err != nil {
+				break
+			}
+			c.Flush()
 		}
-		c.Flush()
-	}
-	if !errors.Is(err, link.ErrOverrun) || !errors.Is(c.Err(), link.ErrOverrun) || !errors.Is(err, net.ErrClosed) {
-		t.Errorf("error %v, want ErrOverrun", err)
-	}
-	close(release)
-	if err := sender.awaitClosed(t); !errors.Is(err, link.ErrOverrun) {
-		t.Errorf("closed with %v, want ErrOverrun", err)
-	}
-	if err := r.awaitClosed(t); !errors.Is(err, link.ErrOverrun) {
-		t.Errorf("the peer's link closed with %v, want ErrOverrun", err)
-	}
+		if !errors.Is(err, link.ErrOverrun) || !errors.Is(c.Err(), link.ErrOverrun) || !errors.Is(err, net.ErrClosed) {
+			t.Errorf("error %v, want ErrOverrun", err)
+		}
+		close(release)
+		if err := sender.awaitClosed(t); !errors.Is(err, link.ErrOverrun) {
+			t.Errorf("closed with %v, want ErrOverrun", err)
+		}
+		if err := r.awaitClosed(t); !errors.Is(err, link.ErrOverrun) {
+			t.Errorf("the peer's link closed with %v, want ErrOverrun", err)
+		}
+	})
 }
 
 // I4: Closed is called exactly once and is the last callback, even with concurrent calls to Close.
 func TestLink_I4_ClosedIsCalledOnceAndLast(t *testing.T) {
-	w := newWorld(t)
-	up, down := newRecorder(), newRecorder()
-	s := w.serve(t, serverOptions{handler: up})
-	c := w.mustDial(t, s.Addr(), down)
-	const ahead = 1000
-	var senders sync.WaitGroup
-	for lane := 1; lane <= 4; lane++ {
-		senders.Go(func() {
-			for sent := 0; c.Send(lane, frame.Typing{Session: 1, Channel: "C1"}) == nil; sent++ {
-				c.Flush()
-				for sent > up.count(lane)+ahead && c.Err() == nil {
-					runtime.Gosched() // more would overrun the lane on a busy machine
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		up, down := newRecorder(), newRecorder()
+		s := w.serve(t, serverOptions{handler: up})
+		c := w.mustDial(t, s.Addr(), down)
+		const ahead = 1000
+		var senders sync.WaitGroup
+		for lane := 1; lane <= 4; lane++ {
+			senders.Go(func() {
+				for sent := 0; c.Send(lane, frame.Typing{Session: 1, Channel: "C1"}) == nil; sent++ {
+					c.Flush()
+					for sent > up.count(lane)+ahead && c.Err() == nil {
+						runtime.Gosched() // more would overrun the lane on a busy machine
+					}
 				}
-			}
-		})
-	}
-	up.await(t, 1, 10)
-	var closers sync.WaitGroup
-	for range 8 {
-		closers.Go(func() { c.Close(errors.New("enough")) })
-	}
-	closers.Wait()
-	senders.Wait()
-	if err := up.awaitClosed(t); !errors.Is(err, link.ErrClosed) {
-		t.Errorf("the peer's link closed with %v", err)
-	}
-	if err := down.awaitClosed(t); !errors.Is(err, link.ErrClosed) || !strings.Contains(err.Error(), "enough") {
-		t.Errorf("closed with %v", err)
-	}
-	s.stop()
-	c.Wait()
-	for name, r := range map[string]*recorder{"up": up, "down": down} {
-		if len(r.closes) != 1 || r.late > 0 {
-			t.Errorf("%s: Closed %d times, %d Frames after it", name, len(r.closes), r.late)
+			})
 		}
-	}
-	if err := c.Send(1, frame.Typing{}); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Send on a closed link: %v", err)
-	}
+		up.await(t, 1, 10)
+		var closers sync.WaitGroup
+		for range 8 {
+			closers.Go(func() { c.Close(errors.New("enough")) })
+		}
+		closers.Wait()
+		senders.Wait()
+		if err := up.awaitClosed(t); !errors.Is(err, link.ErrClosed) {
+			t.Errorf("the peer's link closed with %v", err)
+		}
+		if err := down.awaitClosed(t); !errors.Is(err, link.ErrClosed) || !strings.Contains(err.Error(), "enough") {
+			t.Errorf("closed with %v", err)
+		}
+		s.stop()
+		c.Wait()
+		for name, r := range map[string]*recorder{"up": up, "down": down} {
+			if len(r.closes) != 1 || r.late > 0 {
+				t.Errorf("%s: Closed %d times, %d Frames after it", name, len(r.closes), r.late)
+			}
+		}
+		if err := c.Send(1, frame.Typing{}); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("Send on a closed link: %v", err)
+		}
+	})
 }
 
 // I5: a link detects a peer whose reader hangs while its QUIC stack still acknowledges packets.
 func TestLink_I5_DetectsAHungPeer(t *testing.T) {
-	w := newWorld(t)
-	r := newRecorder()
-	release := make(chan struct{})
-	r.block = func(lane int) {
-		if lane == frame.Control {
-			<-release
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		r := newRecorder()
+		release := make(chan struct{})
+		r.block = func(lane int) {
+			if lane == frame.Control {
+				<-release
+			}
 		}
-	}
-	s := w.serve(t, serverOptions{handler: r})
-	down := newRecorder()
-	quick := link.Liveness{PingEvery: 50 * time.Millisecond, DeadAfter: 300 * time.Millisecond}
-	c := w.mustDial(t, s.Addr(), down, func(d *link.DialConfig) { d.Liveness = quick })
-	start := time.Now()
-	if err := c.Send(frame.Control, frame.Close{Session: 1}); err != nil {
-		t.Fatal(err)
-	}
-	c.Flush()
-	if err := down.awaitClosed(t); !errors.Is(err, link.ErrDead) {
-		t.Errorf("closed with %v, want ErrDead", err)
-	}
-	if d := time.Since(start); d > 3*time.Second {
-		t.Errorf("detecting the hung peer took %s", d)
-	}
-	close(release)
+		s := w.serve(t, serverOptions{handler: r})
+		down := newRecorder()
+		quick := link.Liveness{PingEvery: 50 * time.Millisecond, DeadAfter: 300 * time.Millisecond}
+		c := w.mustDial(t, s.Addr(), down, func(d *link.DialConfig) { d.Liveness = quick })
+		start := time.Now()
+		if err := c.Send(frame.Control, frame.Close{Session: 1}); err != nil {
+			t.Fatal(err)
+		}
+		c.Flush()
+		if err := down.awaitClosed(t); !errors.Is(err, link.ErrDead) {
+			t.Errorf("closed with %v, want ErrDead", err)
+		}
+		if d := time.Since(start); d > 3*time.Second {
+			t.Errorf("detecting the hung peer took %s", d)
+		}
+		close(release)
+	})
 }
 
 func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
@@ -455,40 +481,41 @@ func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 }
 
 func TestHandshake_RejectedByTheServer(t *testing.T) {
-	w := newWorld(t)
-	other := newWorld(t)
-	s := w.serve(t, serverOptions{handler: newRecorder()})
-	no := w.serve(t, serverOptions{accept: func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error) {
-		return frame.Welcome{}, nil, errors.New("secret reason")
-	}})
-	for name, c := range map[string]struct {
-		addr   string
-		change func(*link.DialConfig)
-		kind   error
-		not    string
-	}{
-		"wrong role of the client": {s.Addr(), func(d *link.DialConfig) {
-			d.TLS = w.issue(t, pki.RoleControl, "c").Client(pki.RoleGateway)
-		}, link.ErrRefused, ""},
-		"wrong role of the server":  {s.Addr(), func(d *link.DialConfig) { d.TLS = w.edge.Client(pki.RoleControl) }, link.ErrRefused, ""},
-		"another authority":         {s.Addr(), func(d *link.DialConfig) { d.TLS = other.edge.Client(pki.RoleGateway) }, link.ErrRefused, ""},
-		"refused by Accept":         {no.Addr(), func(*link.DialConfig) {}, link.ErrRefused, "secret"},
-		"an address without a host": {"nonsense", func(*link.DialConfig) {}, link.ErrDead, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			conn, _, err := w.dial(t, c.addr, newRecorder(), c.change)
-			if err == nil { // in TLS 1.3 the client can send before the server has verified it
-				<-conn.Done()
-				err = conn.Err()
-			}
-			if !errors.Is(err, c.kind) {
-				t.Fatalf("error %v, want %v", err, c.kind)
-			}
-			if c.not != "" && strings.Contains(err.Error(), c.not) {
-				t.Fatalf("error %v leaks server-side details", err)
-			}
-		})
-	}
+	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		other := newWorld(t)
+		s := w.serve(t, serverOptions{handler: newRecorder()})
+		no := w.serve(t, serverOptions{accept: func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error) {
+			return frame.Welcome{}, nil, errors.New("secret reason")
+		}})
+		for name, c := range map[string]struct {
+			addr   string
+			change func(*link.DialConfig)
+			kind   error
+			not    string
+		}{
+			"wrong role of the client": {s.Addr(), func(d *link.DialConfig) {
+				d.TLS = w.issue(t, pki.RoleControl, "c").Client(pki.RoleGateway)
+			}, link.ErrRefused, ""},
+			"wrong role of the server":  {s.Addr(), func(d *link.DialConfig) { d.TLS = w.edge.Client(pki.RoleControl) }, link.ErrRefused, ""},
+			"another authority":         {s.Addr(), func(d *link.DialConfig) { d.TLS = other.edge.Client(pki.RoleGateway) }, link.ErrRefused, ""},
+			"refused by Accept":         {no.Addr(), func(*link.DialConfig) {}, link.ErrRefused, "secret"},
+			"an address without a host": {"nonsense", func(*link.DialConfig) {}, link.ErrDead, ""},
+		} {
+			t.Run(name, func(t *testing.T) {
+				conn, _, err := w.dial(t, c.addr, newRecorder(), c.change)
+				if err == nil { // in TLS 1.3 the client can send before the server has verified it
+					<-conn.Done()
+					err = conn.Err()
+				}
+				if !errors.Is(err, c.kind) {
+					t.Fatalf("error %v, want %v", err, c.kind)
+				}
+				if c.not != "" && strings.Contains(err.Error(), c.not) {
+					t.Fatalf("error %v leaks server-side details", err)
+				}
+			})
+		}
+	})
 }
 
 func TestDial_NoServer(t *testing.T) {

@@ -38,10 +38,11 @@ type ServerConfig struct {
 type Server struct {
 	cfg   ServerConfig
 	ready chan struct{} // closed when addr is known
-	addr  string
+	addr  net.Addr
 
 	mu    sync.Mutex
-	conns map[*quic.Conn]*Conn // the value is nil during the handshake
+	ctx   context.Context     //nolint:containedctx // of Run, for links from this process; nil once no link is accepted
+	conns map[transport]*Conn // the value is nil during the handshake
 	wg    sync.WaitGroup
 }
 
@@ -60,14 +61,14 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Server{cfg: cfg, ready: make(chan struct{}), conns: map[*quic.Conn]*Conn{}}, errors.Join(errs...)
+	return &Server{cfg: cfg, ready: make(chan struct{}), conns: map[transport]*Conn{}}, errors.Join(errs...)
 }
 
 // Addr returns the bound address, including the assigned port. It blocks until Run has bound the
 // socket, so call it after Run has called ready.
 func (s *Server) Addr() string {
 	<-s.ready
-	return s.addr
+	return s.addr.String()
 }
 
 // Run listens, calls ready and serves until ctx is done. It then closes all links and waits for
@@ -81,21 +82,23 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "cannot listen on link address %s; check whether another process is using it", s.cfg.Addr)
 	}
-	transport := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(s.cfg.ResetKey)}
+	tr := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(s.cfg.ResetKey)}
 	defer func() {
-		_ = transport.Close() // best-effort cleanup
+		_ = tr.Close() // best-effort cleanup
 		_ = socket.Close()
 	}()
-	listener, err := transport.Listen(withALPN(s.cfg.TLS), quicConfig())
+	listener, err := tr.Listen(withALPN(s.cfg.TLS), quicConfig())
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "cannot listen on link address %s", s.cfg.Addr)
 	}
-	s.addr = socket.LocalAddr().String()
+	s.addr, s.ctx = socket.LocalAddr(), ctx
+	withdraw := s.cfg.Net.Offer.Register(s, s.cfg.Addr, s.addr.String())
 	close(s.ready)
 	if ready != nil {
 		ready()
 	}
 	err = s.accept(ctx, listener)
+	withdraw()
 	if failpoint.Crashed(ctx) {
 		_ = socket.Close() // close the socket first, so that a simulated crash sends no close packets
 	}
@@ -114,16 +117,21 @@ func (s *Server) accept(ctx context.Context, l *quic.Listener) error {
 		if err != nil {
 			return err
 		}
-		s.mu.Lock()
-		full := len(s.conns) >= connsMax
-		if !full {
-			s.conns[q] = nil
-		}
-		s.mu.Unlock()
-		if full {
-			_ = q.CloseWithError(codeRefused, "too many links") // the error is not actionable
-			continue
-		}
+		s.admit(quicTransport{q})
+	}
+}
+
+// admit starts to serve a connection, or closes it.
+func (s *Server) admit(q transport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch ctx := s.ctx; {
+	case ctx == nil:
+		_ = q.CloseWithError(codeClosed, "the gateway is shutting down") // the error is not actionable
+	case len(s.conns) >= connsMax:
+		_ = q.CloseWithError(codeRefused, "too many links")
+	default:
+		s.conns[q] = nil
 		s.wg.Go(func() {
 			s.serve(ctx, q)
 			s.mu.Lock()
@@ -133,7 +141,7 @@ func (s *Server) accept(ctx context.Context, l *quic.Listener) error {
 	}
 }
 
-func (s *Server) serve(ctx context.Context, q *quic.Conn) {
+func (s *Server) serve(ctx context.Context, q transport) {
 	c, handler, err := s.handshake(ctx, q)
 	if err != nil {
 		err = mapError(err)
@@ -152,12 +160,12 @@ func (s *Server) serve(ctx context.Context, q *quic.Conn) {
 }
 
 //nolint:ireturn // passes through the Handler that Accept returned
-func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, error) {
+func (s *Server) handshake(ctx context.Context, q transport) (*Conn, Handler, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = q.CloseWithError(codeClosed, "the gateway is shutting down or the handshake timed out") })
 	defer stop()
-	peer, err := pki.PeerIdentity(q.ConnectionState().TLS)
+	peer, err := pki.PeerIdentity(q.tlsState())
 	if err != nil {
 		return nil, nil, &Error{Kind: ErrRefused, Detail: "invalid edge certificate", Cause: err}
 	}
@@ -194,7 +202,7 @@ func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, e
 
 // acceptLane accepts one stream. Its first byte is the lane number.
 func (c *Conn) acceptLane(ctx context.Context) error {
-	st, err := c.quic.AcceptStream(ctx)
+	st, err := c.wire.acceptStream(ctx)
 	if err != nil {
 		return err
 	}
@@ -208,7 +216,7 @@ func (c *Conn) acceptLane(ctx context.Context) error {
 	}
 	c.lanes[i].stream = st
 	if i == frame.Control {
-		st.SetPriority(0, true) // prioritize pings and resumes over bulk data
+		prioritize(st)
 	}
 	return nil
 }
@@ -216,6 +224,7 @@ func (c *Conn) acceptLane(ctx context.Context) error {
 func (s *Server) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.ctx = nil
 	for _, c := range s.conns {
 		if c != nil {
 			c.Close(errorf(ErrClosed, "the gateway is shutting down"))

@@ -13,6 +13,10 @@ type Network struct {
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	// Packets opens a UDP socket. A nil addr binds to any free port.
 	Packets func(addr *net.UDPAddr) (net.PacketConn, error)
+
+	// Offer is where link and HTTP/3 servers list themselves, and Local is where clients look for a server
+	// before they use QUIC. Both may be nil.
+	Offer, Local *InProcess
 }
 
 // ListenTCP listens for TCP connections on host:port.
