@@ -20,20 +20,13 @@ type row struct {
 }
 
 // readCSV parses a CSV file saved by a spreadsheet application. It detects the separator, encoding
-// and line endings, and accepts columns in any order.
+// and line endings, skips titles above the header row, and accepts columns in any order.
 func readCSV(file string, data []byte, columns ...string) ([]row, error) {
 	data, err := textfile.Decode(data)
 	if err != nil {
 		return nil, problem.New(problem.Invalid, "%s: %v", file, err)
 	}
-	text := string(data)
-	first, rest, _ := strings.Cut(text, "\n")
-	skipped := 0
-	comma := separator(first)
-	if sep, ok := strings.CutPrefix(strings.ToLower(first), "sep="); ok && len(sep) == 1 { // Excel's separator directive
-		text, skipped = rest, 1
-		comma = rune(sep[0])
-	}
+	text, skipped, comma := findHeader(string(data), columns[0])
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.FieldsPerRecord = comma, -1
 	all, lines, err := records(r)
@@ -64,6 +57,27 @@ func readCSV(file string, data []byte, columns ...string) ([]row, error) {
 		out = append(out, r)
 	}
 	return out, nil
+}
+
+// findHeader returns text from the first line that has the named column, the number of lines before
+// that, and the separator. If there is no such line, it returns the text from its first row.
+func findHeader(text, name string) (table string, skipped int, comma rune) {
+	first, rest, _ := strings.Cut(text, "\n")
+	separatorOf := separator
+	if sep, ok := strings.CutPrefix(strings.ToLower(first), "sep="); ok && len(sep) == 1 { // Excel's separator directive
+		text, skipped = rest, 1
+		separatorOf = func(string) rune { return rune(sep[0]) }
+	}
+	offset, titles := 0, 0
+	for line := range strings.Lines(text) {
+		r := csv.NewReader(strings.NewReader(line))
+		r.Comma = separatorOf(line)
+		if head, err := r.Read(); err == nil && column(head, name) >= 0 {
+			return text[offset:], skipped + titles, r.Comma
+		}
+		offset, titles = offset+len(line), titles+1
+	}
+	return text, skipped, separatorOf(first)
 }
 
 func records(r *csv.Reader) (all [][]string, lines []int, err error) {

@@ -115,6 +115,7 @@ func TestReadMapping_AcceptsSpreadsheetFormats(t *testing.T) {
 		"windows":        strings.ReplaceAll(ansi, "\n", "\r\n"),
 		"semicolons":     "Parley;Slack ID\r\nkim;U1\r\nJörg, Bär;U2\r\nNEW;U3\r\n",
 		"Excel's header": "sep=;\nPARLEY;SLACK-ID\n@kim;U1\n" + string(w.users[1].ID) + ";U2\nnew;U3",
+		"a title":        "Users, \"final\"\n\nSlack;Parley\nslack_id;parley\nU1;kim\nU2;Jörg, Bär\nU3;new\n",
 		"an old Mac":     "parley,slack_id\rkim (" + string(w.users[0].ID) + "),U1\r\"Jörg, Bär\",U2\rnew,U3\r",
 		"safe":           "parley,slack_id\n'@kim,U1\n\"jörg, bär\",U2\nnew,U3\n\n",
 	} {
@@ -139,6 +140,7 @@ func TestReadMapping_ErrorsNameTheLine(t *testing.T) {
 		"slack_id,who\nU1,kim":                 "people.csv:1: missing column parley",
 		"slack_id,parley\nU1,kim\nU2,karl":     `people.csv:3: parley: no user has the name or ID "karl"`,
 		"slack_id,parley\n\nU9,kim":            `people.csv:3: slack_id: no exported user has ID "U9"`,
+		"Users\n\nslack_id,parley\nU9,kim":     `people.csv:4: slack_id: no exported user has ID "U9"`,
 		"slack_id,parley\n,kim":                `people.csv:2: slack_id: missing for "kim"`,
 		"slack_id,parley\nU1,kim\nU1,ole":      "people.csv:3: slack_id: U1 is mapped to a different user on line 2",
 		"slack_id,parley\nU1,Ole Dahl":         `"Ole Dahl" is not an exact user name or ID; use ole (`,
