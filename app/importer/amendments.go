@@ -41,7 +41,11 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 	if stored.hidden {
 		return
 	}
-	if _, same := stored.matchText(m); !same && !stored.textReplaced(m) {
+	switch _, same := stored.matchText(m); {
+	case same || stored.textReplaced(m):
+	case stored.inEarlierFormat(m):
+		c.earlierFormat++
+	default:
 		c.edits++
 	}
 	c.unattached += max(0, int(im.countWanted(m))-int(stored.files))
@@ -57,6 +61,7 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 // warnDifferences reports the counts of countDifferences.
 func (im *Importer) warnDifferences(c *channel) {
 	im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
+	im.warn(warnEarlierFormat, c.earlierFormat, c.Channel, c.primary().Name)
 	im.warn(warnExpired, c.expired, c.Channel, c.primary().Name)
 	im.warn(warnFileLate, c.unattached, c.Channel, c.primary().Name)
 	im.warn(warnAmended, c.incomplete, c.Channel, c.primary().Name)

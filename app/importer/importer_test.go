@@ -513,3 +513,20 @@ func TestRun_RefusesAnExportThatIsMostlyUnreadable(t *testing.T) {
 		t.Errorf("check: %v", err)
 	}
 }
+
+// A quotation whose text differs was either edited or converted by an earlier release. Only the
+// export's edit time tells which.
+func TestRun_TellsAnEarlierFormatFromAnEdit(t *testing.T) {
+	for want, edited := range map[string]any{"1 earlier-format": nil, "1 edited-since": object{"user": "U1", "ts": at(9)}} {
+		w, m := newWorkspace(), say("U1", 1, "see\nOda: the plan")
+		open := func() *slack.Export {
+			return export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {m}}}.open(t)
+		}
+		run(t, w, open(), importer.Options{})
+		m["text"], m["attachments"], m["edited"] = "see", []object{{"is_share": true, "author_name": "Oda", "text": "the plan"}}, edited
+		im, _ := run(t, w, open(), importer.Options{})
+		if d := cmp.Diff([]string{want}, kinds(im)); d != "" {
+			t.Error(d)
+		}
+	}
+}

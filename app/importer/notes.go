@@ -23,6 +23,7 @@ const NoteEmailTaken = "email-taken"
 //nolint:gochecknoglobals // constants
 var (
 	warnEdited            = warning{"edited-since", true, "messages edited in Slack after an earlier import; the original text is kept"}
+	warnEarlierFormat     = warning{"earlier-format", false, "quotations, bot layouts and links that an earlier release formatted differently; they are not changed"}
 	warnAmended           = warning{"amended-since", true, "previously imported messages that lack a reaction, pin or broadcast of the export; they are not changed"}
 	warnFileLate          = warning{"file-earlier", true, "files of previously imported messages, which stay links; drop the import and run it again to attach them"}
 	warnFileHost          = warning{"file-host", true, "files that are neither in the archive nor hosted by Slack, imported as links"}

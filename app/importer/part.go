@@ -78,6 +78,7 @@ type fingerprint struct {
 	reactions         uint32
 	files             uint8 // number of attached files
 	pinned, broadcast bool
+	rich              bool // it has a bot's layout
 	hidden            bool // the content is unknown, because the message was deleted or not read
 	expired           bool // retention has removed the message, or would have; implies hidden
 }
@@ -86,7 +87,7 @@ type fingerprint struct {
 func fingerprintOf(m *chat.Message, root int) fingerprint {
 	f := fingerprint{
 		ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text),
-		pinned: m.PinnedBy != "", broadcast: m.Broadcast, hidden: m.Deleted,
+		pinned: m.PinnedBy != "", broadcast: m.Broadcast, rich: m.Rich != nil, hidden: m.Deleted,
 	}
 	for i := range m.Files {
 		f.files++
@@ -129,6 +130,12 @@ func hashFileName(name string) uint32 { return hashString(slack.Letters(name)) }
 // its timestamp can then identify it.
 func (f fingerprint) textReplaced(m *slack.Message) bool {
 	return f.hidden || f.edited > m.Edited+maxShift
+}
+
+// inEarlierFormat reports whether a text other than that of m can be explained by the conversion of an
+// earlier release, and not only by an edit in Slack. Those releases imported no layouts.
+func (f fingerprint) inEarlierFormat(m *slack.Message) bool {
+	return m.Reformatted && !f.rich && m.Edited <= f.edited+maxShift
 }
 
 func hashString(s string) uint32 {
@@ -183,7 +190,7 @@ func (p *part) find(m *slack.Message) (fingerprint, bool) {
 		}
 		alone = alone && s.ts == m.TS
 	}
-	if exact && (alone || p.existing[i].textReplaced(m)) { // it was edited since
+	if exact && (alone || p.existing[i].textReplaced(m) || p.existing[i].inEarlierFormat(m)) { // only its text differs
 		return p.existing[i], true
 	}
 	return fingerprint{}, false

@@ -32,10 +32,11 @@ type channel struct {
 	takeOver     bool                // the only part is the workspace's unused default channel
 	openFor      []topology.UserID   // members for whom a direct conversation starts open
 
-	added  map[topology.ChannelID]int // messages imported by this run
-	warned bool                       // the destination warning has been recorded
-	done   int                        // messages counted in Progress
-	edits  int                        // imported messages whose text differs from the export
+	added         map[topology.ChannelID]int // messages imported by this run
+	warned        bool                       // the destination warning has been recorded
+	done          int                        // messages counted in Progress
+	edits         int                        // imported messages whose text differs from the export
+	earlierFormat int                        // messages whose text an earlier release converted differently
 
 	incomplete int // imported messages that lack an amendment of the export
 	expired    int // exported messages that retention has removed

@@ -2,6 +2,7 @@ package slack
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -76,6 +77,16 @@ func (a attachmentJSON) isForwarded() bool { return a.IsShare || a.IsUnfurl }
 // isQuotation reports whether the attachment is a forwarded message or the preview of a link.
 func (a attachmentJSON) isQuotation() bool {
 	return a.isForwarded() || a.IsAppUnfurl || a.FromURL != "" || a.OriginalURL != ""
+}
+
+// commonReference matches the mentions and links that all releases convert to the same text.
+var commonReference = regexp.MustCompile(`<(?:[@#]\w+|!(?:here|channel|everyone|subteam\^\w+)|(?:https?://|mailto:)[^\s<>|]+)(?:\|[^<>]*)?>`)
+
+// isReformatted reports whether m has content that releases with directory format 18 or lower converted
+// differently: a bot's layout, a quotation, or a < that does not start a commonReference.
+func (m *messageJSON) isReformatted() bool {
+	return m.hasLayout() || slices.ContainsFunc(m.Attachments, attachmentJSON.isQuotation) ||
+		strings.Contains(m.Text, "<") && strings.Contains(commonReference.ReplaceAllLiteralString(m.Text, ""), "<")
 }
 
 // blocksRedundant reports whether the blocks only repeat the text, as they do in messages typed by

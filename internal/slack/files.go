@@ -224,12 +224,8 @@ func (f *recordBuffer) putAttachments(a Attachments) {
 		for _, s := range []string{x.ID, x.Name, x.URL, x.Link, x.Title} {
 			f.putText(s)
 		}
-		var inArchive int64
-		if x.InArchive {
-			inArchive = 1
-		}
 		f.putInt(x.Size)
-		f.putInt(inArchive)
+		f.putBool(x.InArchive)
 	}
 }
 
@@ -238,7 +234,7 @@ func (f *recordBuffer) attachments() Attachments {
 	for range f.int() {
 		a.Files = append(a.Files, File{
 			ID: f.text(), Name: f.text(), URL: f.text(), Link: f.text(), Title: f.text(),
-			Size: f.int(), InArchive: f.int() != 0,
+			Size: f.int(), InArchive: f.bool(),
 		})
 	}
 	return a

@@ -30,6 +30,7 @@ type stagedMessage struct {
 	text   string
 	at     position
 
+	reformatted bool
 	amendments  Amendments
 	attachments Attachments
 }
@@ -130,7 +131,7 @@ func (r *reader) convertMessage(m *messageJSON, raw []byte, ts chat.Timestamp, a
 		r.warnings.add("star", 1, at, m.Text)
 	}
 	s.attachments = r.convertFiles(m, at)
-	s.attachments.Rich = rich
+	s.attachments.Rich, s.reformatted = rich, m.isReformatted()
 	s.author = r.users.author(m, ts, at)
 	s.amendments = r.convertAmendments(m, s.author, ts, at)
 	if s.thread != 0 && s.thread < ts {
@@ -150,6 +151,7 @@ func (s stagedMessage) encode(file int) []byte {
 	f.putInt(int64(file))
 	f.putInt(int64(s.at.line))
 	f.putText(s.text)
+	f.putBool(s.reformatted)
 	f.putAmendments(s.amendments)
 	f.putAttachments(s.attachments)
 	return f
@@ -158,7 +160,7 @@ func (s stagedMessage) encode(file int) []byte {
 func decodeStaged(f recordBuffer, files []file) stagedMessage {
 	s := stagedMessage{kind: f.text(), author: int(f.int()), user: f.text(), thread: f.time()}
 	s.at = position{files[f.int()].path, int(f.int())}
-	s.text = f.text()
+	s.text, s.reformatted = f.text(), f.bool()
 	s.amendments, s.attachments = f.amendments(), f.attachments()
 	return s
 }

@@ -75,7 +75,7 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 			at += headerLen + int64(len(record))
 			f := recordBuffer(record)
 			m := Message{User: c.export.users.all[f.int()].ID, TS: f.time(), Root: f.time(), Absent: f.time()}
-			m.Text = c.export.addLabels(f.text())
+			m.Text, m.Reformatted = c.export.addLabels(f.text()), f.bool()
 			m.Amendments, m.Attachments = f.amendments(), f.attachments()
 			m.Caption = c.export.addLabels(m.Caption)
 			if !yield(m, nil) {
@@ -97,6 +97,8 @@ type Message struct {
 	// Absent is set on a placeholder for a thread root that is missing from the export. It holds
 	// the missing root's timestamp.
 	Absent chat.Timestamp
+	// Reformatted is set if earlier releases may have converted the message to another Text.
+	Reformatted bool
 
 	Amendments
 	Attachments

@@ -172,7 +172,7 @@ func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) er
 
 // writeMessage writes a message, splitting it if it is too long.
 func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
-	m := Message{TS: max(ts, o.last+1), Amendments: s.amendments, Attachments: s.attachments}
+	m := Message{TS: max(ts, o.last+1), Reformatted: s.reformatted, Amendments: s.amendments, Attachments: s.attachments}
 	switch {
 	case s.thread > ts:
 		o.warnings.add("early-reply", 1, s.at, s.text)
@@ -215,6 +215,7 @@ func (o *sequencer) writeRecord(m Message, author int) error {
 	f.putInt(int64(m.Root))
 	f.putInt(int64(m.Absent))
 	f.putText(m.Text)
+	f.putBool(m.Reformatted)
 	f.putAmendments(m.Amendments)
 	f.putAttachments(m.Attachments)
 	o.export.Totals.Add(m.Amendments)

@@ -126,3 +126,13 @@ func (f *recordBuffer) text() string {
 	*f = (*f)[n:]
 	return s
 }
+
+func (f *recordBuffer) putBool(b bool) {
+	var n int64
+	if b {
+		n = 1
+	}
+	f.putInt(n)
+}
+
+func (f *recordBuffer) bool() bool { return f.int() != 0 }
