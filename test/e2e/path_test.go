@@ -74,6 +74,7 @@ func TestFeatures(t *testing.T) { //nolint:tparallel // several subtests move th
 	t.Run("sessions", func(t *testing.T) { checkSessions(t, d) })
 	t.Run("presence survives a move", func(t *testing.T) { checkPresenceAfterMove(t, d) })
 	t.Run("retention", func(t *testing.T) { checkRetention(t, d) })
+	t.Run("secrets work in other cells", func(t *testing.T) { checkSecretsAcrossCells(t, d) })
 	t.Run("operators", func(t *testing.T) { checkOperators(t, d) })
 	t.Run("a workspace is deleted", func(t *testing.T) { checkDelete(t, d) })
 }

@@ -41,6 +41,12 @@ type stored struct {
 	Roles   map[string]string `json:"roles"`   // by user; members are omitted
 	Invited []string          `json:"invited"` // invited addresses
 	Bots    map[string]string `json:"bots"`    // tokens by name
+
+	Credentials *storedCredentials `json:"credentials"`
+
+	// Slack exports in the archive: one that was imported, and the same with one more message.
+	Export      string `json:"export"`
+	LaterExport string `json:"later_export"`
 }
 
 type storedMessage struct {
@@ -65,11 +71,14 @@ func TestStoredData(t *testing.T) { //nolint:tparallel // several archives have 
 			want := readJSON[stored](t, name+".json")
 			dir := t.TempDir()
 			unpack(t, archive, dir)
+			requireClearSecrets(t, dir, want)
 			d := start(t, dir, "--email-delay", "200ms")
 			checkStored(t, d, want)
 			checkStoredAccounts(t, d, want)
 			checkStoredSearch(t, d, dir, want)
 			checkStoredNotifications(t, d, want)
+			checkStoredCredentials(t, d, want)
+			checkStoredImport(t, d, want)
 			checkStoredAmendments(t, d, want)
 			checkDowngradeRefused(t, dir)
 		})

@@ -9,6 +9,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -66,6 +67,12 @@ type grant struct {
 // Start runs a provider on a loopback address until the test ends.
 func Start(t testing.TB) *Provider { //nolint:thelper // the name t is usual for callers
 	t.Helper()
+	return StartOn(t, nil)
+}
+
+// StartOn is like Start, for a test that needs a certain issuer. If l is nil, it uses a free port.
+func StartOn(t testing.TB, l net.Listener) *Provider { //nolint:thelper // the name t is usual for callers
+	t.Helper()
 	p := &Provider{t: t, grants: map[string]grant{}, tokens: map[string]Claims{}, hooks: map[string]Hook{}}
 	p.RotateKey()
 	mux := http.NewServeMux()
@@ -73,7 +80,7 @@ func Start(t testing.TB) *Provider { //nolint:thelper // the name t is usual for
 	mux.HandleFunc("GET "+PathKeys, p.keys)
 	mux.HandleFunc("POST "+PathToken, p.token)
 	mux.HandleFunc("GET "+PathUserInfo, p.userInfo)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()
 		hook := p.hooks[r.URL.Path]
 		p.mu.Unlock()
@@ -83,6 +90,11 @@ func Start(t testing.TB) *Provider { //nolint:thelper // the name t is usual for
 			hook(w, r, mux)
 		}
 	}))
+	if l != nil {
+		_ = server.Listener.Close() // it has no connections
+		server.Listener = l
+	}
+	server.Start()
 	t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
 	p.URL = server.URL
 	return p
