@@ -88,6 +88,10 @@ func (c *Client) Close() {
 	c.transfers.CloseIdleConnections()
 }
 
+// maxRetryAfter is the longest Retry-After that a call waits for. A longer one, such as that of a daily
+// limit, ends the call with the server's error.
+const maxRetryAfter = time.Minute
+
 // Retry limits. Together, the attempts and backoffs last about as long as a shard failover.
 const (
 	maxAttempts = 6
@@ -125,7 +129,7 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 		if r.method != http.MethodGet && problem.Is(err, problem.Unknown) {
 			unknown = err
 		}
-		if attempt+1 == maxAttempts || sleep.For(ctx, max(wait, retryDelay(attempt))) != nil {
+		if attempt+1 == maxAttempts || wait > maxRetryAfter || sleep.For(ctx, max(wait, retryDelay(attempt))) != nil {
 			return cmp.Or(unknown, err) // more informative than the context's error
 		}
 	}
@@ -198,11 +202,11 @@ func (c *Client) newRequest(ctx context.Context, r call, body io.Reader) (*http.
 const responseBytesMax = chat.PageMax * chat.BodyBytesMax
 
 func retryAfter(res *http.Response) time.Duration {
-	s, err := strconv.Atoi(res.Header.Get("Retry-After"))
-	if err != nil || s < 0 {
+	s, err := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 32)
+	if err != nil {
 		return 0
 	}
-	return min(time.Duration(s)*time.Second, time.Minute)
+	return time.Duration(s) * time.Second
 }
 
 // errProxyLimit is the cause of a 413 response that is not Parley's.

@@ -273,3 +273,15 @@ func TestStream_EndsWhenTheTokenIsRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestClient_ReturnsALongRetryAfterAsAnError(t *testing.T) {
+	c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "86400")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := c.InviteAll(ctx, ""); !problem.Is(err, problem.Exhausted) || ctx.Err() != nil {
+		t.Errorf("got %v, and the context has %v; want the server's error before the deadline", err, ctx.Err())
+	}
+}

@@ -89,7 +89,7 @@ func (c *Client) exchange(ctx context.Context, r call, body io.Reader, size int6
 	if res.StatusCode >= http.StatusMultipleChoices {
 		err := decodeProblem(res)
 		if e, ok := errors.AsType[*problem.Error](err); ok {
-			e.RetryAfter = retryAfter(res)
+			e.RetryAfter = min(retryAfter(res), maxRetryAfter)
 		}
 		return err
 	}
