@@ -74,9 +74,19 @@ func inviteCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		noteClaims(cmd, created.Invitations...)
 		return showCreatedInvitations(cmd, c, created)
 	})
 	return cmd
+}
+
+// noteClaims names the invitations that claim an existing account.
+func noteClaims(cmd *cobra.Command, invitations ...chat.Invitation) {
+	for i := range invitations {
+		if v := &invitations[i]; v.UserID != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s claims the existing account %s, which keeps the role %s\n", v.Email, v.UserID, v.Role)
+		}
+	}
 }
 
 func readAddressFile(cmd *cobra.Command, name string) (string, error) {
@@ -111,9 +121,6 @@ func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.C
 		v := &created.Invitations[i]
 		v.URL = cmp.Or(v.URL, c.InvitationURL(v.Token))
 		t.add(v.ID, v.Email, string(v.Role), orDash(v.Mail), v.URL)
-		if v.UserID != "" {
-			fmt.Fprintf(notes, "%s claims the existing account %s, which keeps the role %s\n", v.Email, v.UserID, v.Role)
-		}
 	}
 	if j, err := asJSON(cmd); err != nil || j || len(created.Invitations) == 0 {
 		return errors.Join(err, showJSON(cmd, created))
@@ -170,6 +177,7 @@ func inviteResend() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		noteClaims(cmd, v)
 		return showCreatedInvitations(cmd, c, chat.CreatedInvitations{Invitations: []chat.Invitation{v}})
 	})
 	return cmd

@@ -215,6 +215,11 @@ func TestInviteAll(t *testing.T) {
 	if again, err := tool.InviteAll(t.Context(), ""); err != nil || len(again.Invitations) > 0 || again.Pending != len(first.Invitations) {
 		t.Errorf("repeated: %+v, %v", again, err)
 	}
+	revoked := first.Invitations[1]
+	c.check(tool.RevokeInvitation(t.Context(), revoked.ID))
+	if again, err := tool.InviteAll(t.Context(), ""); err != nil || len(again.Invitations) != 1 || again.Invitations[0].UserID != revoked.UserID {
+		t.Errorf("after a revocation: %+v, %v", again, err)
+	}
 
 	if before := c.adminUsers("status=never_signed_in&role=guest"); len(before) != 1 || !before[0].NeverSignedIn {
 		t.Errorf("guests who have never signed in: %+v", before)

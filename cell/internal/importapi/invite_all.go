@@ -34,15 +34,16 @@ func (h *handlers) inviteAll(ctx context.Context, in *route.Body[chat.InviteAllR
 	if err != nil {
 		return nil, err
 	}
-	pending, err := h.invitedUsers(ctx, c.Place)
+	pending, err := h.accounts.PendingInvitations(ctx, c.Place, addresses)
 	if err != nil {
 		return nil, err
 	}
 	var emails []string
 	for i := range users {
 		u := &users[i]
+		invitation, invited := pending[u.ID]
 		switch email, valid := mailaddr.ParseExact(addresses[u.ID]); { // a repaired address would not claim the account
-		case pending[u.ID]:
+		case invited && invitation.Mail != chat.MailFailed:
 			out.Pending++
 		case !valid:
 			out.WithoutEmail = append(out.WithoutEmail, u.Name)
@@ -54,20 +55,4 @@ func (h *handlers) inviteAll(ctx context.Context, in *route.Body[chat.InviteAllR
 		out.CreatedInvitations, err = h.accounts.Invite(ctx, accounts.Caller{Place: c.Place, Address: c.Address, User: c.User, Session: c.Session, Owner: c.Owner}, chat.InvitationRequest{Emails: strings.Join(emails, ", ")})
 	}
 	return route.Respond(out), err
-}
-
-// invitedUsers returns the users who have a pending invitation, unless its email has failed.
-func (h *handlers) invitedUsers(ctx context.Context, p topology.Place) (map[topology.UserID]bool, error) {
-	out := map[topology.UserID]bool{}
-	for after := ""; ; {
-		page, err := h.accounts.Invitations(ctx, p, false, after, chat.PageMax)
-		for i := range page.Invitations {
-			if v := &page.Invitations[i]; v.Mail != chat.MailFailed {
-				out[v.UserID] = true
-			}
-		}
-		if after = page.Next; err != nil || after == "" {
-			return out, err
-		}
-	}
 }
