@@ -95,7 +95,7 @@ func TestWebAPI_Errors(t *testing.T) {
 		{"my_error", "api.test", "error", "my_error"},
 		{"no_text", "chat.postMessage", "channel", general, "text", " "},
 		{"no_text", "chat.postMessage", "channel", general, "blocks", "[]"},
-		{"msg_too_long", "chat.postMessage", "channel", general, "attachments", `[{"text":"` + strings.Repeat("x", chat.RichBytesMax) + `"}]`},
+		{"msg_too_long", "chat.postMessage", "channel", general, "attachments", `[{"title":"` + strings.Repeat("x", chat.RichBytesMax) + `"}]`},
 		{"request_too_large", "chat.postMessage", "channel", general, "text", strings.Repeat("x", 1<<20)},
 		{"invalid_blocks_format", "chat.postMessage", "channel", general, "blocks", "[{"},
 		{"invalid_blocks", "chat.postMessage", "channel", general, "blocks", `[{"text":"no type"}]`},

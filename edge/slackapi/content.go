@@ -53,7 +53,8 @@ func (a args) compose(in chat.Rich) (c content, err error) {
 		}
 	}
 	options := mrkdwn.Options{Literal: a["mrkdwn"] != "" && !a.flag("mrkdwn"), LinkNames: a.flag("link_names") || a["parse"] == "full"}
-	if c.truncated = mrkdwn.Truncate(&in, options); c.truncated && a["markdown_text"] != "" {
+	sent := in.Text
+	if c.truncated = mrkdwn.Truncate(&in, options); in.Text != sent && a["markdown_text"] != "" {
 		in.Text = "" // the block has the whole text, and the derived text must not repeat its beginning
 	}
 	c.text, c.rich, err = mrkdwn.Compose(in, options)

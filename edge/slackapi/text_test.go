@@ -101,6 +101,10 @@ func TestText_LongTextIsTruncated(t *testing.T) {
 	for _, more := range []string{``, `,"username":"CI"`} {
 		check("webhook"+more, wantReply(t, address, `{"text":"`+long+mention+`"`+more+`}`, "200 ok").header.Get("X-Parley-Warning"))
 	}
+	huge := "start " + strings.Repeat("x", chat.RichBytesMax) + mention
+	for name, attachment := range map[string]string{"attachment": `{"text":"` + huge + `","fallback":"` + huge + `"}`, "field": `{"fields":[{"value":"` + huge + `"}]}`} {
+		check(name, wantReply(t, address, `{"attachments":[`+attachment+`]}`, "200 ok").header.Get("X-Parley-Warning"))
+	}
 	for _, name := range []string{"text", "markdown_text"} {
 		check(name, b.wantResult("", "chat.postMessage", "channel", general, name, long+mention).field("warning"))
 	}

@@ -1,6 +1,7 @@
 package mrkdwn
 
 import (
+	"encoding/json"
 	"iter"
 	"strings"
 	"unicode/utf8"
@@ -13,12 +14,19 @@ import (
 // its removed part.
 const mentionsReserve = 4000
 
-// Truncate shortens in.Text if it exceeds the limits of a message, as Slack does, and reports whether
-// it did. It does not change blocks and attachments, so Compose can still reject those.
+// limitMin is the lowest limit, in characters, to which Truncate shortens a text.
+const limitMin = 2 * mentionsReserve
+
+// Truncate shortens in.Text and the texts of the attachments if they exceed the limits of a message,
+// and reports whether it did. It does not change blocks, so Compose can still reject the message.
 func Truncate(in *chat.Rich, o Options) bool {
-	const limitMin = 2 * mentionsReserve
-	whole := in.Text
 	in.Literal, in.LinkNames = o.Literal, o.LinkNames
+	truncated := truncateText(in, o)
+	return truncateAttachments(in) || truncated
+}
+
+func truncateText(in *chat.Rich, o Options) bool {
+	whole := in.Text
 	if len(whole) <= limitMin || !utf8.ValidString(whole) {
 		return false
 	}
@@ -26,6 +34,46 @@ func Truncate(in *chat.Rich, o Options) bool {
 		in.Text = shorten(whole, sourceSpans(whole), limit)
 	}
 	return in.Text != whole
+}
+
+// truncateAttachments shortens the longest texts of the attachments until in is within the size limit.
+func truncateAttachments(in *chat.Rich) (truncated bool) {
+	whole := normalizeList(in.Attachments)
+	if len(whole) <= limitMin || !json.Valid(whole) || len(in.Blocks) > 0 && !json.Valid(in.Blocks) {
+		return false
+	}
+	for limit := chat.TextRunesMax; limit >= limitMin && len(chat.Encode(in)) > chat.RichBytesMax; limit -= limit / 4 {
+		if short := shortenObjects(whole, limit, "pretext", "text", "fallback", "fields"); short != nil {
+			in.Attachments, truncated = short, true
+		}
+	}
+	return truncated
+}
+
+// shortenObjects shortens the given keys in a list of attachments or of their fields. It returns nil if
+// no text is longer than limit, or if list is not an array of objects.
+func shortenObjects(list json.RawMessage, limit int, keys ...string) json.RawMessage {
+	var objects []map[string]json.RawMessage
+	if json.Unmarshal(list, &objects) != nil {
+		return nil
+	}
+	changed := false
+	for _, object := range objects {
+		for _, key := range keys {
+			var s string
+			if key == "fields" {
+				if fields := shortenObjects(object[key], limit, "value"); fields != nil {
+					object[key], changed = fields, true
+				}
+			} else if json.Unmarshal(object[key], &s) == nil && utf8.RuneCountInString(s) > limit {
+				object[key], changed = chat.Encode(shorten(s, sourceSpans(s), limit)), true
+			}
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return chat.Encode(objects)
 }
 
 // fits reports whether a message can hold all of in.Text.
