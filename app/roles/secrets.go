@@ -12,6 +12,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/disk"
 	"parley/internal/problem"
+	"parley/internal/textfile"
 )
 
 // Secrets configures the encryption of the secrets in a cell's directory.
@@ -32,7 +33,7 @@ func (s Secrets) load() (key *directory.SecretKey, err error) {
 }
 
 func readSecretKey(file string) (*directory.SecretKey, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadCredential(file)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, unwrapPathError(err))
 	}

@@ -34,4 +34,7 @@ func TestProtectDirectory_NeedsTheKeyOfThePreviousStart(t *testing.T) {
 	start("another key")
 	w.Secrets.Reset = true
 	start("")
+	w.Secrets.Reset = false
+	testutil.Must(t, os.WriteFile(moved, []byte("\ufeff"+strings.Repeat("x", 44)), 0o600)) // as a Windows editor saves it
+	start("")
 }
