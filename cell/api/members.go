@@ -94,11 +94,37 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*route.Body
 		if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 			return nil, err
 		}
-		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err == nil && row.Private && !row.IsDirect() && row.CreatedBy == in.User && !c.Admin {
-			return nil, problem.New(problem.Denied, "only an admin can remove the creator of a private channel")
+		if err := authorizeRemoval(ctx, a.router, c, in.Channel, in.User); err != nil {
+			return nil, err
 		}
 	}
 	return a.remove(ctx, c, in.Channel, in.User)
+}
+
+// authorizeRemoval checks that a caller who passed checkCanManage may remove another user. As in Slack
+// by default, members may do so only in a private channel. It audits an admin before the removal,
+// because a retry could not tell that the user had been a member.
+func authorizeRemoval(ctx context.Context, r *route.Router, c route.Caller, ch topology.ChannelID, u topology.UserID) error {
+	row, err := r.Directory.Channel(ctx, c.Place, ch)
+	switch {
+	case err != nil || row.IsDirect() || row.Importing: // the roster rejects the last two
+		return err
+	case !c.Admin && !row.Private:
+		return problem.New(problem.Denied, "only an admin can remove another user from a public channel")
+	case !c.Admin && row.CreatedBy == u:
+		return problem.New(problem.Denied, "only an admin can remove the creator of a private channel")
+	case !c.Admin:
+		return nil
+	}
+	// Bypass the cache, which could miss a user who has just joined.
+	if _, member, err := r.Cache.Directory.Member(ctx, c.Place, ch, u); err != nil || !member {
+		return err
+	}
+	user, err := r.Directory.User(ctx, c.Place, u)
+	if err != nil {
+		return err
+	}
+	return r.Audit(ctx, "channel.remove_member", string(ch), user.Name)
 }
 
 // channelForMembership returns the channel if the caller may see its members. Admins can manage the
@@ -120,8 +146,7 @@ func (a *API) checkNotLastMember(ctx context.Context, c route.Caller, ch topolog
 	return err
 }
 
-// checkCanManage allows channel members and admins to add and remove other users, as Slack does by
-// default.
+// checkCanManage returns an error unless the caller is an admin or a member of the channel.
 func (a *API) checkCanManage(ctx context.Context, c route.Caller, ch topology.ChannelID) error {
 	if _, err := a.channelForMembership(ctx, c, ch); err != nil || c.Admin {
 		return err

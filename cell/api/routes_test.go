@@ -227,7 +227,7 @@ func TestMembers_JoinLeaveAddRemove(t *testing.T) {
 		{"Ubob", "POST", "/members", two, 3},
 		{"Ucid", "POST", "/leave", nil, 4},
 		{"Ucid", "POST", "/leave", nil, 0},
-		{"Ubob", "DELETE", "/members/Uann", nil, 5},
+		{"Uroot", "DELETE", "/members/Uann", nil, 5},
 		{"Ubob", "DELETE", "/members/Ubob", nil, 6},
 		{"Uroot", "POST", "/members", two, 7},
 		{"", "DELETE", "/members/Ucid", nil, 8},

@@ -65,7 +65,7 @@ func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *clus
 	}
 	w.requireReset(ann, 1)
 	w.post(ann, w.general, chat.PostRequest{Text: "we are back"})
-	w.ok(ann.RemoveMember(t.Context(), w.general, w.users["cat"]))
+	w.ok(w.client("").RemoveMember(t.Context(), w.general, w.users["cat"]))
 	w.backUp() // continues in the same location
 	w.c.Parley("backup", "verify", "--from", w.location, "--key", w.key)
 	return w

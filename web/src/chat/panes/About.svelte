@@ -121,7 +121,7 @@
           <RoleTag {user} />
           {#if user.id === workspace.me.id}
             <span class="quiet">{t.you}</span>
-          {:else if channel.private && canManageMembers}
+          {:else if canManageMembers && (channel.private || workspace.me.admin)}
             <Button
               kind="plain"
               small

@@ -57,6 +57,7 @@ export const auditActions: typeof en.auditActions = {
   'channel.access': (actor, target) => `${actor} hat den Admin-Zugriff auf #${target} genutzt`,
   'channel.delete_message': (actor, target) => `${actor} hat in ${target} die Nachricht einer anderen Person gelöscht`,
   'channel.add_members': (actor, target) => `${actor} hat Mitglieder zu #${target} hinzugefügt`,
+  'channel.remove_member': (actor, target) => `${actor} hat ein Mitglied aus #${target} entfernt`,
   'channel.delete': (actor) => `${actor} hat einen Kanal gelöscht`,
   'retention.set': (actor, target) =>
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,

@@ -57,6 +57,7 @@ const sentences = {
   'channel.access': (actor, target) => `${actor} used admin access to read #${target}`,
   'channel.delete_message': (actor, target) => `${actor} deleted another user’s message in ${target}`,
   'channel.add_members': (actor, target) => `${actor} added members to #${target}`,
+  'channel.remove_member': (actor, target) => `${actor} removed a member from #${target}`,
   'channel.delete': (actor) => `${actor} deleted a channel`,
   'retention.set': (actor, target) =>
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
