@@ -14,6 +14,7 @@ import (
 	"parley/cell/change"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // AddMembers adds users to a channel. The returned entry lists those who were not already members.
@@ -196,10 +197,13 @@ func storeEntry(ctx context.Context, tx *txn, e Entry) error {
 }
 
 // recordUserChanges increments the urev of each user that an entry affects, and records the change
-// under it.
+// under it. It enforces the channel limit, so it must run before the users' member rows are inserted.
 func recordUserChanges(ctx context.Context, tx *txn, e Entry, kind string) error {
 	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
 		urevs, err := incrementURevs(ctx, tx, e.Place, part)
+		if err == nil && kind == Gained {
+			err = checkChannelLimit(ctx, tx, e.Place, urevs)
+		}
 		if err != nil {
 			return err
 		}
@@ -215,6 +219,34 @@ func recordUserChanges(ctx context.Context, tx *txn, e Entry, kind string) error
 		}
 	}
 	return nil
+}
+
+// checkChannelLimit returns TooLarge if one of the users cannot join another channel. Every join
+// increments the urev, so only users whose new urev exceeds the limit need their channels counted.
+func checkChannelLimit(ctx context.Context, tx *txn, p topology.Place, urevs []userURev) error {
+	var us []topology.UserID
+	for _, r := range urevs {
+		if r.urev > chat.UserChannelsMax {
+			us = append(us, r.id)
+		}
+	}
+	if len(us) == 0 {
+		return nil
+	}
+	args := []any{p.Workspace, p.Generation}
+	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
+	query := `SELECT member` + lookupClause(&args, us, `members`, `closed = 0 AND direct = 0 AND member`) +
+		` GROUP BY member HAVING COUNT(*) >= ` + strconv.Itoa(chat.UserChannelsMax) + ` LIMIT 1`
+	full, err := queryRows(ctx, tx, scan, query, args...)
+	if err != nil || len(full) == 0 {
+		return err
+	}
+	user, err := loadUser(ctx, tx, p, full[0])
+	if err != nil {
+		return err
+	}
+	// Not Conflict, which callers take for a name in use or for a channel that they can skip.
+	return problem.New(problem.TooLarge, "cannot add %s to a channel: a user can be in at most %d channels; they must leave one first", user.Name, chat.UserChannelsMax)
 }
 
 // incrementURevs increments and returns the urevs of the given users.

@@ -8,8 +8,9 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// sessionChannelsMax limits a session's channels, so that its hello fits in one link frame.
-const sessionChannelsMax = 15_000
+// sessionChannelsMax limits a session's channels, so that its hello fits in one link frame. It
+// leaves room for open direct conversations, which can exceed chat.OpenDMsMax until the roster closes them.
+const sessionChannelsMax = chat.UserChannelsMax + 1_000
 
 // channelRefs returns the channels that a new session subscribes to.
 func channelRefs(p topology.Place, members []directory.Membership) ([]topology.ChannelRef, error) {

@@ -29,6 +29,9 @@ const (
 	HighlightsMax = 100
 	// CursorsMax is the maximum number of channels in one resume frame.
 	CursorsMax = 10_000
+	// UserChannelsMax is the maximum number of channels that a user can be a member of, without direct
+	// conversations.
+	UserChannelsMax = 14_000
 	// BulkMax is the maximum number of users or members in one bulk request.
 	BulkMax = 1_000
 	// ImportBatchMax is the maximum number of messages in one import request.
