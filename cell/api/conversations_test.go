@@ -144,3 +144,19 @@ func TestDMs_AreNotRevealedByAnImport(t *testing.T) {
 		}
 	}
 }
+
+func TestDMs_WithADeactivatedUserAreReadOnly(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	pair, group := c.conversation("Uann", "Ubob"), c.conversation("Uann", "Ubob", "Ucid")
+	post := func(key string) answered {
+		return c.as("Uann", "POST", "/api/v1/channels/"+string(pair.ID)+"/messages", chat.PostRequest{Text: "hello", ClientMsgID: key})
+	}
+	post("before").into(201, &chat.Posted{})
+	c.as("Uroot", "POST", "/api/v1/admin/users/Ubob/standing", `{"standing":"deactivate"}`).into(200, &chat.User{})
+	post("after").fails(409, problem.Conflict, "")
+	post("before").into(201, &chat.Posted{}) // a retry
+	c.post(group.ID, "hello")
+	c.as("Uroot", "POST", "/api/v1/admin/users/Ubob/standing", `{"standing":"restore"}`).into(200, &chat.User{})
+	post("after").into(201, &chat.Posted{})
+}

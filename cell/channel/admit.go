@@ -26,6 +26,8 @@ func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 	info, err := s.admitAmendment(ctx, sh, p.Channel, p.Author, false)
 	switch {
 	case err != nil || info.refusal != nil || s.admission.mutable == nil:
+	case s.recipientDeactivated(ctx, p, info):
+		info.refusal = problem.New(problem.Conflict, "the conversation is read-only because the other user is deactivated; an admin can restore the account")
 	case info.Closed:
 		if err = s.reopen(ctx, p); err == nil {
 			err = errReadmit
@@ -37,6 +39,19 @@ func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 		}
 	}
 	return info, err
+}
+
+// recipientDeactivated reports whether p goes to a one-to-one conversation with a deactivated user.
+func (s *Server) recipientDeactivated(ctx context.Context, p Post, info Info) bool {
+	other := info.Pair[0]
+	if other == p.Author {
+		other = info.Pair[1]
+	}
+	if other == "" {
+		return false
+	}
+	accounts, ok := s.admission.mutable.(AccountDirectory)
+	return ok && accounts.IsDeactivated(ctx, p.Channel.Place, other)
 }
 
 // admitAmendment is like admit for a change to an existing message. A moderator need not be a

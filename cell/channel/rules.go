@@ -23,7 +23,8 @@ type Rules struct {
 	Announcement bool
 	Posters      string // space-separated IDs of the users who may post announcements, besides admins
 	Direct       bool
-	Closed       bool // the conversation may be closed or closing for a member
+	Pair         [2]topology.UserID // the members of a one-to-one conversation; otherwise empty
+	Closed       bool               // the conversation may be closed or closing for a member
 }
 
 // MutableDirectory is a Directory whose channels have Rules. ForChannels in package directory
@@ -38,6 +39,14 @@ type MutableDirectory interface {
 	// Watch reports the directory's invalidations until stop is called. A user means that the
 	// membership changed, no user the channel's row, and no channel that anything may have changed.
 	Watch(changed func(ch topology.ChannelRef, u topology.UserID)) (stop func())
+}
+
+// AccountDirectory is a Directory that knows which users are deactivated. ForChannels in package
+// directory returns one.
+type AccountDirectory interface {
+	// IsDeactivated reports whether a user is known to be deactivated. The server calls it for every
+	// post in a one-to-one conversation, so the result should come from memory.
+	IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool
 }
 
 // admitted is the part of an admission that is enforced when the write is staged. That happens

@@ -23,7 +23,10 @@ type Rows interface {
 // channelAdapter implements channel.Directory on top of Rows.
 type channelAdapter struct{ Rows }
 
-var _ channel.MutableDirectory = channelAdapter{}
+var (
+	_ channel.MutableDirectory = channelAdapter{}
+	_ channel.AccountDirectory = channelAdapter{}
+)
 
 // ForChannels adapts r for channel servers. They cache results themselves for the maximum allowed
 // time, so calls go to the database, except for checking whether a workspace is open. During an
@@ -84,6 +87,9 @@ func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
 	c, err := f.Channel(ctx, ch.Place, ch.Channel)
 	rules := channel.Rules{Blocked: c.Blocked, Archived: c.Archived, Announcement: c.Announcement, Posters: string(c.Posters), Direct: c.IsDirect()}
+	if us := c.Participants.IDs(); len(us) == len(rules.Pair) {
+		copy(rules.Pair[:], us)
+	}
 	if err == nil && rules.Direct { // never served stale: a member would miss the next post
 		rules.Closed, err = f.NeedsOpening(ctx, ch, "")
 	}
@@ -94,6 +100,17 @@ func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef)
 func (f channelAdapter) IsAdmin(ctx context.Context, p topology.Place, u topology.UserID) (bool, error) {
 	user, err := f.User(ctx, p, u)
 	return user.Admin, err
+}
+
+// IsDeactivated implements channel.AccountDirectory from the user cache, which a change of status
+// invalidates. It returns false if the user cannot be read, so that an outage does not block posts.
+func (f channelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool {
+	lookup := f.User
+	if fresh, ok := f.Rows.(*Fresh); ok {
+		lookup = fresh.Cache.User
+	}
+	user, err := lookup(ctx, p, u)
+	return err == nil && user.Inactive
 }
 
 // Reopen implements channel.MutableDirectory.
