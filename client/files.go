@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -45,6 +46,19 @@ func (c *Client) SetQuota(ctx context.Context, bytes int64) (chat.Storage, error
 	var out chat.Storage
 	err := c.do(ctx, call{method: http.MethodPatch, path: adminPath + "/storage", body: chat.StorageRequest{QuotaBytes: bytes}, idempotent: true}, &out)
 	return out, err
+}
+
+// UnfinishedUploads returns a page of all users' unfinished uploads, newest first. It requires an admin
+// token.
+func (c *Client) UnfinishedUploads(ctx context.Context, after string, limit int) (chat.UploadPage, error) {
+	var out chat.UploadPage
+	err := c.get(ctx, adminPath+"/uploads", cursorQuery(after, limit), &out)
+	return out, err
+}
+
+// CancelUpload deletes any user's unfinished upload and frees its quota. It requires an admin token.
+func (c *Client) CancelUpload(ctx context.Context, id topology.FileID) error {
+	return c.do(ctx, call{method: http.MethodDelete, path: adminPath + "/uploads/" + url.PathEscape(string(id)), idempotent: true}, nil)
 }
 
 // SetAvatar makes an uploaded image the user's profile picture.

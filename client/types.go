@@ -148,8 +148,10 @@ type (
 	Timestamp                   = chat.Timestamp
 	TypingEvent                 = chat.TypingEvent
 	URev                        = topology.URev
+	UnfinishedUpload            = chat.UnfinishedUpload
 	UnreadResponse              = chat.UnreadResponse
 	UpdateChannelRequest        = chat.UpdateChannelRequest
+	UploadPage                  = chat.UploadPage
 	User                        = chat.User
 	UserID                      = topology.UserID
 	UserPage                    = chat.UserPage

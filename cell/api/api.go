@@ -23,6 +23,7 @@ import (
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
+	"parley/cell/internal/uploadsapi"
 	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
@@ -169,6 +170,7 @@ func Handler(d Deps) http.Handler {
 	a.registerSSO(r)
 	a.registerBotEvents(r)
 	a.registerExport(r)
+	uploadsapi.Register(r, d.Files)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	importapi.Register(r, d.Roles, d.Accounts)

@@ -44,7 +44,7 @@ func (a *API) registerFiles(r *route.Router) {
 }
 
 func fileRef(c route.Caller, id topology.FileID) files.Ref {
-	return files.Ref{Place: c.Place, User: c.User, ID: id}
+	return files.Ref{Place: c.Place, User: c.User, ID: id, Admin: c.Admin}
 }
 
 // readableFile returns a file if the caller may read it.

@@ -12,6 +12,8 @@ func fileRights() rights {
 		"GET /api/v1/channels/{channel_id}/files": {nil, [5]int{200, 404, 403, 403, 401}},
 		"GET /api/v1/storage":                     {nil, [5]int{200, 200, 200, 200, 401}},
 		"PATCH /api/v1/admin/storage":             {`{"quota_bytes":0}`, [5]int{403, 403, 200, 200, 401}},
+		"GET /api/v1/admin/uploads":               {nil, [5]int{403, 403, 200, 200, 401}},
+		"DELETE /api/v1/admin/uploads/{file_id}":  {nil, [5]int{403, 403, 404, 404, 401}},
 		"PUT /api/v1/users/me/avatar":             {`{"file_id":"{file_id}"}`, [5]int{400, 400, 400, 404, 401}},
 		"DELETE /api/v1/users/me/avatar":          {nil, [5]int{200, 200, 200, 404, 401}},
 		"POST /api/v1/files":                      {nil, viaEdge},

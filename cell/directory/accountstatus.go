@@ -79,6 +79,11 @@ func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topolo
 		}
 		user = rows[0]
 		user.Ended = ""
+		if s == Deactivate {
+			if err := cancelUploads(ctx, tx, p, u); err != nil {
+				return err
+			}
+		}
 		return deleteSignIns(ctx, tx, p, u)
 	})
 	return user, err

@@ -163,6 +163,37 @@ func (t *FileTx) EmptyUploads(ctx context.Context, u topology.UserID) (n int, er
 	return n, err
 }
 
+// UnsentBytes returns how many bytes a user's unfinished uploads have reserved and not received.
+func (t *FileTx) UnsentBytes(ctx context.Context, u topology.UserID) (n int64, err error) {
+	err = t.tx.QueryRowContext(ctx, `SELECT CAST(COALESCE(SUM(size - received), 0) AS BIGINT)`+fromChannelFiles+` AND owner = $5`,
+		t.place.Workspace, t.place.Generation, "", FileUploading, u).Scan(&n)
+	return n, err
+}
+
+// Audit adds an entry to the workspace's audit log.
+func (t *FileTx) Audit(ctx context.Context, e AuditEntry) error {
+	return insertAudit(ctx, t.tx, t.place, e)
+}
+
+// cancelUploads deletes a user's unfinished uploads and frees their quota. The sweeper of package files
+// deletes the blobs. The number of statements is fixed, so that many uploads cannot delay a deactivation.
+func cancelUploads(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
+	const where = ` WHERE workspace = $1 AND generation = $2 AND channel = '' AND state = $3 AND owner = $4`
+	args := []any{p.Workspace, p.Generation, FileUploading, u}
+	return runFileTx(ctx, tx, p, func(t *FileTx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT CAST(-COALESCE(SUM(size), 0) AS BIGINT) FROM files`+where, args...).Scan(&t.added); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `DELETE FROM file_chunks WHERE workspace = $1 AND generation = $2 AND file IN (SELECT id FROM files`+where+`)`, args...)
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `UPDATE files SET state = $5, due = $6, name = '', size = 0, size_known = 0, received = 0, chunks = 0`+where,
+			append(args, FileDeleted, tx.now().UnixMicro())...)
+		return err
+	})
+}
+
 const selectUsage = `SELECT COALESCE(MAX(bytes), 0) FROM file_usage WHERE workspace = $1 AND generation = $2`
 
 // Usage returns the total size of the workspace's files, including this transaction's changes.

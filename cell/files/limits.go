@@ -66,6 +66,26 @@ func (s *Service) reserve(ctx context.Context, tx *directory.FileTx, f *director
 	return nil
 }
 
+// checkShare returns TooLarge if a new upload of size bytes would make a user other than an admin reserve
+// more than half of the free space for content that has not arrived. A share of the whole quota would
+// let one user reserve all that is left in a workspace that is nearly full.
+func (s *Service) checkShare(ctx context.Context, tx *directory.FileTx, r Ref, size, quota int64) error {
+	if quota == 0 || size == 0 || r.Admin {
+		return nil
+	}
+	used, err := tx.Usage(ctx)
+	if err != nil {
+		return err
+	}
+	unsent, err := tx.UnsentBytes(ctx, r.User)
+	if share := (quota - used + unsent) / 2; err == nil && unsent+size > share {
+		s.metrics.refused.WithLabelValues("share").Inc()
+		return problem.New(problem.TooLarge, "your unfinished uploads would reserve %s, and one user may reserve %s, half of the free storage quota; finish or cancel other uploads, or ask an admin to raise the quota",
+			bytesize.Format(unsent+size), bytesize.Format(share))
+	}
+	return err
+}
+
 // normalizeName returns a name that every store accepts. It shortens a long name but keeps its
 // extension, because some file systems allow 255 characters of several bytes each. A name is only
 // ever displayed, so it may contain slashes and line breaks.

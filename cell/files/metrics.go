@@ -31,7 +31,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	m := &metrics{
 		uploads:     prometheus.NewCounter(opts("uploads_total", "Total completed uploads.")),
-		refused:     vec("refused_total", "Total uploads refused because of a limit.", "reason", "size", "quota", "image"),
+		refused:     vec("refused_total", "Total uploads refused because of a limit.", "reason", "size", "quota", "share", "image"),
 		bytes:       vec("bytes_total", "Total bytes written to and read from the blob store.", "direction", "write", "read"),
 		storeErrors: vec("store_errors_total", "Total failed calls to the blob store, by error kind.", "kind", string(problem.Unavailable), string(problem.Full), string(problem.NotFound)),
 		erased:      prometheus.NewCounter(opts("deleted_total", "Total files whose content was deleted from the blob store.")),

@@ -69,14 +69,9 @@ func (s *Service) checkMessage(ctx context.Context, ch topology.ChannelRef, f *d
 // List returns a page of a channel's files, newest first. The caller must check access to the channel.
 func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string, limit int) (chat.FilePage, error) {
 	out := chat.FilePage{Files: []chat.FileInfo{}}
-	cursor := directory.FileCursor{Time: math.MaxInt64}
-	if after != "" {
-		ts, id, found := strings.Cut(after, ".")
-		n, err := strconv.ParseInt(ts, 10, 64)
-		if err != nil || !found {
-			return out, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
-		}
-		cursor = directory.FileCursor{Time: n, ID: topology.FileID(id)}
+	cursor, err := parseCursor(after)
+	if err != nil {
+		return out, err
 	}
 	rows, err := s.dir.ChannelFiles(ctx, ch, directory.FilePosted, cursor, limit+1)
 	if err != nil {
@@ -90,7 +85,7 @@ func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string
 	rows = slices.DeleteFunc(rows, func(f directory.File) bool { return f.TS <= heads[0].Expired.TS })
 	if len(rows) > limit {
 		rows = rows[:limit]
-		out.Next = strconv.FormatInt(rows[limit-1].TS, 10) + "." + string(rows[limit-1].ID)
+		out.Next = formatCursor(&rows[limit-1])
 	}
 	for i := range rows {
 		var err error
@@ -230,4 +225,20 @@ func (r *Reader) closeChunk() {
 		_ = r.body.Close() // it was only read
 		r.body = nil
 	}
+}
+
+// formatCursor returns the cursor of the page that follows f in a list of files, newest first.
+func formatCursor(f *directory.File) string { return strconv.FormatInt(f.TS, 10) + "." + string(f.ID) }
+
+// parseCursor is the inverse of formatCursor. An empty string selects the first page.
+func parseCursor(after string) (directory.FileCursor, error) {
+	if after == "" {
+		return directory.FileCursor{Time: math.MaxInt64}, nil
+	}
+	ts, id, found := strings.Cut(after, ".")
+	n, err := strconv.ParseInt(ts, 10, 64)
+	if err != nil || !found {
+		return directory.FileCursor{}, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
+	}
+	return directory.FileCursor{Time: n, ID: topology.FileID(id)}, nil
 }

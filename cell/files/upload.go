@@ -45,6 +45,7 @@ type Ref struct {
 	Place topology.Place
 	User  topology.UserID
 	ID    topology.FileID
+	Admin bool // the user's uploads may reserve all free space
 }
 
 // Create starts an upload and reserves its size, which is negative if unknown. It is idempotent.
@@ -70,18 +71,26 @@ func (s *Service) Create(ctx context.Context, r Ref, name string, size int64) (f
 			return r.checkOwn(&f)
 		}
 		f = directory.File{ID: r.ID, State: directory.FileUploading, Owner: r.User, TS: s.after(0), Name: name, SizeKnown: size >= 0, Due: s.after(emptyUploadTTL)}
-		if n, err := tx.EmptyUploads(ctx, r.User); err != nil || n >= emptyUploadsMax {
-			return cmp.Or(err, errTooManyUploads())
-		}
-		if err := s.reserve(ctx, tx, &f, max(size, 0), quota); err != nil {
-			return err
-		}
-		return tx.Put(ctx, f)
+		return s.insertUpload(ctx, tx, r, &f, max(size, 0), quota)
 	})
 	if err != nil {
 		return f, err
 	}
 	return s.complete(ctx, r, f)
+}
+
+// insertUpload stores a new upload that reserves size bytes, unless that would exceed a limit.
+func (s *Service) insertUpload(ctx context.Context, tx *directory.FileTx, r Ref, f *directory.File, size, quota int64) error {
+	if n, err := tx.EmptyUploads(ctx, r.User); err != nil || n >= emptyUploadsMax {
+		return cmp.Or(err, errTooManyUploads())
+	}
+	if err := s.reserve(ctx, tx, f, size, quota); err != nil {
+		return err
+	}
+	if err := s.checkShare(ctx, tx, r, size, quota); err != nil {
+		return err
+	}
+	return tx.Put(ctx, *f)
 }
 
 func errTooManyUploads() error {

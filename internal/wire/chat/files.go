@@ -47,6 +47,24 @@ type StorageRequest struct {
 	QuotaBytes int64 `json:"quota_bytes" minimum:"0" doc:"the workspace's quota; 0 selects the cell's"`
 }
 
+// UnfinishedUpload is an upload that has not received all of its content. It omits the file's name,
+// because the file may be meant for a private conversation.
+type UnfinishedUpload struct {
+	ID            topology.FileID `json:"id"`
+	UserID        topology.UserID `json:"user_id,omitempty" doc:"omitted if a service token started the upload"`
+	ReservedBytes int64           `json:"reserved_bytes" doc:"how much of the quota the upload takes"`
+	ReceivedBytes int64           `json:"received_bytes"`
+	CreatedTS     Timestamp       `json:"created_ts" format:"date-time"`
+	ExpiresTS     Timestamp       `json:"expires_ts" format:"date-time" doc:"when the upload is deleted unless it receives more content"`
+}
+
+// UploadPage is the response to GET /api/v1/admin/uploads. DELETE /api/v1/admin/uploads/{file_id}
+// cancels an upload, and responds with 204.
+type UploadPage struct {
+	Uploads []UnfinishedUpload `json:"uploads" doc:"newest first"`
+	Next    string             `json:"next,omitempty" doc:"the after parameter of the next page"`
+}
+
 // AvatarRequest is the body of PUT /api/v1/users/me/avatar.
 type AvatarRequest struct {
 	FileID topology.FileID `json:"file_id" doc:"an image that the caller has uploaded and not posted"`

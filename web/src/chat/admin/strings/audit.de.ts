@@ -63,6 +63,7 @@ export const auditActions: typeof en.auditActions = {
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
+  'storage.cancel_upload': (actor, target) => `${actor} hat einen Upload${target ? ` von ${target}` : ''} abgebrochen`,
   'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
   'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
   'bot.create': (actor) => `${actor} hat einen Bot erstellt`,

@@ -63,6 +63,7 @@ const sentences = {
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
+  'storage.cancel_upload': (actor, target) => `${actor} canceled an upload${target ? ` by ${target}` : ''}`,
   'workspace.lock': () => 'The workspace was locked after a failover or a restore',
   'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
   'bot.create': (actor) => `${actor} created a bot`,

@@ -1,0 +1,53 @@
+package files
+
+import (
+	"context"
+
+	"parley/cell/directory"
+	"parley/internal/bytesize"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// UnfinishedUploads returns a page of all users' unfinished uploads, newest first. The caller must have
+// checked that the request is an admin's.
+func (s *Service) UnfinishedUploads(ctx context.Context, p topology.Place, after string, limit int) (chat.UploadPage, error) {
+	out := chat.UploadPage{Uploads: []chat.UnfinishedUpload{}}
+	cursor, err := parseCursor(after)
+	if err != nil {
+		return out, err
+	}
+	rows, err := s.dir.ChannelFiles(ctx, topology.ChannelRef{Place: p}, directory.FileUploading, cursor, limit+1)
+	if len(rows) > limit {
+		rows = rows[:limit]
+		out.Next = formatCursor(&rows[limit-1])
+	}
+	for _, f := range rows {
+		out.Uploads = append(out.Uploads, chat.UnfinishedUpload{
+			ID: f.ID, UserID: f.Owner, ReservedBytes: f.Size, ReceivedBytes: f.Received, CreatedTS: chat.Timestamp(f.TS), ExpiresTS: chat.Timestamp(f.Due),
+		})
+	}
+	return out, err
+}
+
+// CancelUpload deletes any user's unfinished upload and audits that. It is idempotent. The caller must
+// have checked that the request is an admin's.
+func (s *Service) CancelUpload(ctx context.Context, p topology.Place, id topology.FileID) error {
+	return s.dir.UpdateFiles(ctx, p, func(tx *directory.FileTx) error {
+		f, err := tx.Get(ctx, id)
+		switch {
+		case err != nil:
+			return err
+		case f.Gone() && f.Channel == "":
+			return nil
+		case f.State != directory.FileUploading:
+			return problem.New(problem.NotFound, "no such upload; it may have finished")
+		}
+		if err := tx.Audit(ctx, directory.AuditEntry{Action: "storage.cancel_upload", Target: string(f.Owner), Detail: bytesize.Format(f.Size)}); err != nil {
+			return err
+		}
+		s.markDeleted(&f)
+		return tx.Put(ctx, f)
+	})
+}
