@@ -58,6 +58,20 @@ func (c *Client) Webhooks(ctx context.Context) ([]chat.Webhook, error) {
 	return out.Webhooks, err
 }
 
+// RotateWebhook replaces an incoming webhook with one that has the same settings and a new ID and URL.
+// The previous URL stops working immediately.
+func (c *Client) RotateWebhook(ctx context.Context, id string) (out chat.NewWebhook, err error) {
+	err = c.do(ctx, call{method: http.MethodPost, path: webhooksPath + "/" + url.PathEscape(id) + "/rotate"}, &out)
+	return out, err
+}
+
+// UserIntegrations returns the bots and webhooks whose current secrets a user created or rotated. They
+// keep working after the user is deactivated, so rotate them then.
+func (c *Client) UserIntegrations(ctx context.Context, u topology.UserID) (out chat.UserIntegrations, err error) {
+	err = c.get(ctx, adminPath+"/users/"+url.PathEscape(string(u))+"/integrations", nil, &out)
+	return out, err
+}
+
 // RevokeWebhook deletes an incoming webhook. Its messages remain.
 func (c *Client) RevokeWebhook(ctx context.Context, id string) error {
 	return c.do(ctx, call{method: http.MethodDelete, path: webhooksPath + "/" + url.PathEscape(id)}, nil)

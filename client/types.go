@@ -154,6 +154,7 @@ type (
 	UploadPage                  = chat.UploadPage
 	User                        = chat.User
 	UserID                      = topology.UserID
+	UserIntegrations            = chat.UserIntegrations
 	UserPage                    = chat.UserPage
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent

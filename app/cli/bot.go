@@ -16,7 +16,7 @@ import (
 func botCommands() []*cobra.Command {
 	return []*cobra.Command{
 		group("bot", "Manage bots that use the Slack-compatible API", botCreate(), botList(), botScopes(), botRotate(), botRevoke(), botSlashCommands()),
-		group("webhook", "Manage Slack-compatible incoming webhooks", webhookCreate(), webhookList(), webhookRevoke()),
+		group("webhook", "Manage Slack-compatible incoming webhooks", webhookCreate(), webhookList(), webhookRotate(), webhookRevoke()),
 	}
 }
 

@@ -211,7 +211,8 @@ var examples = map[string]string{
 
 	"user list": `  parley user list --workspace acme`,
 
-	"user deactivate": `  parley user deactivate bob --workspace acme`,
+	"user deactivate": `  parley user deactivate bob --workspace acme
+  parley user deactivate ann --workspace acme --rotate`,
 
 	"user restore": `  parley user restore bob --workspace acme`,
 

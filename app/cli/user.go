@@ -16,9 +16,7 @@ import (
 )
 
 func userCommand() *cobra.Command {
-	c := group("user", "Manage the users of a workspace", userCreate(), userList(),
-		userStatusCommand("deactivate USER", "Deactivate a user, revoking their tokens and closing their connections", "deactivate", "deactivated"),
-		userStatusCommand("restore USER", "Reactivate a deactivated user", "restore", "reactivated; a new token is required to sign in"),
+	c := group("user", "Manage the users of a workspace", userCreate(), userList(), userDeactivate(), userRestore(),
 		userSignOut(), userLink(), userEmail(), userRole(), userResetPassword(), userResetSecondFactor())
 	c.Long = "Manage the users of a workspace.\n\n" +
 		"These commands require --workspace and an operator token. Alternatively, pass a workspace admin\n" +
@@ -105,31 +103,38 @@ func userTable(rows ...chat.User) table {
 	return t
 }
 
-// userStatusCommand returns a command that changes a user's account status.
-func userStatusCommand(use, short, action, result string) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: exactArgs("USER")}
+func userRestore() *cobra.Command {
+	cmd := &cobra.Command{Use: "restore USER", Short: "Reactivate a deactivated user", Args: exactArgs("USER")}
 	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
-		return setUserStatus(cmd, c, args[0], action, result, *dry)
+		return setUserStatus(cmd, c, args[0], "restore", "reactivated; a new token is required to sign in", *dry)
 	})
 	return cmd
 }
 
 func setUserStatus(cmd *cobra.Command, c *client.Client, name, action, result string, dry bool) error {
-	u, err := findUser(cmd.Context(), c, name)
+	u, err := applyUserStatus(cmd, c, name, action, result, dry)
 	if err != nil {
 		return err
 	}
+	return showJSON(cmd, u, userTable(u))
+}
+
+// applyUserStatus changes a user's account status unless dry is set, and reports that on standard error.
+func applyUserStatus(cmd *cobra.Command, c *client.Client, name, action, result string, dry bool) (chat.User, error) {
+	u, err := findUser(cmd.Context(), c, name)
+	if err != nil {
+		return u, err
+	}
 	if dry {
 		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s %s\n", u.Name, result)
-		return showJSON(cmd, u, userTable(u))
+		return u, nil
 	}
-	if u, err = c.SetAccountStatus(cmd.Context(), u.ID, action); err != nil {
-		return err
+	if u, err = c.SetAccountStatus(cmd.Context(), u.ID, action); err == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
-	return showJSON(cmd, u, userTable(u))
+	return u, err
 }
 
 func userSignOut() *cobra.Command {

@@ -34,13 +34,7 @@ func webhookCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "store the URL now; it is a secret and cannot be shown again")
-		t := table{head: []string{"ID", "CHANNEL", "URL"}}
-		t.add(hook.ID, "#"+hook.ChannelName, c.WebhookURL(hook))
-		return showJSON(cmd, struct {
-			chat.Webhook
-			URL string `json:"url"`
-		}{hook.Webhook, c.WebhookURL(hook)}, t)
+		return showWebhookURL(cmd, c, hook)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *channel == "" {
@@ -52,6 +46,19 @@ func webhookCreate() *cobra.Command {
 		return run(cmd, args)
 	}
 	return cmd
+}
+
+// webhookWithURL is the JSON form of a new webhook.
+type webhookWithURL struct {
+	chat.Webhook
+	URL string `json:"url"`
+}
+
+func showWebhookURL(cmd *cobra.Command, c *client.Client, hook chat.NewWebhook) error {
+	fmt.Fprintln(cmd.ErrOrStderr(), "store the URL now; it is a secret and cannot be shown again")
+	t := table{head: []string{"ID", "CHANNEL", "URL"}}
+	t.add(hook.ID, "#"+hook.ChannelName, c.WebhookURL(hook))
+	return showJSON(cmd, webhookWithURL{hook.Webhook, c.WebhookURL(hook)}, t)
 }
 
 func webhookList() *cobra.Command {
@@ -74,16 +81,39 @@ func webhookTable(hooks ...chat.Webhook) table {
 	return t
 }
 
+// webhookID returns the ID in a webhook's URL, or else arg itself.
+func webhookID(arg string) string {
+	if token, ok := cellapi.ParseBotCredential(arg[strings.LastIndex(arg, "/")+1:]); ok {
+		return token.ID
+	}
+	return arg
+}
+
+func webhookRotate() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rotate WEBHOOK", Short: "Replace a webhook's ID and URL; the old URL stops working immediately", Args: exactArgs("WEBHOOK"),
+		Example: "  parley webhook rotate H01JG0M5ZP8Q3W9XKT2V7RC4BD --workspace acme",
+	}
+	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if _, err := asJSON(cmd); err != nil { // before the old URL stops working
+			return err
+		}
+		hook, err := c.RotateWebhook(cmd.Context(), webhookID(args[0]))
+		if err != nil {
+			return err
+		}
+		return showWebhookURL(cmd, c, hook)
+	})
+	return cmd
+}
+
 func webhookRevoke() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke WEBHOOK", Short: "Revoke an incoming webhook, given its ID or its URL", Args: exactArgs("WEBHOOK"),
 		Example: "  parley webhook revoke H01JG0M5ZP8Q3W9XKT2V7RC4BD --workspace acme",
 	}
 	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, args []string) error {
-		id := args[0]
-		if token, ok := cellapi.ParseBotCredential(id[strings.LastIndex(id, "/")+1:]); ok {
-			id = token.ID
-		}
+		id := webhookID(args[0])
 		if err := c.RevokeWebhook(cmd.Context(), id); err != nil {
 			return err
 		}

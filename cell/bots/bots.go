@@ -141,6 +141,30 @@ func (s *Service) List(ctx context.Context, p topology.Place) (chat.BotList, err
 	return out, err
 }
 
+// IssuedTo returns the bots and webhooks whose current secrets a user received by creating or rotating them.
+func (s *Service) IssuedTo(ctx context.Context, p topology.Place, u topology.UserID) (out chat.UserIntegrations, err error) {
+	if _, err := s.directory.User(ctx, p, u); err != nil {
+		return out, err
+	}
+	bots, err := s.List(ctx, p)
+	if err != nil {
+		return out, err
+	}
+	rotators, err := s.directory.BotRotators(ctx, p)
+	if err != nil {
+		return out, err
+	}
+	out.Bots = slices.DeleteFunc(bots.Bots, func(b chat.Bot) bool {
+		if by, rotated := rotators[b.ID]; rotated {
+			return by != u
+		}
+		return b.CreatedBy != u
+	})
+	webhooks, err := s.Webhooks(ctx, p)
+	out.Webhooks = slices.DeleteFunc(webhooks.Webhooks, func(w chat.Webhook) bool { return w.CreatedBy != u })
+	return out, err
+}
+
 // SetScopes replaces a bot's scopes. Its open sockets close, so that it reconnects with the new ones.
 func (s *Service) SetScopes(ctx context.Context, p topology.Place, id topology.UserID, scopes []string) (chat.Bot, error) {
 	scopes, err := normalizeScopes(scopes)

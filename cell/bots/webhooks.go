@@ -48,6 +48,16 @@ func (s *Service) Webhooks(ctx context.Context, p topology.Place) (chat.WebhookL
 	return out, err
 }
 
+// RotateWebhook replaces a webhook with one that has the same settings and a new ID and URL.
+func (s *Service) RotateWebhook(ctx context.Context, p topology.Place, by topology.UserID, id string) (chat.NewWebhook, error) {
+	token := newCredential(cellapi.WebhookToken, p, ids.New(webhookKind))
+	w, err := s.directory.ReplaceWebhook(ctx, p, id, directory.Webhook{ID: token.ID, Hash: token.Hash(), CreatedBy: by})
+	if err != nil {
+		return chat.NewWebhook{}, err
+	}
+	return chat.NewWebhook{Webhook: describeWebhook(w), Path: chat.WebhookPath + token.Token()}, nil
+}
+
 // RevokeWebhook deletes a webhook. Its user stays in the channel.
 func (s *Service) RevokeWebhook(ctx context.Context, p topology.Place, id string) error {
 	return s.directory.RevokeWebhook(ctx, p, id)

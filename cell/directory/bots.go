@@ -218,6 +218,20 @@ func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology
 	return d.updateBot(ctx, p, id, rotateTokens(h))
 }
 
+// BotRotators returns who last rotated each bot's tokens, as far as the audit log reaches. The user is
+// empty for a service token. It skips the rotations that a restore repeated, which have no actor.
+func (d *Directory) BotRotators(ctx context.Context, p topology.Place) (map[topology.UserID]topology.UserID, error) {
+	scan := func(s scanner) (r [2]topology.UserID, err error) { err = s.Scan(&r[0], &r[1]); return r, err }
+	rows, err := queryAll(ctx, d, scan, `SELECT target, actor FROM audit_log WHERE workspace = $1 AND generation = $2 AND id IN (
+		SELECT MAX(id) FROM audit_log WHERE workspace = $1 AND generation = $2 AND action = 'bot.rotate' AND detail NOT LIKE $3 GROUP BY target)`,
+		p.Workspace, p.Generation, "%, "+repeatedByRestore)
+	out := make(map[topology.UserID]topology.UserID, len(rows))
+	for _, r := range rows {
+		out[r[0]] = r[1]
+	}
+	return out, err
+}
+
 // botEdit changes a bot, and returns the audit entry.
 type botEdit func(*txn, *Bot) (AuditEntry, error)
 

@@ -123,26 +123,45 @@ func checkWebhookUser(ctx context.Context, tx *txn, p topology.Place, id topolog
 
 // CreateWebhook stores a webhook for a user from EnsureWebhookUser. It fills in the names and the time.
 func (d *Directory) CreateWebhook(ctx context.Context, p topology.Place, w Webhook) (stored Webhook, err error) {
-	err = d.tx(ctx, func(tx *txn) error {
+	err = d.tx(ctx, func(tx *txn) (err error) {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
 		if err := checkRoom(ctx, tx, p, `webhooks WHERE`, "webhooks", chat.WebhooksMax); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO webhooks (workspace, generation, id, bot, channel, locked, hash, created_by, created) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-			p.Workspace, p.Generation, w.ID, w.User.ID, w.Channel, boolToInt(w.Locked), w.Hash, w.CreatedBy, tx.now().UnixMicro())
-		if err != nil {
-			return err
-		}
-		if stored, err = loadWebhook(ctx, tx, p, w.ID); err != nil {
+		if stored, err = insertWebhook(ctx, tx, p, w); err != nil {
 			return err
 		}
 		// The bot may have been revoked since EnsureWebhookUser.
-		if err := checkWebhookUser(ctx, tx, p, stored.User.ID, stored.User.Name, stored.User.Inactive); err != nil {
+		return checkWebhookUser(ctx, tx, p, stored.User.ID, stored.User.Name, stored.User.Inactive)
+	})
+	return stored, err
+}
+
+func insertWebhook(ctx context.Context, tx *txn, p topology.Place, w Webhook) (Webhook, error) {
+	_, err := tx.ExecContext(ctx, `INSERT INTO webhooks (workspace, generation, id, bot, channel, locked, hash, created_by, created) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+		p.Workspace, p.Generation, w.ID, w.User.ID, w.Channel, boolToInt(w.Locked), w.Hash, w.CreatedBy, tx.now().UnixMicro())
+	if err != nil {
+		return w, err
+	}
+	if w, err = loadWebhook(ctx, tx, p, w.ID); err != nil {
+		return w, err
+	}
+	return w, insertAudit(ctx, tx, p, w.auditEntry("webhook.create"))
+}
+
+// ReplaceWebhook revokes the webhook old, and creates one with its settings and the ID, Hash and
+// CreatedBy of next. The ID changes so that a restore, which repeats revocations, cannot revive the old URL.
+func (d *Directory) ReplaceWebhook(ctx context.Context, p topology.Place, old string, next Webhook) (stored Webhook, err error) {
+	err = d.tx(ctx, func(tx *txn) error {
+		w, err := deleteWebhook(ctx, tx, p, old)
+		if err != nil {
 			return err
 		}
-		return insertAudit(ctx, tx, p, stored.auditEntry("webhook.create"))
+		w.ID, w.Hash, w.CreatedBy = next.ID, next.Hash, next.CreatedBy
+		stored, err = insertWebhook(ctx, tx, p, w)
+		return err
 	})
 	return stored, err
 }
@@ -150,18 +169,24 @@ func (d *Directory) CreateWebhook(ctx context.Context, p topology.Place, w Webho
 // RevokeWebhook deletes a webhook.
 func (d *Directory) RevokeWebhook(ctx context.Context, p topology.Place, id string) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
-			return err
-		}
-		w, err := loadWebhook(ctx, tx, p, id)
-		if err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id); err != nil {
-			return err
-		}
-		return insertAudit(ctx, tx, p, w.auditEntry("webhook.revoke"))
+		_, err := deleteWebhook(ctx, tx, p, id)
+		return err
 	})
+}
+
+// deleteWebhook locks the workspace, and deletes and returns a webhook.
+func deleteWebhook(ctx context.Context, tx *txn, p topology.Place, id string) (Webhook, error) {
+	if err := lockForWrite(ctx, tx, p); err != nil {
+		return Webhook{}, err
+	}
+	w, err := loadWebhook(ctx, tx, p, id)
+	if err != nil {
+		return w, err
+	}
+	if _, err := tx.ExecContext(ctx, `DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id); err != nil {
+		return w, err
+	}
+	return w, insertAudit(ctx, tx, p, w.auditEntry("webhook.revoke"))
 }
 
 func (w Webhook) auditEntry(action string) AuditEntry {

@@ -114,6 +114,7 @@ func TestScopes(t *testing.T) {
 			o.can(line + " --workspace acme")
 		}
 		hook := regexp.MustCompile(`"id": *"(\w+)"`).FindStringSubmatch(o.can("webhook list --workspace acme -o json"))[1]
+		hook = regexp.MustCompile(`"id": *"(\w+)"`).FindStringSubmatch(o.can("webhook rotate " + hook + " --workspace acme -o json"))[1]
 		o.can("webhook revoke "+hook+" --workspace acme", "workspace token acme --user ann", "workspace token acme --role admin")
 		o.can("workspace review acme", "workspace unlock acme")
 		o.can("user deactivate ann --workspace acme", "user restore ann --workspace acme", "user sign-out ann --workspace acme")

@@ -445,10 +445,49 @@ test('the audit log describes these changes, and can be filtered', async () => {
   await shows(page, 'No entries found')
 })
 
+test('an admin can remove a member from a public channel', async () => {
+  await page.goto(`${origin}/w/acme`)
+  await ann.open('general')
+  await page.getByTitle('Channel details').click()
+  await button(ann.pane, 'Remove erin').waitFor()
+  await button(ann.pane, 'Remove erin').click()
+  await confirm('Remove')
+  await gone(button(ann.pane, 'Remove erin'))
+})
+
+test('deactivating an admin offers to replace the secrets that they received', async () => {
+  await cluster.admin('users', { users: [{ name: 'leaver', admin: true }] })
+  const token = (await cluster.run('workspace', 'token', 'acme', '--user', 'leaver', '--role', 'admin')).trim()
+  const create = async (what: string, body: unknown) =>
+    (await (await post(`${origin}/api/v1/admin/${what}`, body, token)).json()) as Record<string, string>
+  const channel = await create('channels', { name: 'handover' })
+  const bot = await create('bots', { name: 'backup' })
+  const url = origin + (await create('webhooks', { channel_id: channel.id })).path
+
+  await open('members')
+  await findMember('leaver')
+  await choose(page, 'Actions for leaver', 'Deactivate account')
+  await confirm('Deactivate account')
+  await row('Bots and webhooks of leaver', '#handover').waitFor()
+  await inspect('rotate-secrets')
+  await button(dialog(), 'Replace URL').click()
+  const replaced = await valueOf('Webhook URL')
+  await confirm('Done')
+  await button(dialog(), 'Replace tokens').click()
+  expect(await valueOf('Bot token')).not.toBe(bot.token)
+  await confirm('Done')
+  await shows(dialog(), 'leaver has not created or replaced any token or URL that still works.')
+  await confirm('Done')
+  expect((await post(url, { text: 'Too late' })).status).toBe(404)
+  expect(await (await post(replaced, { text: 'Still here' })).text()).toBe('ok')
+  expect(await (await post(`${origin}/slack/api/users.list`, {}, bot.token)).json()).toMatchObject({ ok: false })
+  await cluster.run('webhook', 'revoke', replaced, '--workspace', 'acme')
+})
+
 test('the pages are translated', async () => {
   await page.evaluate(() => localStorage.setItem('parley.language', 'de'))
   await open('audit')
-  await row('Audit-Log', 'ann hat bob deaktiviert').waitFor()
+  await row('Audit-Log', 'ann hat leaver deaktiviert').waitFor()
   await page.getByRole('link', { name: 'Integrationen' }).click()
   await shows(page, 'Noch keine Webhooks')
   await inspect('german')

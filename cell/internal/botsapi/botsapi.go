@@ -26,6 +26,10 @@ type webhookIn struct {
 	Webhook string `path:"webhook_id"`
 }
 
+type userIn struct {
+	User topology.UserID `path:"user_id"`
+}
+
 type handlers struct{ bots *bots.Service }
 
 // Register adds the routes to r. It adds none if s is nil.
@@ -43,6 +47,10 @@ func Register(r *route.Router, s *bots.Service) {
 	route.Add(r, route.Admins, http.MethodGet, webhooks, "admin-list-webhooks", "List the workspace's incoming webhooks", http.StatusOK, 0, h.listWebhooks)
 	route.Add(r, route.Admins, http.MethodPost, webhooks, "admin-create-webhook", "Create an incoming webhook", http.StatusCreated, chat.BodyBytesMax, h.createWebhook)
 	route.Add(r, route.Admins, http.MethodDelete, webhooks+"/{webhook_id}", "admin-revoke-webhook", "Revoke an incoming webhook", http.StatusNoContent, 0, h.revokeWebhook)
+	route.Add(r, route.Admins, http.MethodPost, webhooks+"/{webhook_id}/rotate", "admin-rotate-webhook", "Replace an incoming webhook with one that has a new ID and URL",
+		http.StatusOK, chat.BodyBytesMax, h.rotateWebhook)
+	route.Add(r, route.Admins, http.MethodGet, "/api/v1/admin/users/{user_id}/integrations", "admin-list-user-integrations",
+		"List the bots and webhooks whose current secrets a user created or rotated", http.StatusOK, 0, h.listIssued)
 	route.AddInternal(r, route.Internal{Path: cellapi.PathBotIdentity, Locked: problem.Unavailable}, h.bots.Identify)
 }
 
@@ -84,4 +92,15 @@ func (h *handlers) createWebhook(ctx context.Context, in *route.Body[chat.Create
 
 func (h *handlers) revokeWebhook(ctx context.Context, in *webhookIn) (*struct{}, error) {
 	return nil, h.bots.RevokeWebhook(ctx, route.CallerOf(ctx).Place, in.Webhook)
+}
+
+func (h *handlers) rotateWebhook(ctx context.Context, in *webhookIn) (*route.Body[chat.NewWebhook], error) {
+	c := route.CallerOf(ctx)
+	out, err := h.bots.RotateWebhook(ctx, c.Place, c.User, in.Webhook)
+	return route.Respond(out), err
+}
+
+func (h *handlers) listIssued(ctx context.Context, in *userIn) (*route.Body[chat.UserIntegrations], error) {
+	out, err := h.bots.IssuedTo(ctx, route.CallerOf(ctx).Place, in.User)
+	return route.Respond(out), err
 }

@@ -92,8 +92,17 @@ type CreateWebhookRequest struct {
 	Locked    bool               `json:"locked,omitempty" doc:"ignore the channel field of a payload, which can otherwise select a public channel or a user"`
 }
 
-// NewWebhook is a webhook with its secret path, which cannot be read again.
+// NewWebhook is a webhook with its secret path, which cannot be read again. POST
+// /api/v1/admin/webhooks/{webhook_id}/rotate replaces a webhook with one that has the same settings and
+// a new ID and path, and also responds with it.
 type NewWebhook struct {
 	Webhook
 	Path string `json:"path" doc:"/hooks/TOKEN; the webhook's URL is an edge's URL followed by this path"`
+}
+
+// UserIntegrations is the response to GET /api/v1/admin/users/{user_id}/integrations: the bots and
+// webhooks whose current secrets were shown to a user, and which keep working if that user is deactivated.
+type UserIntegrations struct {
+	Bots     []Bot     `json:"bots" doc:"sorted by name"`
+	Webhooks []Webhook `json:"webhooks" doc:"oldest first"`
 }

@@ -20,6 +20,7 @@
   import EditScopes from './EditScopes.svelte'
   import NewBot from './NewBot.svelte'
   import NewWebhook from './NewWebhook.svelte'
+  import { baseUrlField, revealTokens, revealUrl } from './secrets'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -42,24 +43,18 @@
   let revealed = $state.raw<Revealed>()
   const onclose = () => (dialog = undefined)
 
-  const baseUrl = $derived({ label: a.baseUrl, value: `${location.origin}/slack/api/`, hint: a.baseUrlHint })
+  const baseUrl = $derived(baseUrlField())
   const commandsOf = (bot: api.Bot) => commands.filter((c) => c.bot_user_id === bot.id)
   const creation = ({ created_by, created_ts }: api.Bot | api.Webhook) =>
     a.created(formatShort(Date.parse(created_ts)), created_by ? workspace.user(created_by).label : '')
 
   function showTokens(bot: api.BotTokens) {
-    const secrets = [
-      { label: a.botToken, value: bot.token, hint: a.botTokenHint },
-      { label: a.appToken, value: bot.app_token, hint: a.appTokenHint },
-      baseUrl,
-    ]
-    revealed = { title: a.tokensOf(bot.name), text: a.tokensShownOnce, secrets }
+    revealed = revealTokens(bot)
     void reload()
   }
 
-  function showWebhook({ path, channel_name }: api.Webhook & { path: string }) {
-    const secrets = [{ label: a.webhookUrl, value: location.origin + path, hint: a.webhookUrlHint }]
-    revealed = { title: a.webhookFor(channel_name), text: a.webhookShownOnce, secrets }
+  function showWebhook(webhook: api.WebhookWithPath) {
+    revealed = revealUrl(webhook)
     void reload()
   }
 

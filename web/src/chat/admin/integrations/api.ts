@@ -31,6 +31,17 @@ export interface Webhook {
   created_ts: string
 }
 
+/** A webhook with its secret path, which the server returns only once. */
+export interface WebhookWithPath extends Webhook {
+  path: string
+}
+
+/** The bots and webhooks whose current secrets a user created or replaced. */
+export interface UserIntegrations {
+  bots: Bot[]
+  webhooks: Webhook[]
+}
+
 const botsPath = '/api/v1/admin/bots'
 const webhooksPath = '/api/v1/admin/webhooks'
 const botPath = (id: string) => `${botsPath}/${encodeURIComponent(id)}`
@@ -79,10 +90,18 @@ export async function listWebhooks({ api }: Workspace): Promise<Webhook[]> {
 export function createWebhook(
   { api }: Workspace,
   webhook: { channel_id: string; name?: string; locked: boolean },
-): Promise<Webhook & { path: string }> {
+): Promise<WebhookWithPath> {
   return api.post(webhooksPath, webhook, { idempotent: false })
 }
 
 export function revokeWebhook({ api }: Workspace, id: string): Promise<unknown> {
   return api.call('DELETE', `${webhooksPath}/${encodeURIComponent(id)}`)
+}
+
+export function rotateWebhook({ api }: Workspace, id: string): Promise<WebhookWithPath> {
+  return api.post(`${webhooksPath}/${encodeURIComponent(id)}/rotate`, {}, { idempotent: false })
+}
+
+export function integrationsOf({ api }: Workspace, userId: string): Promise<UserIntegrations> {
+  return api.get(`/api/v1/admin/users/${encodeURIComponent(userId)}/integrations`)
 }

@@ -12,6 +12,7 @@
   import { roleOf } from '../../people/role'
   import { t } from '../../t'
   import Columns from '../Columns.svelte'
+  import { integrationsOf } from '../integrations/api'
   import InviteAll from '../invitations/InviteAll.svelte'
   import List from '../List.svelte'
   import { loaded, loadOnChange, Pager } from '../resource.svelte'
@@ -22,6 +23,7 @@
   import { listMembers, resetSecondFactor, setStatus, unlinkSso, type Member } from './api'
   import EditRole from './EditRole.svelte'
   import ResetPassword from './ResetPassword.svelte'
+  import RotateSecrets from './RotateSecrets.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -31,7 +33,7 @@
   loadOnChange(() => ({ ...filter }), members.first)
   const methods = loaded(() => getMethods(workspace))
 
-  let dialog = $state.raw<{ kind: 'role' | 'password'; member: Member; name: string }>()
+  let dialog = $state.raw<{ kind: 'role' | 'password' | 'secrets'; member: Member; name: string }>()
   let invitingAll = $state(false)
   const onclose = () => (dialog = undefined)
 
@@ -41,6 +43,16 @@
     await request
     toast(confirmation)
     void members.load()
+  }
+
+  /** Deactivates a member, and offers to replace the bot tokens and webhook URLs that they received. */
+  async function deactivate(member: Member) {
+    await setStatus(workspace, member.id, 'deactivate')
+    toastOnError(
+      integrationsOf(workspace, member.id).then(({ bots, webhooks }) => {
+        if (bots.length + webhooks.length > 0) dialog = { kind: 'secrets', member, name: nameOf(member) }
+      }),
+    )
   }
 
   function actionsFor(member: Member): (MenuItem | 'line')[] {
@@ -57,7 +69,10 @@
     if (member.admin && !me.owner && id !== me.id) return []
     if (member.inactive) {
       const onselect = () => toastOnError(apply(setStatus(workspace, id, 'restore'), a.restored(name)))
-      return [{ label: a.restore, onselect }]
+      return [
+        { label: a.restore, onselect },
+        { label: a.reviewSecrets, onselect: () => (dialog = { kind: 'secrets', member, name }) },
+      ]
     }
     const role = {
       label: member.guest ? a.changeRoleOrChannels : a.changeRole,
@@ -73,7 +88,7 @@
       ...(me.owner && methods.value?.sso ? [confirmed('unlinkSso', () => unlinkSso(workspace, id))] : []),
       confirmed('signOut', () => setStatus(workspace, id, 'sign_out')),
       'line',
-      { ...confirmed('deactivate', () => setStatus(workspace, id, 'deactivate')), danger: true },
+      { ...confirmed('deactivate', () => deactivate(member)), danger: true },
     ]
   }
 </script>
@@ -114,6 +129,8 @@
 
 {#if dialog?.kind === 'role'}
   <EditRole {workspace} member={dialog.member} name={dialog.name} onsaved={members.load} {onclose} />
+{:else if dialog?.kind === 'secrets'}
+  {#if !nav.overlay}<RotateSecrets {workspace} member={dialog.member} name={dialog.name} {onclose} />{/if}
 {:else if dialog}
   <ResetPassword {workspace} member={dialog.member} name={dialog.name} mail={!!methods.value?.mail} {onclose} />
 {/if}

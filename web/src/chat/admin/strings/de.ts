@@ -245,6 +245,12 @@ export const de: typeof en = {
   rotate: 'Tokens ersetzen',
   confirmRotate: (name) =>
     `Die bisherigen Tokens werden ungültig. ${name} ist offline, bis die neuen eingetragen sind.`,
+  rotateUrl: 'URL ersetzen',
+  reviewSecrets: 'Bots und Webhooks prüfen',
+  secretsOf: (name) => `Bots und Webhooks von ${name}`,
+  secretsOfHint: (name) =>
+    `${name} hat diese Tokens und URLs möglicherweise kopiert, und sie sind weiterhin gültig. Ersetze sie und trage die neuen in den Tools ein, die sie verwenden.`,
+  noSecretsOf: (name) => `${name} hat keine Tokens oder URLs erstellt oder ersetzt, die noch gültig sind.`,
   revokeBot: 'Bot widerrufen',
   confirmRevokeBot: (name) =>
     `Tokens, Webhooks und Slash-Befehle von ${name} werden ungültig. Die Nachrichten bleiben erhalten. Das lässt sich nicht rückgängig machen.`,

@@ -242,6 +242,12 @@ export const en = {
   selectNone: 'Select none',
   rotate: 'Replace tokens',
   confirmRotate: (name: string) => `The current tokens stop working, so ${name} is offline until it has the new ones.`,
+  rotateUrl: 'Replace URL',
+  reviewSecrets: 'Review bots and webhooks',
+  secretsOf: (name: string) => `Bots and webhooks of ${name}`,
+  secretsOfHint: (name: string) =>
+    `${name} may have copied these tokens and URLs, and they still work. Replace them, then give the new ones to the tools that use them.`,
+  noSecretsOf: (name: string) => `${name} has not created or replaced any token or URL that still works.`,
   revokeBot: 'Revoke bot',
   confirmRevokeBot: (name: string) =>
     `The tokens, webhooks and slash commands of ${name} stop working. Its messages are kept. This can’t be undone.`,
