@@ -57,11 +57,13 @@ const sentences = {
   'channel.access': (actor, target) => `${actor} used admin access to read #${target}`,
   'channel.delete_message': (actor, target) => `${actor} deleted another user’s message in ${target}`,
   'channel.add_members': (actor, target) => `${actor} added members to #${target}`,
+  'channel.remove_member': (actor, target) => `${actor} removed a member from #${target}`,
   'channel.delete': (actor) => `${actor} deleted a channel`,
   'retention.set': (actor, target) =>
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
+  'storage.cancel_upload': (actor, target) => `${actor} canceled an upload${target ? ` by ${target}` : ''}`,
   'workspace.lock': () => 'The workspace was locked after a failover or a restore',
   'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
   'bot.create': (actor) => `${actor} created a bot`,
