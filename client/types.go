@@ -148,10 +148,13 @@ type (
 	Timestamp                   = chat.Timestamp
 	TypingEvent                 = chat.TypingEvent
 	URev                        = topology.URev
+	UnfinishedUpload            = chat.UnfinishedUpload
 	UnreadResponse              = chat.UnreadResponse
 	UpdateChannelRequest        = chat.UpdateChannelRequest
+	UploadPage                  = chat.UploadPage
 	User                        = chat.User
 	UserID                      = topology.UserID
+	UserIntegrations            = chat.UserIntegrations
 	UserPage                    = chat.UserPage
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent

@@ -57,11 +57,13 @@ export const auditActions: typeof en.auditActions = {
   'channel.access': (actor, target) => `${actor} hat den Admin-Zugriff auf #${target} genutzt`,
   'channel.delete_message': (actor, target) => `${actor} hat in ${target} die Nachricht einer anderen Person gelöscht`,
   'channel.add_members': (actor, target) => `${actor} hat Mitglieder zu #${target} hinzugefügt`,
+  'channel.remove_member': (actor, target) => `${actor} hat ein Mitglied aus #${target} entfernt`,
   'channel.delete': (actor) => `${actor} hat einen Kanal gelöscht`,
   'retention.set': (actor, target) =>
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
+  'storage.cancel_upload': (actor, target) => `${actor} hat einen Upload${target ? ` von ${target}` : ''} abgebrochen`,
   'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
   'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
   'bot.create': (actor) => `${actor} hat einen Bot erstellt`,
