@@ -161,8 +161,9 @@ func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 		}
 		return err
 	}
+	now := time.Now()
 	for _, b := range todo {
-		b.channel.sh.recordApplied(b)
+		b.channel.sh.recordApplied(b, now)
 	}
 	return err
 }
@@ -197,7 +198,7 @@ func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, e
 }
 
 // recordApplied records that b is in the history store and queues its events for the event log.
-func (sh *shard) recordApplied(b deriveBatch) {
+func (sh *shard) recordApplied(b deriveBatch, now time.Time) {
 	last := b.changes[len(b.changes)-1].Rev
 	b.channel.mu.Lock()
 	t := b.channel.tail
@@ -207,7 +208,7 @@ func (sh *shard) recordApplied(b deriveBatch) {
 		sh.lagBytes.Add(-t.rangeBytes(was, last))
 		t.applied = last
 	}
-	t.trim(tailKeep)
+	t.trim(sh.s.recent, now)
 	b.channel.mu.Unlock()
 	sh.scheduleEmit(b.channel.ref, was, last, b.changes)
 }

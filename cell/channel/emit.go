@@ -200,9 +200,8 @@ func (p *eventBatch) add(e *eventBacklog) error {
 	if n := min(len(e.summaries), int(s.upTo-s.above)); n > 0 {                                                //nolint:gosec // at most emitEvents
 		s.known, s.upTo = e.summaries[:n:n], s.above+topology.Rev(n)
 	}
-	c := e.sh.channels[e.ref]
 	e.sh.mu.Unlock()
-	events, err := e.sh.eventsOf(&s, c)
+	events, err := e.sh.eventsOf(&s)
 	if err != nil {
 		return err
 	}
@@ -216,20 +215,15 @@ func (p *eventBatch) add(e *eventBacklog) error {
 	return nil
 }
 
-// eventsOf builds the events for s from its summaries, the in-memory tail or the log, in that order
-// of preference. When it reads the log, it may shorten s.
-func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error) {
+// eventsOf builds the events for s from its summaries or, without them, from the log. When it reads the
+// log, it may shorten s.
+func (sh *shard) eventsOf(s *revRange) ([]eventlog.Event, error) {
 	if len(s.known) > 0 {
 		events := make([]eventlog.Event, len(s.known))
 		for i, b := range s.known {
 			events[i] = b.event(s.ref, s.above+topology.Rev(i)+1)
 		}
 		return events, nil
-	}
-	if c != nil && c.isOpen() {
-		if events := c.eventsOf(s); events != nil {
-			return events, nil
-		}
 	}
 	cs, err := sh.hold.Tail(sh.ctx, s.ref, s.above+1, int(min(s.upTo-s.above, logPage)))
 	if err != nil {
@@ -248,21 +242,6 @@ func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error)
 	}
 	s.upTo = min(s.upTo, cs[len(cs)-1].Rev)
 	return events, nil
-}
-
-// eventsOf builds the events for s from the in-memory tail. It returns nil if the tail does not
-// cover s.
-func (c *openChannel) eventsOf(s *revRange) []eventlog.Event {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s.above+1 < c.tail.from || s.upTo > c.tail.head.Rev {
-		return nil
-	}
-	events := make([]eventlog.Event, 0, s.upTo-s.above)
-	for rev := s.above + 1; rev <= s.upTo; rev++ {
-		events = append(events, eventOf(s.ref, &c.tail.at(rev).Change))
-	}
-	return events
 }
 
 func eventOf(ref topology.ChannelRef, c *change.Change) eventlog.Event {

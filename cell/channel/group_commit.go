@@ -26,13 +26,13 @@ type request struct {
 	// the same channel are serialized.
 	stage func(ctx context.Context, d *draft) (res result, needsCommit bool, err error)
 
-	shutCount    uint64       // admissionCache.shutCount at admission
-	state        atomic.Int32 // reqQueued, reqClaimed or reqCanceled
-	allowDeleted bool         // stage even if the channel is deleted, because this may be a retry of the deletion
-	waits        bool         // the workspace waits for a standby
-	done         chan result  // capacity 1; receives at most one result
-	result       result       // held by the group commit until it is sent on done
-	trace        *commitTrace // nil if the request is not traced
+	shutCount    uint64        // admissionCache.shutCount at admission
+	state        atomic.Int32  // reqQueued, reqClaimed or reqCanceled
+	allowDeleted bool          // stage even if the channel is deleted, because this may be a retry of the deletion
+	waits        bool          // the workspace waits for a standby
+	done         chan struct{} // closed by respond
+	result       result        // the caller may read it once done is closed
+	trace        *commitTrace  // nil if the request is not traced
 }
 
 // commitTrace records spans for the stages of a traced post.
@@ -70,12 +70,18 @@ type result struct {
 // newRequest returns a request for c. shutCount is the value of admissionCache.shutCount before the
 // request was admitted.
 func newRequest(c *openChannel, shutCount uint64, weight, bytes int, stage func(context.Context, *draft) (result, bool, error)) *request {
-	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan result, 1)}
+	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan struct{})}
+}
+
+// respond ends a claimed request.
+func (r *request) respond(res result) {
+	r.result = res
+	close(r.done)
 }
 
 func (r *request) fail(err error) {
 	if r.state.CompareAndSwap(reqQueued, reqClaimed) {
-		r.done <- result{err: err}
+		r.respond(result{err: err})
 	}
 }
 
@@ -87,7 +93,7 @@ func (r *request) finish(err error, began, ended time.Time) {
 	if err != nil {
 		r.result = result{err: err}
 	}
-	r.done <- r.result
+	r.respond(r.result)
 }
 
 // submit queues a request of an open workspace for group commit and waits for its result.
@@ -114,8 +120,8 @@ func (sh *shard) enqueueAndWait(ctx context.Context, r *request) (result, error)
 		return result{}, err
 	}
 	select {
-	case res := <-r.done:
-		return res, res.err
+	case <-r.done:
+		return r.result, r.result.err
 	case <-ctx.Done():
 	}
 	if r.state.CompareAndSwap(reqQueued, reqCanceled) {
@@ -137,7 +143,7 @@ type draft struct {
 	from         topology.Rev // the first rev in memory when the draft began
 	baseRev      topology.Rev // the confirmed head when the draft began
 	entries      []entry
-	keys         map[keyID]int // index in entries
+	keys         map[keyID]int // index in entries, of all but the first, which most drafts have alone
 	threads      map[topology.Seq]topology.Seq
 	states       map[topology.MessageID]*messageState // the messages that the draft amends
 	publishAfter topology.Rev                         // changes up to this rev were imported or copied and are not published
@@ -179,7 +185,7 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 		d.head.Expired = c.Bound(d.head.Expired)
 	}
 	c.HeadSeq = d.head.Seq
-	if c.ClientMsgID != "" {
+	if c.ClientMsgID != "" && len(d.entries) > 0 {
 		if d.keys == nil {
 			d.keys = map[keyID]int{}
 		}
@@ -224,11 +230,11 @@ func (cp *commitPipeline) groupCommit(batch []*request) []*request {
 func (r *request) prepare() bool {
 	d, sh := r.channel.draft, r.channel.sh
 	if r.shutCount != sh.s.admission.shutCount.Load() && !failpoint.Mutant(failpoint.OpenDoor) {
-		r.done <- result{err: errReadmit}
+		r.respond(result{err: errReadmit})
 		return false
 	}
 	if d.deleted && !r.allowDeleted {
-		r.done <- result{err: errChannelDeleted()}
+		r.respond(result{err: errChannelDeleted()})
 		return false
 	}
 	d.waits = d.waits || r.waits
@@ -237,7 +243,7 @@ func (r *request) prepare() bool {
 		res, needsCommit = result{err: sh.notOwnerIfClosed(err)}, false
 	}
 	if !needsCommit {
-		r.done <- res
+		r.respond(res)
 		return false
 	}
 	r.result = res
@@ -360,7 +366,7 @@ func (sh *shard) appendToTail(d *draft) {
 	c := d.channel
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tail.grow(len(d.entries))
+	c.tail.grow(d.entries)
 	for _, e := range d.entries {
 		c.tail.add(e)
 	}

@@ -53,14 +53,17 @@ func newPastKeys(m history.Checkpoint) pastKeys {
 	return pastKeys{from: m.Applied + 1, missingUntil: m.TS}
 }
 
-func (k keyID) bytes() []byte { return append(append([]byte(k.author), 0), k.key...) }
+// keyBytes fits the usual key, so that its bytes can stay on the stack.
+const keyBytes = 128
+
+func (k keyID) appendTo(b []byte) []byte { return append(append(append(b, k.author...), 0), k.key...) }
 
 func (p *pastKeys) add(k keyID, ts int64) {
 	if n := len(p.filters); n == 0 || p.filters[n-1].left == 0 {
 		p.grow(ts)
 	}
 	s := &p.filters[len(p.filters)-1]
-	s.Add(k.bytes())
+	s.Add(k.appendTo(make([]byte, 0, keyBytes)))
 	s.left--
 	s.newest = max(s.newest, ts)
 }
@@ -95,7 +98,7 @@ func (p *pastKeys) isNew(k keyID, now time.Time) bool {
 	if !p.complete(now) {
 		return false
 	}
-	b := k.bytes()
+	b := k.appendTo(make([]byte, 0, keyBytes))
 	for i := range p.filters {
 		if p.filters[i].Test(b) {
 			return false

@@ -354,10 +354,11 @@ func (s *Server) requestEviction() {
 	}
 }
 
-// evict enforces CacheBytes and ChannelsMax. It first shrinks the tails of the least recently used
+// evict enforces CacheBytes and ChannelsMax. It first shrinks the caches of the least recently used
 // channels. If that is not enough, it closes channels, which costs reads and a write when they are
 // reopened. Channels that are in use or have unapplied changes are never evicted.
 func (s *Server) evict() {
+	s.recent.expire(time.Now())
 	idles, count, bytes := s.idleChannels()
 	s.metrics.open.Set(float64(count))
 	lag, _ := s.lag()
@@ -408,6 +409,7 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 				continue
 			}
 			c.mu.Lock()
+			c.tail.recent = s.recent.prune(c.tail.recent)
 			n, derived := c.tail.memory()+entryBytes, c.tail.applied == c.tail.head.Rev
 			c.mu.Unlock()
 			bytes += n
@@ -420,12 +422,12 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 	return idles, count, bytes
 }
 
-// shrink evicts all but the channel's newest changes and returns the number of bytes freed.
+// shrink drops the channel's cached message states and returns the number of bytes freed.
 func (c *openChannel) shrink() (bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	was := c.tail.memory()
-	c.tail.shrink()
+	c.tail.dropIdleStates()
 	return was - c.tail.memory()
 }
 

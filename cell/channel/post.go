@@ -288,18 +288,15 @@ func (d *draft) completeBroadcast(reply *change.Change, number uint64) bool {
 // pending is true) and then the tail. It queries the store only if changes after asOf, the rev of
 // the caller's lookup, have since been evicted.
 func (d *draft) findByKey(ctx context.Context, k keyID, asOf topology.Rev) (c *change.Change, pending bool, err error) {
-	if i, ok := d.keys[k]; ok {
+	if i, ok := d.keys[k]; ok || len(d.entries) > 0 && (keyID{d.entries[0].Author, d.entries[0].ClientMsgID}) == k {
 		return &d.entries[i].Change, true, nil
 	}
 	d.channel.mu.Lock()
-	first, ok := d.channel.tail.findByKey(k, d.now)
+	first := d.channel.tail.findByKey(k, d.now)
 	covered := d.channel.tail.from <= asOf+1
 	d.channel.mu.Unlock()
-	if ok {
-		return &first, false, nil
-	}
-	if covered {
-		return nil, false, nil
+	if first != nil || covered {
+		return first, false, nil
 	}
 	lookup, err := d.channel.lookupKey(ctx, k, d.now)
 	return lookup.change, false, err
@@ -313,20 +310,16 @@ func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (ke
 	}
 	c.backfillKeys(ctx, now)
 	c.mu.Lock()
-	original, ok := c.tail.findByKey(k, now)
-	out := keyLookup{asOf: c.tail.applied}
+	out := keyLookup{asOf: c.tail.applied, change: c.tail.findByKey(k, now)}
 	// The Bloom filters track their coverage by timestamp, which increases from post to post. That
 	// does not hold for membership changes, because a resumed import can append older messages
 	// after one, so their keys bypass the filters.
-	isNew := !ok && !strings.HasPrefix(k.key, memberKeyPrefix) && c.tail.past.isNew(k, now)
+	isNew := out.change == nil && !strings.HasPrefix(k.key, memberKeyPrefix) && c.tail.past.isNew(k, now)
 	if isNew {
 		out.asOf = c.tail.head.Rev
 	}
 	c.mu.Unlock()
-	if ok {
-		out.change = &original
-	}
-	if ok || isNew {
+	if out.change != nil || isNew {
 		return out, nil
 	}
 	d, ok, err := c.sh.s.deps.History.Deduped(ctx, c.ref, k.author, k.key, now)

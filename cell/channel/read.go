@@ -151,7 +151,7 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	if after+1 >= v.from {
 		es = v.entries[after+1-v.from:]
 		es = limitBytes(es[:min(limit, len(es))])
-	} else if es, err = sh.readLog(ctx, ch, after+1, min(after+topology.Rev(limit), v.head.Rev)); err != nil {
+	} else if es, err = sh.readApplied(ctx, ch, after+1, min(after+topology.Rev(limit), v.head.Rev)); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(es, func(e entry) bool { return e.Kind == change.Forgotten }) {
@@ -185,19 +185,20 @@ func (c *Cluster) Recent(ch topology.ChannelRef, after topology.Rev, limit int) 
 	return nil
 }
 
-func (c *openChannel) recent(after topology.Rev, limit int) []Event {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t := c.tail
-	if after+1 < t.from || after >= t.head.Rev || limit <= 0 {
-		return nil
+// readApplied is like readLog, but prefers the changes that are still in memory.
+func (sh *shard) readApplied(ctx context.Context, ch topology.ChannelRef, from, to topology.Rev) ([]entry, error) {
+	var cached []Event
+	if c := sh.lookupOpen(ch); c != nil {
+		cached = c.recent(from-1, int(to-from+1)) //nolint:gosec // at most maxPageSize
 	}
-	es := t.entries[after+1-t.from:]
-	out := make([]Event, min(limit, len(es)))
-	for i := range out {
-		out[i] = Event{Change: es[i].Change, Payload: es[i].payload}
+	if len(cached) == 0 {
+		return sh.readLog(ctx, ch, from, to)
 	}
-	return out
+	es := make([]entry, len(cached))
+	for i := range cached {
+		es[i] = entry{Change: cached[i].Change, payload: cached[i].Payload}
+	}
+	return limitBytes(es), nil
 }
 
 // readLog reads the changes in [from, to] from the log, up to maxChangesBytes.

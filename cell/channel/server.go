@@ -28,6 +28,7 @@ type Server struct {
 	now       func() time.Time
 	log       *slog.Logger
 	admission *admissionCache
+	recent    *recentLog
 	quotas    *quotas[topology.WorkspaceID]
 	amends    *quotas[workspaceUser]
 	metrics   *metrics
@@ -78,8 +79,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
 		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
-		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst),
-		wake:   make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
+		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst), recent: newRecentLog(cfg.CacheBytes),
+		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
 	s.parking = newParking(s.metrics.parked)

@@ -10,17 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// tailKeep and tailKeepBytes limit the changes that an open channel keeps in memory after they are
-// applied to the history store: two pages of history, or less if the messages are long. tailKeepMin
-// replaces tailKeep under memory pressure.
-const (
-	tailKeep      = 128
-	tailKeepMin   = 8
-	tailKeepBytes = 256 << 10
-	// entryBytes is the overhead of an entry in addition to its text: two structs and its map
-	// entries.
-	entryBytes = 512
-)
+// entryBytes is the overhead of an entry in addition to its text: two structs and its map entries.
+const entryBytes = 512
 
 // entry is a confirmed change in memory, with its client event if that has been encoded.
 type entry struct {
@@ -46,17 +37,19 @@ type thread struct {
 	last   topology.Rev
 }
 
-// tail holds a channel's newest confirmed changes in memory. Invariants:
+// tail holds a channel's confirmed changes until they are in the history store. Invariants:
 //   - entries holds the revs in [from, head.Rev] without gaps.
 //   - from <= applied+1, so older changes are in the history store, unless it lost its latest
 //     writes.
 //   - keys and threads index exactly the changes in entries.
 //   - Entries are immutable, so a view may share them. Redaction replaces the whole slice.
-//   - No entry holds the text of a deleted or expired message.
+//   - recent locates the revs directly before from.
+//   - Neither entries nor recent has the text of a deleted or expired message.
 type tail struct {
 	head    Head
 	from    topology.Rev
 	entries []entry
+	recent  recentIndex
 	applied topology.Rev
 	keys    map[keyID]topology.Rev
 	threads map[topology.Seq]thread
@@ -81,10 +74,12 @@ func newTail(m history.Checkpoint) *tail {
 	}
 }
 
-// grow preallocates space for n more entries, to avoid repeated reallocation when a move or an
-// import adds thousands.
-func (t *tail) grow(n int) {
-	if n >= bulkThreshold && cap(t.entries)-len(t.entries) < n {
+// grow makes room for es, which will be added next. An empty tail takes over their memory. Otherwise it
+// avoids repeated reallocation when a move or an import adds thousands.
+func (t *tail) grow(es []entry) {
+	if n := len(es); len(t.entries) == 0 {
+		t.entries = es[:0:n]
+	} else if n >= bulkThreshold && cap(t.entries)-len(t.entries) < n {
 		t.entries = append(make([]entry, 0, 2*len(t.entries)+n), t.entries...)
 	}
 }
@@ -96,6 +91,9 @@ func (t *tail) add(e entry) {
 	if e.Kind == change.Expired {
 		t.head.Expired = e.Bound(t.head.Expired)
 		t.dropIdleStates()
+	}
+	if e.Kind == change.Expired || e.Kind == change.MessageDeleted || e.Kind == change.Deleted {
+		t.recent = nil
 	}
 	if history.DeletesTopLevel(&e.Change) {
 		t.head.Deleted++
@@ -115,7 +113,7 @@ func (t *tail) add(e entry) {
 
 // memory returns the approximate memory usage of the tail and its caches.
 func (t *tail) memory() int {
-	n := t.bytes + t.past.bytes
+	n := t.bytes + t.past.bytes + 8*len(t.recent)
 	for _, s := range t.states {
 		n += s.bytes()
 	}
@@ -139,45 +137,37 @@ func (t *tail) rangeBytes(above, to topology.Rev) int64 {
 	return int64(n)
 }
 
-// findByKey returns the change with idempotency key k if it is in memory and within the
+// findByKey returns a copy of the change with idempotency key k if it is in the tail and within the
 // deduplication window.
-func (t *tail) findByKey(k keyID, now time.Time) (change.Change, bool) {
+func (t *tail) findByKey(k keyID, now time.Time) *change.Change {
 	e := t.at(t.keys[k])
 	if e == nil || e.TS <= now.Add(-history.Window).UnixMicro() {
-		return change.Change{}, false
+		return nil
 	}
-	return e.Change, true
+	return new(e.Change)
 }
 
-// trim evicts the oldest applied entries until the tail is within keep entries and tailKeepBytes.
-func (t *tail) trim(keep int) {
+// trim moves the applied entries to l.
+func (t *tail) trim(l *recentLog, now time.Time) {
 	if t.trimSuspended > 0 {
 		return
 	}
 	n := 0
-	for left := len(t.entries); n < len(t.entries) && t.entries[n].Rev <= t.applied; n, left = n+1, left-1 {
-		if left <= keep && t.bytes <= tailKeepBytes {
-			break
-		}
+	for ; n < len(t.entries) && t.entries[n].Rev <= t.applied; n++ {
 		t.evict(&t.entries[n])
 	}
-	t.from += topology.Rev(n)
-	t.entries = t.entries[n:]
-	if n > 0 && len(t.entries) == 0 {
-		t.entries = nil
-	}
-}
-
-// shrink trims the tail to tailKeepMin entries. It copies the remaining entries and maps so that
-// the old allocations can be freed.
-func (t *tail) shrink() {
-	t.dropIdleStates()
-	from := t.from
-	if t.trim(tailKeepMin); t.from == from {
+	if n == 0 {
 		return
 	}
-	t.entries = slices.Clone(t.entries)
-	t.keys, t.threads = maps.Collect(maps.All(t.keys)), maps.Collect(maps.All(t.threads))
+	t.recent = l.add(t.recent, t.entries[:n], now)
+	t.from += topology.Rev(n)
+	if t.entries = t.entries[n:]; len(t.entries) > 0 {
+		return
+	}
+	t.entries = nil
+	if n >= bulkThreshold { // maps do not shrink
+		t.keys, t.threads = map[keyID]topology.Rev{}, map[topology.Seq]thread{}
+	}
 }
 
 func (t *tail) evict(e *entry) {
