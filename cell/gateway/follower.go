@@ -36,7 +36,8 @@ type follower struct {
 	repairing bool
 	advanced  chan struct{} // closed when rev advances; nil if there are no waiters
 	groups    map[groupKey]*group
-	recent    []event // most recent events, contiguous and ending at rev
+	catchUps  int     // sessions that are catching up
+	recent    []event // the events since catchUps was last 0, contiguous and ending at rev
 	bytes     int     // total payload size of recent
 }
 
@@ -170,12 +171,8 @@ func (f *follower) emit(e event) {
 	if e.deletesMessage() {
 		f.dropCached()
 	}
-	f.recent = append(f.recent, e)
-	f.bytes += len(e.payload)
-	for len(f.recent) > recentMax || f.bytes > recentBytesMax {
-		f.bytes -= len(f.recent[0].payload)
-		f.recent[0] = event{}
-		f.recent = f.recent[1:]
+	if f.catchUps > 0 {
+		f.buffer(e)
 	}
 	delivered := 0
 	for key, gr := range f.groups {
@@ -195,6 +192,26 @@ func (f *follower) emit(e event) {
 		if member := f.deps.users.find(userKey{f.ref.Place, u}); member != nil {
 			member.requestSync()
 		}
+	}
+}
+
+// buffer keeps e for the sessions that are catching up. The caller must hold f.mu.
+func (f *follower) buffer(e event) {
+	f.recent = append(f.recent, e)
+	f.bytes += len(e.payload)
+	for len(f.recent) > recentMax || f.bytes > recentBytesMax {
+		f.bytes -= len(f.recent[0].payload)
+		f.recent[0] = event{}
+		f.recent = f.recent[1:]
+	}
+}
+
+// countCatchUps adds n to the number of sessions that are catching up.
+func (f *follower) countCatchUps(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.catchUps += n; f.catchUps == 0 {
+		f.recent, f.bytes = nil, 0
 	}
 }
 

@@ -155,6 +155,8 @@ const (
 // replayAndJoin sends the session the events after c, up to the follower's rev, and then adds it to
 // its group.
 func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.Rev, resumed bool) (joined bool, err error) {
+	f.countCatchUps(1)
+	defer f.countCatchUps(-1)
 	for attempt := 0; ; attempt++ {
 		result, events, err := f.tryJoin(s, m, c, resumed, attempt > handoffAttemptsMax)
 		if err != nil || result != joinBehind {
