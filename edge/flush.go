@@ -6,81 +6,85 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 )
 
-// flushers writes out the sockets that received frames in a batch. It makes one non-blocking write
-// per socket and hands anything that does not fit in the kernel buffer to a per-socket writer
-// goroutine. Small batches are written inline by the caller; large ones are divided among one loop
-// per core.
+// flushers writes out the sockets that have received frames, in the order in which they got their first.
+// It makes one non-blocking write per socket and hands anything that does not fit in the kernel buffer
+// to a per-socket writer goroutine.
+//
+// A write costs about the same for one frame as for many, and is the largest cost of a post. The loops
+// therefore yield to all other work. An idle edge writes at once. On a busy one the queue grows, and
+// each write carries the frames that arrived while its socket waited.
 type flushers struct {
-	loops []flushLoop
-}
+	wake chan struct{} // capacity 1
 
-type flushLoop struct {
 	mu      sync.Mutex
-	waiting []*clientSocket
-	wake    chan struct{} // capacity 1
+	waiting []*clientSocket // waiting[next:] is the queue
+	next    int
 }
 
-// inlineMax is the largest number of sockets that the caller flushes itself. Up to this size,
-// handing off costs more than writing.
-const inlineMax = 8
+// flushTurn is the number of sockets that a loop writes before it yields.
+const flushTurn = 16
 
-func newFlushers() *flushers {
-	f := &flushers{loops: make([]flushLoop, runtime.GOMAXPROCS(0))}
-	for i := range f.loops {
-		f.loops[i].wake = make(chan struct{}, 1)
-	}
-	return f
-}
+func newFlushers() *flushers { return &flushers{wake: make(chan struct{}, 1)} }
 
-// flush writes the sockets' queued frames, asynchronously for large batches.
+// flush queues sockets that are not queued yet.
 func (f *flushers) flush(ss []*clientSocket) {
-	if len(ss) <= inlineMax {
-		for _, s := range ss {
-			s.flush(nil)
-		}
+	if len(ss) == 0 {
 		return
 	}
-	share := (len(ss) + len(f.loops) - 1) / len(f.loops)
-	for i := range f.loops {
-		part := ss[:min(share, len(ss))]
-		ss = ss[len(part):]
-		if len(part) == 0 {
-			return
-		}
-		l := &f.loops[i]
-		l.mu.Lock()
-		l.waiting = append(l.waiting, part...)
-		l.mu.Unlock()
-		select {
-		case l.wake <- struct{}{}:
-		default: // a wakeup is already pending
-		}
+	f.mu.Lock()
+	if f.next > len(f.waiting)/2 {
+		f.waiting, f.next = slices.Delete(f.waiting, 0, f.next), 0
+	}
+	f.waiting = append(f.waiting, ss...)
+	f.mu.Unlock()
+	f.wakeLoop()
+}
+
+func (f *flushers) wakeLoop() {
+	select {
+	case f.wake <- struct{}{}:
+	default: // a wakeup is already pending
 	}
 }
 
-// run flushes the sockets assigned to this loop until ctx is done.
-func (l *flushLoop) run(ctx context.Context) {
+// take moves the next sockets to turn, and returns their number and whether others are left.
+func (f *flushers) take(turn []*clientSocket) (n int, more bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n = copy(turn, f.waiting[f.next:])
+	clear(f.waiting[f.next:][:n])
+	f.next += n
+	return n, f.next < len(f.waiting)
+}
+
+// run is one loop. It flushes sockets until ctx is done.
+func (f *flushers) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
-	var spare []*clientSocket
+	var turn [flushTurn]*clientSocket
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.wake:
+		case <-f.wake:
 		}
-		l.mu.Lock()
-		ss := l.waiting
-		l.waiting = spare[:0]
-		l.mu.Unlock()
-		for _, s := range ss {
-			s.flush(scratch)
+		for more := true; more; {
+			var n int
+			if n, more = f.take(turn[:]); more {
+				f.wakeLoop()
+			}
+			for _, s := range turn[:n] {
+				s.flush(scratch)
+			}
+			clear(turn[:n])
+			if more {
+				runtime.Gosched()
+			}
 		}
-		clear(ss)
-		spare = ss
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,8 +134,8 @@ const revalidateSweeps = 8
 func (k *sockets) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	for i := range k.pool.flushers.loops {
-		loops.Go(func() { k.pool.flushers.loops[i].run(ctx) })
+	for range runtime.GOMAXPROCS(0) {
+		loops.Go(func() { k.pool.flushers.run(ctx) })
 	}
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
