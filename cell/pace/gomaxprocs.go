@@ -12,7 +12,7 @@ import (
 // The Go runtime polls the network when it has an idle processor, and otherwise only every 10 ms.
 // On two cores, background work and garbage collection leave none idle, so a post, which crosses
 // the network about six times, takes 50 ms instead of 3 ms. GOMAXPROCS is therefore raised by
-// spareProcessors while background work runs alongside user requests, and the OS shares the cores
+// spareProcessors while bulk work runs alongside user requests, and the OS shares the cores
 // in shorter time slices. At other times the extra processors would make each post 10% more
 // expensive.
 const (

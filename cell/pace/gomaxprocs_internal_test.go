@@ -11,20 +11,26 @@ func TestForProcess_RaisesGOMAXPROCSDuringUserTraffic(t *testing.T) {
 	t.Cleanup(runtime.SetDefaultGOMAXPROCS)
 	p := ForProcess()
 	p.boost = &procBoost{} // even if $GOMAXPROCS is set
-	piece := func() {
-		done, err := p.Acquire(t.Context(), Import)
+	piece := func(k Kind) {
+		done, err := p.Acquire(t.Context(), k)
 		if err != nil {
 			t.Fatal(err)
 		}
 		done()
 	}
-	piece()
+	p.End(p.Begin())
+	piece(Old)
+	if now := runtime.GOMAXPROCS(0); now != before {
+		t.Errorf("GOMAXPROCS with ordinary background work = %d, want %d", now, before)
+	}
+	p.lastRequest.Store(0)
+	piece(Import)
 	if now := runtime.GOMAXPROCS(0); now != before {
 		t.Errorf("GOMAXPROCS without user traffic = %d, want %d", now, before)
 	}
 	p.End(p.Begin())
-	piece()
-	piece()
+	piece(Import)
+	piece(Import)
 	if now := runtime.GOMAXPROCS(0); now != before+spareProcessors {
 		t.Errorf("GOMAXPROCS with user traffic = %d, want %d", now, before+spareProcessors)
 	}

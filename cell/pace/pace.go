@@ -51,6 +51,8 @@ const (
 	// Backlog indexing yields to it as it does to users, because writing messages to the log is
 	// more urgent.
 	importIdleTimeout = 100 * time.Millisecond
+	// importAftermath is how long after an import or copy Old work counts as indexing its messages.
+	importAftermath = time.Minute
 	// maxDelay caps one delay, so that a time slice stalled by a slow disk does not block its kind
 	// of work for minutes.
 	maxDelay = 2 * time.Second
@@ -117,7 +119,7 @@ func (p *Pacer) Acquire(ctx context.Context, k Kind) (done func(), err error) {
 		<-p.slots[k]
 		return nil, err
 	}
-	if k != Fresh && !p.Idle() {
+	if p.needsSpareProcessors(k) {
 		p.boost.extend()
 	}
 	stop := p.measure()
@@ -126,6 +128,15 @@ func (p *Pacer) Acquire(ctx context.Context, k Kind) (done func(), err error) {
 		p.scheduleNext(k, took, busy)
 		<-p.slots[k]
 	}, nil
+}
+
+// needsSpareProcessors reports whether work of kind k would otherwise delay user requests. Ordinary load
+// also causes Old work, such as merges of the search index, but then more processors only add overhead.
+func (p *Pacer) needsSpareProcessors(k Kind) bool {
+	if k == Fresh || p.Idle() {
+		return false
+	}
+	return k != Old || p.now().UnixNano()-p.lastImport.Load() < int64(importAftermath)
 }
 
 // measure starts timing a slice of work. The returned function reports the elapsed wall time and

@@ -16,10 +16,10 @@ const (
 	// Go's default of 100 would double the memory that each one uses.
 	minPercent = 50
 	maxPercent = 800
-	// A busy server raises GOGC to collect about once per targetInterval. maxHeadroom limits the
-	// resulting garbage, in bytes.
+	// A busy server raises GOGC to collect about once per targetInterval. The resulting garbage is limited
+	// to maxHeadroom bytes or the part of the heap that a collection scans, whichever is more.
 	targetInterval = 20 * time.Second
-	maxHeadroom    = 320 << 20
+	maxHeadroom    = 64 << 20
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
 	window         = 5 * time.Second
@@ -82,6 +82,7 @@ func run(ctx context.Context) {
 type heapStats struct {
 	allocated uint64 // total since process start
 	live      uint64 // live heap at the last collection
+	scanned   uint64 // the part of the heap that may contain pointers
 	held      uint64 // live objects, garbage, and free memory not yet returned to the OS
 
 	connections uint64 // number opened since process start
@@ -93,11 +94,12 @@ func readHeap() heapStats {
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/scan/heap:bytes"},
 	}
 	metrics.Read(s)
 	return heapStats{
 		allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64(),
-		connections: connections.Load(),
+		scanned: s[4].Value.Uint64(), connections: connections.Load(),
 	}
 }
 
@@ -115,6 +117,6 @@ func (h heapStats) percent(before heapStats) int {
 	if (h.connections-before.connections)*connectionBytes > h.live/rampUpDivisor {
 		return minPercent
 	}
-	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), maxHeadroom)
+	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), max(maxHeadroom, h.scanned))
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }

@@ -29,11 +29,11 @@ func TestHeap_Percent(t *testing.T) {
 		want                    int
 	}{
 		"before the first collection":  {0, 0, 5000, 0, maxPercent},
-		"busy with a small heap":       {10, 10, 5000, 0, maxPercent},
-		"busy":                         {64, 64, 5000, 0, 500},
+		"busy with a small heap":       {5, 5, 5000, 0, maxPercent},
+		"busy":                         {32, 32, 5000, 0, 200},
 		"busy with a large heap":       {4096, 4096, 5000, 0, minPercent},
-		"busy while caches fill":       {100, 160, 240, 0, 200},
-		"busy while some users log in": {100, 100, 240, 200, 320},
+		"busy while caches fill":       {30, 64, 240, 0, 100},
+		"busy while some users log in": {64, 64, 240, 200, 100},
 		"light load":                   {64, 64, 16, 0, 100},
 		"connections ramp up":          {28, 58, 239, 2000, minPercent},
 		"idle":                         {64, 64, 3, 0, minPercent},
@@ -41,6 +41,15 @@ func TestHeap_Percent(t *testing.T) {
 		now := heapStats{live: c.live << 20, allocated: c.allocated << 20, connections: c.connections}
 		if got := now.percent(heapStats{live: c.before << 20}); got != c.want {
 			t.Errorf("%s: GOGC=%d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestHeap_PercentGrowsWithTheCostOfACollection(t *testing.T) {
+	const gib = 1 << 30
+	for scanned, want := range map[uint64]int{gib / 4: minPercent, 4 * gib: 100} {
+		if got := (heapStats{live: 4 * gib, scanned: scanned, allocated: 5 * gib}).percent(heapStats{}); got != want {
+			t.Errorf("%d bytes to scan: GOGC=%d, want %d", scanned, got, want)
 		}
 	}
 }
