@@ -41,7 +41,7 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	defer remove()
-	s, err := e.parleySubject(ctx, dir, cluster.Seed{Prefix: "bytes", Users: b.Members, Channels: 1, Members: b.Members}, bytesEdges, nil)
+	s, err := e.withQUIC(true).parleySubject(ctx, dir, cluster.Seed{Prefix: "bytes", Users: b.Members, Channels: 1, Members: b.Members}, bytesEdges, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -40,13 +40,21 @@ type Env struct {
 	// Texts is a Slack export whose messages open-loop workloads post; "" = generated texts.
 	Texts string
 
-	tls bool // clients connect over TLS
+	tls  bool // clients connect over TLS
+	quic bool // edges reach cells over QUIC, although they share a process
 }
 
 // withTLS returns a copy of e in which clients use TLS or not.
 func (e *Env) withTLS(on bool) *Env {
 	env := *e
 	env.tls = on
+	return &env
+}
+
+// withQUIC returns a copy of e in which edges reach cells over QUIC or through memory.
+func (e *Env) withQUIC(on bool) *Env {
+	env := *e
+	env.quic = on
 	return &env
 }
 
@@ -199,7 +207,7 @@ func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, 
 		}
 	}()
 	e.Say("parley: starting")
-	s.parley, err = cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data"), Edges: edges, TLS: e.tls})
+	s.parley, err = cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data"), Edges: edges, TLS: e.tls, QUIC: e.quic})
 	if err != nil {
 		return nil, err
 	}

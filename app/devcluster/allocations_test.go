@@ -1,0 +1,67 @@
+//go:build !race
+
+package devcluster_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gorilla/websocket"
+
+	"parley/app/devcluster"
+	"parley/internal/testutil"
+	"parley/internal/topology"
+)
+
+// maxAllocationsPerPost leaves a tenth of headroom. It includes the test's client.
+const maxAllocationsPerPost = 95
+
+// TestPost_Allocations follows a post from the socket through the commit to its ack and its event.
+// Background work can only add allocations, so the lowest of many samples does not depend on the
+// machine's speed.
+func TestPost_Allocations(t *testing.T) {
+	c := devcluster.Default()
+	c.Regions, c.Cells, c.Data, c.PortBase = []topology.RegionID{"eu"}, 1, t.TempDir(), 0
+	var info devcluster.Info
+	testutil.Run(t, func(ctx context.Context, ready func()) error {
+		return devcluster.Run(ctx, c, slog.New(slog.DiscardHandler), func(i devcluster.Info) { info = i; ready() })
+	})
+	ws := info.Workspaces[0]
+	socket, res, err := websocket.DefaultDialer.DialContext(t.Context(), strings.Replace(info.Edges[0].URL, "http", "ws", 1)+"/connect?token="+ws.Users[0].Token, nil)
+	testutil.Must(t, err)
+	testutil.Must(t, res.Body.Close())
+	testutil.CloseAtEnd(t, socket)
+	testutil.Must(t, socket.SetReadDeadline(time.Now().Add(2*time.Minute)))
+	await := func(types ...string) {
+		for left := len(types); left > 0; {
+			_, frame, err := socket.ReadMessage()
+			testutil.Must(t, err)
+			if bytes.HasPrefix(frame, []byte(`{"type":"error"`)) {
+				t.Fatalf("the post failed: %s", frame)
+			}
+			for _, prefix := range types {
+				if len(frame) >= len(prefix) && string(frame[:len(prefix)]) == prefix {
+					left--
+				}
+			}
+		}
+	}
+	await(`{"type":"hello"`)
+	post := fmt.Appendf(nil, `{"type":"post","id":"1","channel_id":%q,"text":%q}`, ws.Channels[0].ID, strings.Repeat("word ", 60))
+	least := math.Inf(1)
+	for range 40 { // 80 posts are within a socket's rate limit
+		least = min(least, testing.AllocsPerRun(1, func() {
+			testutil.Must(t, socket.WriteMessage(websocket.TextMessage, post))
+			await(`{"type":"ack"`, `{"type":"message"`)
+		}))
+	}
+	if least > maxAllocationsPerPost {
+		t.Errorf("a post needs %.0f allocations, and the limit is %d", least, maxAllocationsPerPost)
+	}
+}
