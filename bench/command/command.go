@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 	f.DurationVar(&e.Profile, "profile", 0, "record a CPU profile of this duration in an extra run (requires the go tool)")
 	f.StringVar(&e.Profiles, "profiles", "", "directory to save profiles in")
 	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
-	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare posting and indexing with")
+	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare posting, indexing and channel creation with")
 	flagalias.Add(f, "compare-with", "before")
 	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
@@ -47,7 +47,7 @@ func Command() *cobra.Command {
 		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
-		workspacesCommand(e),
+		workspacesCommand(e), channelsCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
 	)
 	return cmd

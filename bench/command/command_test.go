@@ -65,6 +65,8 @@ func TestCommand_RejectsInvalidFlags(t *testing.T) {
 		{"link", "--runs", "0"},
 		{"fanout", "--for", "1ms"},
 		{"fanout", "--sockets", "0"},
+		{"channels", "--channels", "0"},
+		{"channels", "--members", "1001"},
 		{"report", "--only", "nothing"},
 		{"report", "--rounds", "21"},
 		{"hub", "--listen", "somewhere"},

@@ -50,6 +50,7 @@ type sizes struct {
 	transfer             workload.Transfer
 	upload               workload.UploadMemory
 	standby              workload.Standby
+	channels             workload.Channels
 	restore              workload.Restore
 	bytes                workload.Bytes
 	routes               workload.Routes
@@ -64,7 +65,7 @@ func publishedSizes() *sizes {
 		reactions: workload.ReactionsSize(), connect: workload.ConnectSize(), presence: workload.PresenceSize(), autocomplete: workload.AutocompleteSize(),
 		signIns: workload.SignInsSize(), push: workload.PushSize(), broadcast: workload.BroadcastSize(), transfer: workload.TransferSize(),
 		upload: workload.UploadMemorySize(), standby: workload.StandbySize(), restore: workload.RestoreSize(),
-		bytes: workload.BytesSize(), routes: workload.RoutesSize(), spreading: workload.SpreadingSize(),
+		bytes: workload.BytesSize(), routes: workload.RoutesSize(), spreading: workload.SpreadingSize(), channels: workload.ChannelsSize(),
 	}
 }
 
@@ -85,6 +86,7 @@ func quickSizes() *sizes {
 	s.connect.Many, s.presence.Users, s.presence.BaselineUsers, s.autocomplete.Users = 100, 500, 100, 2000
 	s.spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	s.push.Channels, s.broadcast.Members, s.broadcast.Connected = 20, 4000, 500
+	s.channels.Channels = 50
 	s.transfer.Bytes, s.upload.Bytes = 16_000_000, 50_000_000
 	return s
 }
@@ -115,6 +117,7 @@ func embeddedSections(s *sizes) []section {
 		}},
 		{title: "Standbys and restore", notes: standbyNotes, benchmarks: []benchmark{
 			{"standby", few, s.standby.Run},
+			{"channels", few, s.channels.Run},
 			{"restore", 1, s.restore.Run},
 		}},
 		{title: "Chat features", notes: chatNotes, benchmarks: []benchmark{
