@@ -46,7 +46,7 @@ type AccountTx struct {
 
 // ReadAccounts calls read, possibly more than once. Its queries do not share a snapshot.
 func (d *Directory) ReadAccounts(ctx context.Context, p topology.Place, read func(context.Context, *AccountReader) error) error {
-	return d.call(ctx, func(ctx context.Context) error { return read(ctx, &AccountReader{keyedPool{d.queries, d.keys}, p}) })
+	return d.call(ctx, func(ctx context.Context) error { return read(ctx, &AccountReader{keyedPool{d.read, d.keys}, p}) })
 }
 
 // UpdateAccounts runs update in a transaction, which commits if update returns nil. It may retry, so

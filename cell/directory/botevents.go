@@ -95,7 +95,7 @@ type BotSync struct {
 // edge has the lease. An edge that acquires it gets the progress that the last holder stored.
 func (d *Directory) SyncBot(ctx context.Context, p topology.Place, s BotSync, now time.Time) (held bool, progress string, err error) {
 	var state botSyncState
-	err = d.call(ctx, func(ctx context.Context) (err error) { state, err = readBotSync(ctx, d.queries, p, s); return err })
+	err = d.call(ctx, func(ctx context.Context) (err error) { state, err = readBotSync(ctx, d.read, p, s); return err })
 	if held = state.grants(s, now); err != nil || state.current(s, held, now) {
 		return held && err == nil, "", err
 	}

@@ -59,7 +59,7 @@ func (d *Directory) Bots(ctx context.Context, p topology.Place) ([]Bot, error) {
 // Bot returns a bot, which may be revoked, or NotFound. It is never served from a cache.
 func (d *Directory) Bot(ctx context.Context, p topology.Place, id topology.UserID) (bot Bot, err error) {
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		bot, err = loadBot(ctx, d.queries, p, id)
+		bot, err = loadBot(ctx, d.read, p, id)
 		return err
 	})
 	return bot, err

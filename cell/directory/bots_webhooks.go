@@ -40,7 +40,7 @@ func (d *Directory) Webhooks(ctx context.Context, p topology.Place) ([]Webhook, 
 // Webhook returns a webhook, or NotFound. It is never served from a cache.
 func (d *Directory) Webhook(ctx context.Context, p topology.Place, id string) (w Webhook, err error) {
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		w, err = loadWebhook(ctx, d.queries, p, id)
+		w, err = loadWebhook(ctx, d.read, p, id)
 		return err
 	})
 	return w, err

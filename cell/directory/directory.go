@@ -287,7 +287,6 @@ type Directory struct {
 	engine      engine
 	write       *sql.DB
 	read        *sql.DB
-	queries     querier // the read pool, or a prepared statement cache around it
 	listBatcher *userBatcher[[]Membership]
 	userBatcher *userBatcher[User]
 	watcher     *watcher // nil for an embedded database, which is always reachable

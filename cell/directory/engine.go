@@ -27,6 +27,9 @@ type engine interface {
 	joinUsers(column, value string) string
 	// setFolded stores the folded names of one or more users, without scanning the workspace.
 	setFolded(ctx context.Context, tx *txn, p topology.Place, ids, folded []string) error
+	// selectByKeys returns a query that finds by index the rows of workspace $1 and generation $2 that
+	// have the given keys. Each key is a list of placeholders.
+	selectByKeys(t table, keys []string) string
 	// classify maps a database error to an error with a problem kind.
 	classify(err error) error
 	// rolledBack reports whether a failed COMMIT definitely had no effect.
@@ -169,7 +172,7 @@ func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, e
 		return v, problem.New(problem.NotFound, "%s", notFoundMsg)
 	}
 	err = d.call(ctx, func(ctx context.Context) error {
-		rows, err := queryRows(ctx, d.queries, scan, query, args...)
+		rows, err := queryRows(ctx, d.read, scan, query, args...)
 		if err == nil && len(rows) == 0 {
 			return problem.New(problem.NotFound, "%s", notFoundMsg)
 		}
@@ -188,7 +191,7 @@ func queryAll[T any](ctx context.Context, d *Directory, scan func(scanner) (T, e
 		return nil, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		out, err = queryRows(ctx, d.queries, scan, query, args...)
+		out, err = queryRows(ctx, d.read, scan, query, args...)
 		return err
 	})
 	return out, err

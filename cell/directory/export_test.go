@@ -100,3 +100,9 @@ func (d *Directory) Exec(ctx context.Context, statement string) error {
 	_, err := d.write.ExecContext(ctx, statement)
 	return err
 }
+
+// RowsWritten returns the number of rows that have been inserted, updated or deleted since Open.
+func (d *Directory) RowsWritten(ctx context.Context) (n int, err error) {
+	err = d.write.QueryRowContext(ctx, `SELECT total_changes()`).Scan(&n)
+	return n, err
+}

@@ -19,7 +19,8 @@ const (
 	feedOpened
 )
 
-// feedQuery reads the change feed in one statement, so that all rows come from one snapshot.
+// feedQuery reads the change feed in one statement, so that all rows come from one snapshot. The partial
+// indexes need "entry > 0", which comes last because SQLite starts its scan at the first lower bound.
 const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'outbox'
 	UNION ALL SELECT 1, id, 0, '', '', changed FROM (SELECT id, changed FROM workspaces WHERE changed > $1 LIMIT $2) AS w
 	UNION ALL SELECT CASE WHEN direct = 1 AND kind = 'gained' THEN 5 ELSE 2 END, workspace, generation, channel, member, entry FROM
@@ -27,9 +28,9 @@ const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'ou
 	UNION ALL SELECT 3, workspace, generation, channel, '', entry FROM
 		(SELECT workspace, generation, channel, entry FROM purges WHERE entry > $1 LIMIT $2) AS p
 	UNION ALL SELECT 3, workspace, generation, id, '', entry FROM
-		(SELECT workspace, generation, id, entry FROM channels WHERE entry > 0 AND entry > $1 LIMIT $2) AS c
+		(SELECT workspace, generation, id, entry FROM channels WHERE entry > $1 AND entry > 0 LIMIT $2) AS c
 	UNION ALL SELECT 4, workspace, generation, '', id, entry FROM
-		(SELECT workspace, generation, id, entry FROM users WHERE entry > 0 AND entry > $1 LIMIT $2) AS u`
+		(SELECT workspace, generation, id, entry FROM users WHERE entry > $1 AND entry > 0 LIMIT $2) AS u`
 
 type feedRow struct {
 	kind   int

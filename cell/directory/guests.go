@@ -128,7 +128,7 @@ func checkGuestsMayTalk(ctx context.Context, tx *txn, p topology.Place, by topol
 // UserChannels returns the channels of a user, sorted by name, without direct conversations.
 func (d *Directory) UserChannels(ctx context.Context, p topology.Place, u topology.UserID) (out []Channel, err error) {
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		out, err = userChannels(ctx, d.queries, p, u)
+		out, err = userChannels(ctx, d.read, p, u)
 		return err
 	})
 	return out, err

@@ -144,7 +144,7 @@ func (d *Directory) ReadJournal(ctx context.Context, p topology.Place, after Pos
 		if j, err = readJournalHeader(ctx, tx, p, after); err != nil || j.To == after {
 			return err
 		}
-		if j.Pages, err = readJournalPages(ctx, tx, p, after.Writes); err != nil {
+		if j.Pages, err = d.readJournalPages(ctx, tx, p, after.Writes); err != nil {
 			return err
 		}
 		return d.keys.decryptPages(j.Pages...)
@@ -184,7 +184,7 @@ func readJournalHeader(ctx context.Context, snapshot querier, p topology.Place, 
 	return j, nil
 }
 
-func readJournalPages(ctx context.Context, snapshot querier, p topology.Place, after uint64) (pages []TablePage, _ error) {
+func (d *Directory) readJournalPages(ctx context.Context, snapshot querier, p topology.Place, after uint64) (pages []TablePage, _ error) {
 	changed, err := queryRows(ctx, snapshot, scanRowCursor, `SELECT writes, name, row_key FROM row_changes
 		WHERE workspace = $1 AND generation = $2 AND writes > $3 ORDER BY writes, name, row_key LIMIT $4`, p.Workspace, p.Generation, after, MaxJournalRows+1)
 	if err != nil {
@@ -200,7 +200,7 @@ func readJournalPages(ctx context.Context, snapshot querier, p topology.Place, a
 	size := 0
 	for _, t := range journalTables() {
 		for part := range slices.Chunk(keys[t.name], keysPerPage) {
-			page, err := t.lookup(ctx, snapshot, p, part)
+			page, err := d.lookup(ctx, snapshot, t, p, part)
 			if err != nil {
 				return nil, err
 			}

@@ -1,6 +1,7 @@
 package directory_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -99,5 +100,61 @@ func TestJournal_InvalidatesTheStandbysCaches(t *testing.T) {
 	testutil.Must(t, err)
 	if member, inactive := read(); member || !inactive {
 		t.Errorf("after the journal: member %t, inactive %t", member, inactive)
+	}
+}
+
+// Adding members changes three rows per user: the user, the user's change and the membership.
+func TestJournal_AddingMembersCompilesNothingAndWritesEachRowOnce(t *testing.T) {
+	const members = 50
+	ctx, primary, standby := t.Context(), migrated.Open(t, time.Now), migrated.Open(t, time.Now)
+	copyAt := topology.Place{Workspace: "W1", Generation: 5}
+	testutil.Must(t, primary.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}))
+	at, err := primary.StartJournal(ctx, place, time.Hour)
+	testutil.Must(t, err)
+	_, err = standby.Assign(ctx, "new", []cellapi.AssignmentOrder{{Assignment: cellapi.Assignment{
+		Workspace: "W1", Version: 5, Primary: "old", Epoch: 1, Generation: 1,
+		Standby: cellapi.Standby{ID: 5, Cell: "new", Generation: 5, Status: cellapi.StandbyDegraded},
+	}}})
+	testutil.Must(t, err)
+	claim, err := standby.BeginSeed(ctx, copyAt)
+	testutil.Must(t, err)
+	testutil.Must(t, standby.FinishSeed(ctx, copyAt, claim, directory.Journal{From: at, To: at}))
+	// replicate returns the number of rows that the standby writes.
+	replicate := func(err error) int {
+		t.Helper()
+		testutil.Must(t, err)
+		before, err := standby.RowsWritten(ctx)
+		testutil.Must(t, err)
+		j, err := primary.ReadJournal(ctx, place, at)
+		testutil.Must(t, err)
+		at, err = standby.ApplyJournal(ctx, copyAt, j)
+		testutil.Must(t, err)
+		after, err := standby.RowsWritten(ctx)
+		testutil.Must(t, err)
+		return after - before
+	}
+	users, ids := make([]directory.User, members), make([]topology.UserID, members)
+	for i := range users {
+		ids[i] = topology.UserID(fmt.Sprint("U", i))
+		users[i] = directory.User{ID: ids[i], Name: fmt.Sprint("user", i)}
+	}
+	_, err = primary.PutUsers(ctx, place, users)
+	replicate(err)
+	createChannel := func(ch topology.ChannelID) {
+		_, _, err := primary.CreateChannel(ctx, place, directory.Channel{ID: ch, Name: string(ch)}, nil)
+		replicate(err)
+		e, err := primary.AddMembers(ctx, place, ch, ids, "U1", time.Now())
+		if n := replicate(err); n > 3*members+10 {
+			t.Errorf("the standby wrote %d rows for %d new members", n, members)
+		}
+		if n := replicate(primary.OutboxDone(ctx, e, 2, 0)); n > members+10 {
+			t.Errorf("the standby wrote %d rows for %d join positions", n, members)
+		}
+	}
+	createChannel("C1")
+	inPrimary, inStandby := primary.CountPrepared(t), standby.CountPrepared(t)
+	createChannel("C2")
+	if *inPrimary > 0 || *inStandby > 0 {
+		t.Errorf("for the second channel, the primary compiled %d statements and the standby %d", *inPrimary, *inStandby)
 	}
 }

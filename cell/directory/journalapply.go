@@ -95,13 +95,10 @@ func (d *Directory) applyJournal(ctx context.Context, tx *txn, p topology.Place,
 	return err
 }
 
-// afterStandbyPage runs after a page has replaced the rows in have. Unlike a move's copy, a standby
-// lives long and may have been the primary, so caches can hold its rows and must be invalidated.
+// afterStandbyPage runs after a page of a key range has replaced the rows in have. It invalidates the
+// caches, which replace does for a journal page.
 func (d *Directory) afterStandbyPage(ctx context.Context, tx *txn, have, page TablePage, changed int) error {
-	if len(page.Keys) > 0 {
-		return touchRows(ctx, tx, tx.locked.Place(), page)
-	}
-	if changed == 0 || len(have.Rows) == 0 { // as in the first seeding
+	if len(page.Keys) > 0 || changed == 0 || len(have.Rows) == 0 { // the last as in the first seeding
 		return nil
 	}
 	switch page.Table {
@@ -117,29 +114,6 @@ func (d *Directory) afterStandbyPage(ctx context.Context, tx *txn, have, page Ta
 	default:
 		return nil
 	}
-}
-
-// touchRows adds the rows of a journal page to the change feed.
-func touchRows(ctx context.Context, tx *txn, p topology.Place, page TablePage) error {
-	if page.Table != "users" && page.Table != "channels" && page.Table != "user_changes" {
-		return nil
-	}
-	t, err := journalTable(page.Table)
-	if err != nil {
-		return err
-	}
-	entry, err := nextChangeID(ctx, tx)
-	if err != nil {
-		return err
-	}
-	for _, key := range page.Keys {
-		args := []any{p.Workspace, p.Generation, clampInt64(entry)}
-		query := `UPDATE ` + t.name + ` SET entry = $3 WHERE workspace = $1 AND generation = $2 AND (` + t.key + `) = (` + placeholders(&args, key) + `)`
-		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // purgeMissing queues a purge of a standby's channels that are in had but not in kept. The primary

@@ -44,7 +44,7 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	}
 	// Use separate pools, so that writes waiting for a lock cannot starve reads.
 	d := &Directory{engine: postgres{}, write: newPool(cc, cfg.MaxConns/2), read: newPool(cc, cfg.MaxConns-cfg.MaxConns/2), now: now, log: log}
-	d.initCoalescers().queries = d.read // pgx caches prepared statements itself
+	d.initCoalescers()
 	d.watcher = &watcher{
 		db: newPool(cc, 1, stdlib.OptionShouldPing(neverPing)), callTimeout: cfg.CallMax, pollTimeout: cfg.AwayAfter, staleTTL: cfg.StaleMax, now: now, log: log,
 		closeIdle: func() {
@@ -187,4 +187,10 @@ func (postgres) retryable(err error) bool {
 func (postgres) joinUsers(column, value string) string {
 	return ` CROSS JOIN LATERAL (SELECT * FROM users WHERE workspace = $1 AND generation = $2 AND ` + column + ` >= ` + value +
 		` ORDER BY ` + column + ` LIMIT 2) AS users WHERE ` + column + ` = ` + value
+}
+
+// selectByKeys uses one term per key, because a join may scan the workspace; see lookupClause.
+func (postgres) selectByKeys(t table, keys []string) string {
+	term := `SELECT * FROM ` + t.name + ` WHERE workspace = $1 AND generation = $2 AND (` + t.key + `) = (`
+	return term + strings.Join(keys, `) UNION ALL `+term) + `)`
 }

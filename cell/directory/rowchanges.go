@@ -50,7 +50,7 @@ func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after Row
 	for _, t := range copiedTables() {
 		for part := range slices.Chunk(keys[t.name], keysPerPage) {
 			var page TablePage
-			if err := d.call(ctx, func(ctx context.Context) (err error) { page, err = t.lookup(ctx, d.queries, p, part); return err }); err != nil {
+			if err := d.call(ctx, func(ctx context.Context) (err error) { page, err = d.lookup(ctx, d.read, t, p, part); return err }); err != nil {
 				return out, err
 			}
 			out.Pages = append(out.Pages, page)
@@ -66,23 +66,29 @@ func scanRowCursor(s scanner) (c RowCursor, err error) {
 
 // keysByTable decodes the keys of changed rows.
 func keysByTable(changed []RowCursor) (map[string][][]any, error) {
-	keys := map[string][][]any{}
+	encoded := map[string][]string{}
 	for _, c := range changed {
-		t, err := journalTable(c.Table) // a newer process may have added a table
+		encoded[c.Table] = append(encoded[c.Table], c.Key)
+	}
+	keys := map[string][][]any{}
+	for name, list := range encoded {
+		t, err := journalTable(name) // a newer process may have added a table
 		if err != nil {
 			return nil, err
 		}
-		var key []any
-		dec := json.NewDecoder(strings.NewReader(c.Key))
+		var decoded [][]any
+		dec := json.NewDecoder(strings.NewReader("[" + strings.Join(list, ",") + "]"))
 		dec.UseNumber()
-		if err := dec.Decode(&key); err != nil {
+		if err := dec.Decode(&decoded); err != nil {
 			return nil, err
 		}
-		if key, err = t.parseKey(key); err != nil {
-			return nil, err
-		}
-		if t.name != "purges" || key[0] != "" { // the purge of a whole generation concerns only this cell
-			keys[t.name] = append(keys[t.name], key)
+		for _, key := range decoded {
+			if key, err = t.parseKey(key); err != nil {
+				return nil, err
+			}
+			if t.name != "purges" || key[0] != "" { // the purge of a whole generation concerns only this cell
+				keys[t.name] = append(keys[t.name], key)
+			}
 		}
 	}
 	return keys, nil
@@ -90,13 +96,13 @@ func keysByTable(changed []RowCursor) (map[string][][]any, error) {
 
 // lookup returns the rows that have the given keys. It uses one statement, so that the rows come
 // from one snapshot and cannot conflict on a unique column.
-func (t table) lookup(ctx context.Context, db querier, p topology.Place, keys [][]any) (TablePage, error) {
+func (d *Directory) lookup(ctx context.Context, db querier, t table, p topology.Place, keys [][]any) (TablePage, error) {
 	args := []any{p.Workspace, p.Generation}
-	terms := make([]string, len(keys))
+	lists := make([]string, len(keys))
 	for i, key := range keys {
-		terms[i] = `SELECT * FROM ` + t.name + ` WHERE workspace = $1 AND generation = $2 AND (` + t.key + `) = (` + placeholders(&args, key) + `)`
+		lists[i] = placeholders(&args, key)
 	}
-	out, err := t.selectRows(ctx, db, strings.Join(terms, ` UNION ALL `), args)
+	out, err := t.selectRows(ctx, db, d.engine.selectByKeys(t, lists), args)
 	out.Keys = keys
 	return out, err
 }

@@ -3,12 +3,9 @@ package directory
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"math"
-	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -41,7 +38,7 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 		return TablePage{}, err
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		if out, err = t.page(ctx, d.queries, p, after, nil, clampLimit(limit)); err != nil {
+		if out, err = t.page(ctx, d.read, p, after, nil, clampLimit(limit)); err != nil {
 			return err
 		}
 		return d.keys.decryptPages(out)
@@ -102,12 +99,11 @@ func (t table) selectRows(ctx context.Context, db querier, query string, args []
 			out.Columns = append(out.Columns, c)
 		}
 	}
+	row, into := make([]any, len(columns)), make([]any, len(columns))
+	for i := range row {
+		into[i] = &row[i]
+	}
 	for rows.Next() {
-		row := make([]any, len(columns))
-		into := make([]any, len(columns))
-		for i := range row {
-			into[i] = &row[i]
-		}
 		if err := rows.Scan(into...); err != nil {
 			return out, err
 		}
@@ -239,7 +235,7 @@ func (d *Directory) putPage(ctx context.Context, tx *txn, p topology.Place, r Ta
 	if t.name == outboxTable {
 		t.name = copiedOutbox
 	}
-	have, err := t.coveredBy(ctx, tx, p, r, after)
+	have, err := d.coveredBy(ctx, tx, t, p, r, after)
 	if err == nil {
 		err = d.keys.decryptPages(have)
 	}
@@ -283,9 +279,9 @@ func checkClaim(ctx context.Context, tx *txn, p topology.Place, claim uint64) er
 }
 
 // coveredBy returns the stored rows that a page replaces. after is the page's parsed start key.
-func (t table) coveredBy(ctx context.Context, tx *txn, p topology.Place, r TablePage, after []any) (_ TablePage, err error) {
+func (d *Directory) coveredBy(ctx context.Context, tx *txn, t table, p topology.Place, r TablePage, after []any) (_ TablePage, err error) {
 	if len(r.Keys) > 0 {
-		return t.lookup(ctx, tx, p, r.Keys)
+		return d.lookup(ctx, tx, t, p, r.Keys)
 	}
 	var upTo []any
 	if r.More {
@@ -294,135 +290,4 @@ func (t table) coveredBy(ctx context.Context, tx *txn, p topology.Place, r Table
 		}
 	}
 	return t.page(ctx, tx, p, after, upTo, math.MaxInt32)
-}
-
-// replace deletes and inserts rows so that the stored rows in have become those in want.
-func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, want TablePage) (changed int, err error) {
-	type stored struct{ key, row []any }
-	former := map[string]stored{} // by key; the rows left in this map are deleted
-	for _, row := range have.Rows {
-		key, err := have.key(t, row)
-		if err != nil {
-			return 0, err
-		}
-		same := make([]any, len(want.Columns)) // reordered to match want.Columns
-		for i, c := range want.Columns {
-			same[i] = row[slices.Index(have.Columns, c)]
-		}
-		former[fmt.Sprintf("%#v", key)] = stored{key, same}
-	}
-	var fresh [][]any
-	for _, row := range want.Rows {
-		key, err := want.key(t, row)
-		if err != nil {
-			return 0, err
-		}
-		id := fmt.Sprintf("%#v", key)
-		if old, ok := former[id]; ok && reflect.DeepEqual(old.row, row) {
-			delete(former, id)
-			continue
-		}
-		fresh = append(fresh, row)
-	}
-	for _, old := range former {
-		if err := t.drop(ctx, tx, p, t.key, old.key...); err != nil {
-			return 0, err
-		}
-	}
-	return len(former) + len(fresh), t.insert(ctx, tx, p, want.Columns, tx.keys.encryptRows(t.name, want.Columns, fresh))
-}
-
-// drop deletes the row that has the given values in the given columns.
-func (t table) drop(ctx context.Context, tx *txn, p topology.Place, columns string, values ...any) error {
-	args := []any{p.Workspace, p.Generation}
-	_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND (`+columns+`) = (`+placeholders(&args, values)+`)`, args...)
-	return err
-}
-
-// copyInsertRows is the number of rows per INSERT. Databases limit the number of parameters, and
-// SQLite compares each parameter name with all earlier ones.
-const copyInsertRows = 50
-
-// insert adds rows, first deleting any row that conflicts on a unique column. Such a row has been
-// renamed or deleted in the source cell, and a later page restores it if it still exists.
-func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []string, rows [][]any) error {
-	for _, u := range t.uniqueColumns() {
-		if err := t.dropConflicts(ctx, tx, p, u, slices.Index(columns, u), rows); err != nil {
-			return err
-		}
-	}
-	into := `INSERT INTO ` + t.name + ` (workspace, generation, ` + strings.Join(columns, ", ")
-	counted := t.name == "purges" || t.name == "user_changes"
-	if counted {
-		into += `, ` + entryColumn
-	}
-	for part := range slices.Chunk(rows, copyInsertRows) {
-		args := []any{p.Workspace, p.Generation}
-		values := make([]string, len(part))
-		for i, row := range part {
-			if counted {
-				entry, err := t.entry(ctx, tx)
-				if err != nil {
-					return err
-				}
-				row = append(slices.Clip(row), entry)
-			}
-			values[i] = `($1, $2, ` + placeholders(&args, row) + `)`
-		}
-		if _, err := tx.ExecContext(ctx, into+`) VALUES `+strings.Join(values, ", "), args...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// dropConflicts deletes the rows whose value in a unique column appears in rows at index i. It
-// queries first, because conflicts are rare and one statement per row is slow.
-func (t table) dropConflicts(ctx context.Context, tx *txn, p topology.Place, column string, i int, rows [][]any) error {
-	if i < 0 {
-		return nil
-	}
-	scan := func(s scanner) (v any, err error) { err = s.Scan(&v); return v, err }
-	for part := range slices.Chunk(rows, copyInsertRows) {
-		args, terms := []any{p.Workspace, p.Generation}, make([]string, len(part))
-		for k, row := range part {
-			terms[k] = `SELECT ` + column + ` FROM ` + t.name + ` WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + placeholders(&args, row[i:i+1])
-		}
-		taken, err := queryRows(ctx, tx, scan, strings.Join(terms, ` UNION ALL `), args...)
-		if err != nil {
-			return err
-		}
-		for _, v := range taken {
-			if err := t.dropConflict(ctx, tx, p, column, v); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// dropConflict deletes the row that has a value in a unique column, with the rows derived from it.
-func (t table) dropConflict(ctx context.Context, tx *txn, p topology.Place, column string, value any) error {
-	if t.name == "users" {
-		var n userNames
-		err := tx.QueryRowContext(ctx, `SELECT name, display_name FROM users WHERE workspace = $1 AND generation = $2 AND `+column+` = $3`,
-			p.Workspace, p.Generation, value).Scan(&n.name, &n.displayName)
-		if err != nil {
-			return err
-		}
-		if err := deletePrefixes(ctx, tx, p, n); err != nil {
-			return err
-		}
-	}
-	return t.drop(ctx, tx, p, column, value)
-}
-
-// entry returns the local change ID for a copied row. A purge needs a unique ID. Membership changes
-// use 0, because no cache holds entries for a move's copy; for a standby, see afterStandbyPage.
-func (t table) entry(ctx context.Context, tx *txn) (int64, error) {
-	if t.name != "purges" {
-		return 0, nil
-	}
-	n, err := nextChangeID(ctx, tx)
-	return clampInt64(n), err
 }

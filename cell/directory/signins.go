@@ -206,7 +206,7 @@ func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret s
 		return SignIn{}, 0, errSignIn()
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		signIn, err = signInBySecret(ctx, d.queries, p, id, secret, now)
+		signIn, err = signInBySecret(ctx, d.read, p, id, secret, now)
 		until = signIn.Until
 		if problem.Is(err, problem.Unauthentic) {
 			signIn, until, err = d.signInByKey(ctx, p, id, secret, now)
@@ -224,7 +224,7 @@ func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret s
 
 func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secret string, now time.Time) (signIn SignIn, until int64, err error) {
 	scan := func(s scanner) (signIn SignIn, err error) { return scanSignIn(extraScanner{s, []any{&until}}) }
-	all, err := queryRows(ctx, d.queries, scan, `SELECT s.id, s.person, s.device, s.since, s.seen, s.until, k.until FROM signins s JOIN signin_keys k
+	all, err := queryRows(ctx, d.read, scan, `SELECT s.id, s.person, s.device, s.since, s.seen, s.until, k.until FROM signins s JOIN signin_keys k
 		ON k.workspace = s.workspace AND k.generation = s.generation AND k.signin = s.id AND k.hash = $4 AND k.until > $5
 		WHERE s.workspace = $1 AND s.generation = $2 AND s.id = $3 AND s.ended = 0 AND s.until > $5`,
 		p.Workspace, p.Generation, id, hashSecret(secret), now.UnixMicro())

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -39,21 +40,17 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
 	var err error
-	if d.write, err = sql.Open("sqlite", dsn); err != nil {
+	if d.write, err = openCaching(dsn, 1, writeCacheCapacity); err != nil { // SQLite has one writer
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
-	d.write.SetMaxOpenConns(1) // SQLite has one writer
 	if err := migrateSQLite(ctx, d.write, file, log); err != nil {
 		_ = d.write.Close() // report the original error
 		return nil, err
 	}
-	if d.read, err = sql.Open("sqlite", dsn+"&_pragma=query_only(1)&_pragma=cache_size(-256)"); err != nil {
+	if d.read, err = openCaching(dsn+"&_pragma=query_only(1)&_pragma=cache_size(-256)", readConns, readCacheCapacity); err != nil {
 		_ = d.write.Close() // report the original error
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
-	d.read.SetMaxOpenConns(readConns)
-	d.read.SetMaxIdleConns(readConns)
-	d.queries = &stmtCache{DB: d.read}
 	if err := d.backfillNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -125,17 +122,23 @@ func (sqliteEngine) joinUsers(column, value string) string {
 // setFolded runs one statement per user, which is cheap in the same process. For a join with a list
 // of values, SQLite would compare every user in the table with every value.
 func (sqliteEngine) setFolded(ctx context.Context, tx *txn, p topology.Place, ids, folded []string) error {
-	update, err := tx.PrepareContext(ctx, `UPDATE users SET folded = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = update.Close() }() // the commit reports any failure
 	for i, id := range ids {
-		if _, err := update.ExecContext(ctx, p.Workspace, p.Generation, id, folded[i]); err != nil {
+		_, err := tx.ExecContext(ctx, `UPDATE users SET folded = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id, folded[i])
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// selectByKeys uses CROSS JOIN, which does one index lookup per key.
+func (sqliteEngine) selectByKeys(t table, keys []string) string {
+	columns := t.keys()
+	for i := range columns {
+		columns[i] += ` = wanted.column` + strconv.Itoa(i+1)
+	}
+	return `SELECT t.* FROM (VALUES (` + strings.Join(keys, `), (`) + `)) AS wanted CROSS JOIN ` + t.name + ` t
+		WHERE workspace = $1 AND generation = $2 AND ` + strings.Join(columns, ` AND `)
 }
 
 // rolledBack always returns true: SQLite rolls back a commit that it cannot write.

@@ -1,48 +1,178 @@
 package directory
 
 import (
+	"container/list"
 	"context"
 	"database/sql"
-	"sync"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+
+	"modernc.org/sqlite"
 )
 
-// stmtCache is a connection pool that caches prepared statements. SQLite takes longer to parse a
-// query than to run it, and hundreds of sessions that open concurrently run the same few queries.
-type stmtCache struct {
-	*sql.DB
+// SQLite takes longer to compile a statement, with the triggers of its table, than to run it. Each
+// connection therefore keeps its recently used statements, as pgx does for Postgres. The cache is below
+// database/sql, so it also serves transactions.
 
-	stmts sync.Map // query text to *sql.Stmt
-}
+// The capacity of a connection's cache is in bytes of SQL, because a compiled statement takes about ten
+// times the memory of its text. Each statement also counts as statementOverhead bytes.
+const (
+	writeCacheCapacity = 128 << 10
+	readCacheCapacity  = 32 << 10
+	statementOverhead  = 256
+	// maxStatementShare keeps one long statement from evicting more than a quarter of a cache.
+	maxStatementShare = 4
+)
 
-// maxCachedArgs is the largest argument count of a cached query. Queries over lists have different
-// text for each list length.
-const maxCachedArgs = 8
-
-// QueryContext implements querier.
-func (s *stmtCache) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	if len(args) > maxCachedArgs {
-		return s.DB.QueryContext(ctx, query, args...)
-	}
-	st, err := s.prepared(ctx, query) //nolint:sqlclosecheck // the statement is cached
+// openCaching returns a pool of SQLite connections that cache their prepared statements.
+func openCaching(dsn string, conns, capacity int) (*sql.DB, error) {
+	connector, err := sqlite.NewConnector(dsn)
 	if err != nil {
 		return nil, err
 	}
-	return st.QueryContext(ctx, args...)
+	db := sql.OpenDB(cachingConnector{connector, capacity})
+	db.SetMaxOpenConns(conns)
+	db.SetMaxIdleConns(conns)
+	return db, nil
 }
 
-// prepared returns the cached prepared statement for query, preparing it on first use. It stays
-// open until the pool closes.
-func (s *stmtCache) prepared(ctx context.Context, query string) (*sql.Stmt, error) {
-	if st, ok := s.stmts.Load(query); ok {
-		return st.(*sql.Stmt), nil //nolint:forcetypeassert // the map holds only *sql.Stmt
-	}
-	st, err := s.PrepareContext(ctx, query)
+type cachingConnector struct {
+	driver.Connector
+
+	capacity int
+}
+
+// Connect implements driver.Connector.
+func (c cachingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	opened, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	existing, loaded := s.stmts.LoadOrStore(query, st)
-	if loaded {
-		return existing.(*sql.Stmt), st.Close() //nolint:forcetypeassert,sqlclosecheck // another goroutine stored its *sql.Stmt first
+	conn, ok := opened.(sqliteConn)
+	if !ok {
+		return nil, errors.Join(fmt.Errorf("the SQLite driver's %T lacks a required method", opened), opened.Close())
 	}
-	return st, nil
+	return &cachingConn{sqliteConn: conn, capacity: c.capacity, byQuery: map[string]*list.Element{}}, nil
+}
+
+// sqliteConn is the part of the driver's connection that database/sql uses.
+type sqliteConn interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.ConnPrepareContext
+	driver.SessionResetter
+	driver.Validator
+}
+
+// sqliteStmt is the part of the driver's statement that cachingConn uses.
+type sqliteStmt interface {
+	driver.Stmt
+	driver.StmtExecContext
+	driver.StmtQueryContext
+}
+
+// cachingConn is a connection with an LRU cache of prepared statements. It needs no lock, because
+// database/sql serializes the calls to a connection and to its rows.
+type cachingConn struct {
+	sqliteConn
+
+	capacity, size int
+	byQuery        map[string]*list.Element
+	recent         list.List // of *statement, most recently used first
+}
+
+type statement struct {
+	sqliteStmt
+
+	query string
+}
+
+func (s *statement) size() int { return len(s.query) + statementOverhead }
+
+// ExecContext implements driver.ExecerContext.
+func (c *cachingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	s, err := c.acquire(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	defer c.release(s)
+	return s.ExecContext(ctx, args)
+}
+
+// QueryContext implements driver.QueryerContext.
+func (c *cachingConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	s, err := c.acquire(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.QueryContext(ctx, args)
+	if err != nil {
+		c.release(s)
+		return nil, err
+	}
+	return &statementRows{rows, c, s}, nil
+}
+
+// acquire returns a prepared statement for query. It removes the statement from the cache, so that a
+// transaction can repeat a query while it still reads the earlier rows.
+func (c *cachingConn) acquire(ctx context.Context, query string) (*statement, error) {
+	if e, ok := c.byQuery[query]; ok {
+		return c.remove(e), nil
+	}
+	prepared, err := c.PrepareContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	s, ok := prepared.(sqliteStmt)
+	if !ok {
+		return nil, errors.Join(fmt.Errorf("the SQLite driver's %T lacks a required method", prepared), prepared.Close())
+	}
+	return &statement{s, query}, nil
+}
+
+// release caches or closes a statement that the driver has reset. Closing one cannot fail. A pragma is
+// not cached, because SQLite executes some of them when it compiles them.
+func (c *cachingConn) release(s *statement) {
+	if c.byQuery[s.query] != nil || s.size() > c.capacity/maxStatementShare || strings.HasPrefix(s.query, "PRAGMA") {
+		_ = s.Close()
+		return
+	}
+	c.byQuery[s.query] = c.recent.PushFront(s)
+	c.size += s.size()
+	c.evictTo(c.capacity)
+}
+
+func (c *cachingConn) evictTo(size int) {
+	for c.size > size {
+		_ = c.remove(c.recent.Back()).Close() // see release
+	}
+}
+
+func (c *cachingConn) remove(e *list.Element) *statement {
+	s := c.recent.Remove(e).(*statement) //nolint:forcetypeassert // the list holds only *statement
+	delete(c.byQuery, s.query)
+	c.size -= s.size()
+	return s
+}
+
+// Close implements driver.Conn. SQLite keeps the file open until every statement is closed.
+func (c *cachingConn) Close() error {
+	c.evictTo(0)
+	return c.sqliteConn.Close()
+}
+
+// statementRows releases its statement when it is closed.
+type statementRows struct {
+	driver.Rows
+
+	conn *cachingConn
+	stmt *statement
+}
+
+// Close implements driver.Rows.
+func (r *statementRows) Close() error {
+	defer r.conn.release(r.stmt)
+	return r.Rows.Close()
 }

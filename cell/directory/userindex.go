@@ -21,7 +21,7 @@ const unindexedUsers = ` FROM users WHERE indexed_generation <> generation`
 func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place, advance func(int)) error {
 	var more bool
 	err := d.call(ctx, func(ctx context.Context) error {
-		users, err := nextUnindexed(ctx, d.queries, p)
+		users, err := nextUnindexed(ctx, d.read, p)
 		more = len(users) > 0
 		return err
 	})

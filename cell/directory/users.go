@@ -126,7 +126,8 @@ func placeholders[T any](args *[]any, values []T) string {
 			b.WriteString(", ")
 		}
 		*args = append(*args, v)
-		b.WriteString("$" + strconv.Itoa(len(*args)))
+		b.WriteByte('$')
+		b.WriteString(strconv.Itoa(len(*args)))
 	}
 	return b.String()
 }
