@@ -23,11 +23,12 @@ const (
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
 	window         = 5 * time.Second
-	// While connections ramp up, GOGC stays at minPercent, so that they do not fragment a large heap.
+	// While connections ramp up, GOGC is rampUpPercent, because they keep the garbage between them in memory.
 	// That is the case if a window's new connections need more than 1/rampUpDivisor of the live heap.
 	// Heap growth alone does not tell, because caches also grow when load begins.
 	connectionBytes = 8 << 10
 	rampUpDivisor   = 16
+	rampUpPercent   = 20
 	// A server is idle if it allocated less than 1/idleDivisor of the live heap, or less than
 	// minBusyBytes, in a window. It then returns memory to the OS at most once per trimCooldown, if the
 	// excess is above both 10% of the live heap and minTrimBytes.
@@ -113,7 +114,7 @@ func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, min
 // ago. It rounds down to a multiple of 10 so that the value rarely changes.
 func (h heapStats) percent(before heapStats) int {
 	if (h.connections-before.connections)*connectionBytes > h.live/rampUpDivisor {
-		return minPercent
+		return rampUpPercent
 	}
 	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), maxHeadroom)
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))

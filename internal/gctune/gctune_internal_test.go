@@ -35,7 +35,7 @@ func TestHeap_Percent(t *testing.T) {
 		"busy while caches fill":       {100, 160, 240, 0, 200},
 		"busy while some users log in": {100, 100, 240, 200, 320},
 		"light load":                   {64, 64, 16, 0, 100},
-		"connections ramp up":          {28, 58, 239, 2000, minPercent},
+		"connections ramp up":          {28, 58, 239, 2000, rampUpPercent},
 		"idle":                         {64, 64, 3, 0, minPercent},
 	} {
 		now := heapStats{live: c.live << 20, allocated: c.allocated << 20, connections: c.connections}
