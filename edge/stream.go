@@ -31,8 +31,12 @@ func (e *eventStream) start(h *chat.Hello, now time.Time) {
 	e.cursors = slices.Grow(e.cursors, len(h.Channels)+1)
 	e.initCursor(chat.UserCursor, topology.Rev(h.URev))
 	if !e.resumeAnnounced {
-		for _, c := range h.Channels {
-			e.initCursor(c.ID, c.Rev)
+		all := make([]cursor, len(h.Channels)) // small objects would each keep a span of garbage in memory
+		for i, c := range h.Channels {
+			if e.cursors.find(c.ID) == nil {
+				all[i] = cursor{channel: c.ID, rev: c.Rev}
+				e.cursors.put(&all[i])
+			}
 		}
 	}
 }

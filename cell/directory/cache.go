@@ -329,7 +329,7 @@ func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserI
 	out, err := c.loadURevs(ctx, p, us)
 	if err == nil {
 		for u, r := range out {
-			c.urevs.PutIfCurrent(userKey{p, u}, cacheEntry[topology.URev]{value: r}, version)
+			c.urevs.put(userKey{p, u}, r, time.Time{}, version)
 		}
 		return out, nil
 	}
@@ -358,7 +358,7 @@ func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID)
 	k := userKey{p, u}
 	asOf, version := c.now().Add(c.lists.ttl), c.lists.Version()
 	if known, ok := c.prefetchedUser(ctx, k); ok {
-		c.lists.PutIfCurrent(k, cacheEntry[[]Membership]{known.memberships, asOf}, version)
+		c.lists.put(k, known.memberships, asOf, version)
 		return known.urev, known.memberships, nil
 	}
 	urevs, err := c.URevs(ctx, p, []topology.UserID{u})
@@ -429,7 +429,7 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 		return nil, err
 	}
 	for name, n := range loaded {
-		c.names.PutIfCurrent(nameKey{p, name}, cacheEntry[nameMatch]{n, began.Add(c.names.ttl)}, version)
+		c.names.put(nameKey{p, name}, n, began.Add(c.names.ttl), version)
 		found[name] = n.id
 	}
 	if err != nil {

@@ -27,6 +27,10 @@ var uriPathEscaper = strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23") //n
 // a cell process has few cores.
 const readConns = 4
 
+// readConnIdleTimeout closes the connections that a burst of reads has opened. Each holds its own copy of
+// the schema, its statements and its pages.
+const readConnIdleTimeout = 15 * time.Second
+
 // Open opens the directory in a SQLite file, creating the file if necessary.
 func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logger) (*Directory, error) {
 	if file == "" {
@@ -51,6 +55,7 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 		_ = d.write.Close() // report the original error
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
+	d.read.SetConnMaxIdleTime(readConnIdleTimeout)
 	if err := d.backfillNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

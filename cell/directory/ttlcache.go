@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"sync/atomic"
 	"time"
 
 	"parley/internal/cache"
@@ -8,7 +9,8 @@ import (
 )
 
 // ttlCache caches one kind of query result. Entries within their TTL are served normally, and
-// expired ones are kept for use while the database is unavailable.
+// expired ones are kept for use while the database is unavailable. An embedded database is always
+// available, so its expired entries are evicted.
 type ttlCache[K comparable, V any] struct {
 	*cache.Cache[K, cacheEntry[V]]
 
@@ -22,7 +24,13 @@ type ttlCache[K comparable, V any] struct {
 	// ago, in which case the entry is valid regardless of its age. It is nil if changes are not
 	// tracked.
 	tracked func(V) bool
+
+	embedded       bool
+	sweepScheduled atomic.Bool
 }
+
+// sweepInterval is how often an embedded database's cache evicts expired entries, while it has any.
+const sweepInterval = 5 * time.Second
 
 type cacheEntry[V any] struct {
 	value   V
@@ -32,6 +40,34 @@ type cacheEntry[V any] struct {
 func newTTLCache[K comparable, V any](cfg CacheConfig, d *Directory, permits func(V) bool) *ttlCache[K, V] {
 	return &ttlCache[K, V]{
 		Cache: cache.New[K, cacheEntry[V]](cfg.EntriesMax), ttl: cfg.TTL, now: d.now, mayServeStale: d.watcher.mayServeStale, permits: permits,
+		embedded: d.watcher == nil,
+	}
+}
+
+// put stores a value unless any key was invalidated since Version returned version. A value with the
+// zero expiry is only for use during an outage.
+func (a *ttlCache[K, V]) put(k K, v V, expires time.Time, version uint64) {
+	if a.embedded && expires.IsZero() {
+		return
+	}
+	a.PutIfCurrent(k, cacheEntry[V]{v, expires}, version)
+	if a.embedded {
+		a.scheduleSweep()
+	}
+}
+
+func (a *ttlCache[K, V]) scheduleSweep() {
+	if a.sweepScheduled.CompareAndSwap(false, true) {
+		time.AfterFunc(sweepInterval, a.sweep)
+	}
+}
+
+func (a *ttlCache[K, V]) sweep() {
+	now := a.now()
+	a.Retain(func(e cacheEntry[V]) bool { return now.Before(e.expires) })
+	a.sweepScheduled.Store(false)
+	if a.Len() > 0 {
+		a.scheduleSweep()
 	}
 }
 
@@ -50,7 +86,7 @@ func (a *ttlCache[K, V]) refresh(k K, callerTTL time.Duration, load func() (V, e
 	v, err := load()
 	switch {
 	case err == nil:
-		a.PutIfCurrent(k, cacheEntry[V]{v, began.Add(a.ttl)}, version)
+		a.put(k, v, began.Add(a.ttl), version)
 	case problem.Is(err, problem.NotFound):
 		a.Invalidate(k)
 	default:

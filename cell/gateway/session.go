@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -211,7 +212,7 @@ func (s *session) sendHello(state helloState) {
 func (s *session) catchUp(state helloState) error {
 	s.mu.Lock()
 	cursors := s.cursors
-	s.cursors = nil
+	s.cursors, s.subs = nil, slices.Grow(s.subs, len(state.fs))
 	s.mu.Unlock()
 	if err := s.storedCursors(state, cursors); err != nil {
 		return err

@@ -97,6 +97,25 @@ func (c *Cache[K, V]) InvalidateAll() {
 	c.version++
 }
 
+// Retain evicts the values for which keep returns false. It copies the others, because a map does not
+// shrink.
+func (c *Cache[K, V]) Retain(keep func(V) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	filter := func(from map[K]V) (kept map[K]V, size int) {
+		kept = map[K]V{}
+		for k, v := range from {
+			if keep(v) {
+				kept[k] = v
+				size += c.sizeOf(v)
+			}
+		}
+		return kept, size
+	}
+	c.old, _ = filter(c.old)
+	c.young, c.youngSize = filter(c.young)
+}
+
 // BeginWrite makes Get miss k until done is called, which invalidates k. Use it around a write to the
 // source, because other readers can see the write before the writer learns that it committed.
 func (c *Cache[K, V]) BeginWrite(k K) (done func()) {

@@ -2,16 +2,27 @@
 // stack several times on the commit path, which costs more than encoding the message.
 package workerpool
 
-import "sync"
+import (
+	"slices"
+	"sync"
+	"time"
+)
 
-// maxIdle limits the goroutines that wait for a task.
-const maxIdle = 256
+const (
+	// maxIdle limits the goroutines that wait for a task.
+	maxIdle = 256
+	// A goroutine exits if it gets no task between two checks that are idleTimeout apart. Otherwise the
+	// stacks from one burst would stay in memory.
+	idleTimeout = 5 * time.Second
+)
 
 // Pool is like a sync.WaitGroup whose goroutines stay for later tasks. It does not limit the number
 // of running tasks. The zero value is ready to use, and the owner must call Close.
 type Pool struct {
 	mu      sync.Mutex
 	idle    []chan func() // a stack, because the collector shrinks the stacks of goroutines that stay idle
+	unused  int           // the number at the bottom of idle that got no task since the last check
+	check   *time.Timer   // calls stopUnused; nil if that is not scheduled
 	closed  bool
 	workers sync.WaitGroup
 }
@@ -25,7 +36,7 @@ func (p *Pool) Go(task func()) bool {
 	}
 	if n := len(p.idle); n > 0 {
 		p.idle[n-1] <- task
-		p.idle = p.idle[:n-1]
+		p.idle, p.unused = p.idle[:n-1], min(p.unused, n-1)
 		return true
 	}
 	tasks := make(chan func(), 1)
@@ -51,7 +62,25 @@ func (p *Pool) addIdle(tasks chan func()) bool {
 		return false
 	}
 	p.idle = append(p.idle, tasks)
+	if p.check == nil {
+		p.check = time.AfterFunc(idleTimeout, p.stopUnused)
+	}
 	return true
+}
+
+// stopUnused ends the goroutines that have been idle since its previous call.
+func (p *Pool) stopUnused() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, tasks := range p.idle[:p.unused] {
+		close(tasks)
+	}
+	p.idle = slices.Delete(p.idle, 0, p.unused)
+	if p.unused = len(p.idle); p.unused == 0 {
+		p.check = nil
+		return
+	}
+	p.check.Reset(idleTimeout)
 }
 
 // Close ends the idle goroutines and refuses further tasks.
@@ -62,7 +91,10 @@ func (p *Pool) Close() {
 	for _, tasks := range p.idle {
 		close(tasks)
 	}
-	p.idle = nil
+	p.idle, p.unused = nil, 0
+	if p.check != nil {
+		p.check.Stop()
+	}
 }
 
 // Closed reports whether Close has been called.

@@ -31,6 +31,35 @@ func TestPool_ReusesBoundedWorkers(t *testing.T) {
 	})
 }
 
+func TestPool_StopsWorkersThatStayIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p Pool
+		defer p.Close()
+		idle := func() int {
+			synctest.Wait()
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return len(p.idle)
+		}
+		for range 2 { // the checks start again after the last worker has exited
+			for range 100 {
+				p.Go(func() { <-time.After(time.Millisecond) })
+			}
+			for range 3 * idleTimeout / time.Second {
+				<-time.After(time.Second)
+				p.Go(func() {})
+			}
+			if n := idle(); n != 1 {
+				t.Errorf("%d workers remain for one task per second", n)
+			}
+			<-time.After(3 * idleTimeout)
+			if n := idle(); n != 0 {
+				t.Errorf("%d workers remain without tasks", n)
+			}
+		}
+	})
+}
+
 func TestPool_CloseAndWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Pool
