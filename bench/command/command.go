@@ -79,7 +79,7 @@ func idleCommand(e *workload.Env) *cobra.Command {
 	cmd.Example = "  parley bench idle --sockets 1000 --channels 10"
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "number of connections, a multiple of 100")
 	cmd.Flags().IntVar(&w.Channels, "channels", 10, "subscribed channels per connection")
-	cmd.Flags().BoolVar(&w.TLS, "tls", false, "also measure TLS connections against plain ones")
+	cmd.Flags().BoolVar(&w.TLS, "tls", false, "also measure TLS connections")
 	return cmd
 }
 

@@ -17,7 +17,7 @@ import (
 type Idle struct {
 	Sockets  int
 	Channels int  // subscriptions per socket
-	TLS      bool // also measure TLS connections against plain ones
+	TLS      bool // also measure TLS connections
 }
 
 const (
@@ -52,9 +52,9 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	r := Row{
 		Workload: fmt.Sprintf("idle, %d sockets with %d channels each", i.Sockets, i.Channels), Measure: "edge + cell RSS per socket, KB",
-		Targets: atMost(10, 6.5),
+		Targets: atMost(10, 6),
 	}
-	withTLS := Row{Workload: r.Workload + ", TLS", Measure: r.Measure, Against: "without TLS", Targets: atMost(2, 1.5)}
+	withTLS := Row{Workload: r.Workload + ", TLS", Measure: r.Measure, Targets: atMost(14, 9)}
 	var parley, secure, baseline, peaks []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
@@ -85,7 +85,7 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if !i.TLS {
 		return []Row{r}, nil
 	}
-	withTLS.set(secure, parley)
+	withTLS.set(secure, nil)
 	return []Row{r, withTLS}, nil
 }
 
