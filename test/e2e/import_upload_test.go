@@ -65,7 +65,7 @@ func (u uploadedExport) request(token string, edge int, options string, leave fu
 	req, err := http.NewRequestWithContext(u.t.Context(), http.MethodPost, u.d.info.Edges[edge].URL+"/api/v1/admin/imports/slack", body)
 	testutil.Must(u.t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
-	res, err := http.DefaultClient.Do(req)
+	res, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
 	testutil.Must(u.t, err)
 	defer func() { _ = res.Body.Close() }()
 	lines := json.NewDecoder(res.Body)
