@@ -41,7 +41,8 @@ type Cluster struct {
 	dev     *testcluster.Dev
 	cfg     Config
 	info    devcluster.Info
-	standby topology.CellID // of the first workspace; "" = none
+	standby topology.CellID  // of the first workspace; "" = none
+	second  *process.Process // see StartSecondCell; nil = none
 
 	mu        sync.Mutex
 	lagSeries int // highest number of lag series seen in one scrape
@@ -80,7 +81,12 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 
 // Stop stops the cluster, killing it if necessary. Errors are ignored because its data is
 // disposable.
-func (c *Cluster) Stop() { _ = c.Process.Stop() }
+func (c *Cluster) Stop() {
+	if c.second != nil {
+		_ = c.second.Kill()
+	}
+	_ = c.Process.Stop()
+}
 
 // flags returns the flags for `parley dev`. The binary may be an older build with different
 // flags.

@@ -36,7 +36,7 @@ func openLoopCommand(e *workload.Env) *cobra.Command {
 	f := cmd.Flags()
 	f.IntVar(&w.Rate, "rate", 0, "measure this many posts per second for --duration, once unless --runs is set (0 = search)")
 	f.BoolVar(&w.TLS, "tls", false, "connect clients over TLS")
-	f.BoolVar(&w.Standby, "standby", false, "give the workspace a standby in a second cell, in both builds; --compare-with needs a build that supports standbys")
+	f.BoolVar(&w.Standby, "standby", false, "give the workspace a standby in another process, in both builds; --compare-with needs a build that supports standbys")
 	f.StringVar(&w.Trace, "trace", "", "record an execution trace of the server in an extra run and save it to this file")
 	f.DurationVar(&w.TraceDuration, "trace-duration", w.TraceDuration, "duration of the execution trace")
 	f.StringVar(&plot, "plot", "", "SVG file to write the plot of latency against load to")

@@ -71,8 +71,8 @@ const moveNotes = `- A move's pause is the maximum ack or delivery latency that 
 `
 
 const standbyNotes = `- The primary and the standby share the machine's cores and disk, which they would not in production.
-- All three clusters keep running while one of them is measured. The background work of the idle clusters, including their
-  standbys, takes CPU time from the measured one, which can lower the baseline and so raise the throughput ratios.
+- One cluster runs at a time, and each search starts a new one. CPU times include the standby's process. The standby in another region
+  shares the primary's process, which simulates the delay.
 - The search for the highest rate is that of the open-loop workloads. A trial also fails if a write did not wait for the standby.
 `
 

@@ -18,8 +18,8 @@ import (
 type deployment struct {
 	name   string
 	binary string // "" = the raw durable hub
-	// standby gives the workspace a standby. It is in another region if apart, the simulated
-	// round-trip time, is not 0.
+	// standby gives the workspace a standby in another process. If apart, the simulated round-trip time, is
+	// not 0, the standby is in another region instead, and in the same process, which simulates the delay.
 	standby bool
 	apart   time.Duration
 	// workspaces, if not 0, divides the population evenly among that many workspaces.
@@ -73,9 +73,6 @@ func (d deployment) start(ctx context.Context, e *Env, t Typical, dir string) (*
 		return e.hubSubject(ctx, dir, true, t.subscriptions())
 	}
 	cfg := cluster.Config{Binary: d.binary, Dir: filepath.Join(dir, "data"), Apart: d.apart, TLS: e.tls}
-	if d.standby && d.apart == 0 {
-		cfg.Cells = 2
-	}
 	c, err := cluster.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -96,6 +93,9 @@ func (d deployment) populate(ctx context.Context, e *Env, t Typical, c *cluster.
 		seeded, err = c.SeedWorkspaces(ctx, d.workspaces, seed)
 	} else {
 		seeded, err = c.Seed(ctx, seed)
+	}
+	if err == nil && d.standby && d.apart == 0 {
+		err = c.StartSecondCell(ctx)
 	}
 	if err == nil && d.standby {
 		err = c.AddStandby(ctx)

@@ -9,8 +9,8 @@ import (
 	"parley/internal/problem"
 )
 
-// Standby measures what a synchronous standby costs. It puts open-loop load on three clusters: one
-// with a standby in the same region, one with a standby in another region, and one without.
+// Standby measures what a synchronous standby costs. It puts open-loop load on three clusters, of which
+// one runs at a time: with a standby in another process, with one in another region, and without one.
 type Standby struct {
 	Typical
 	Search // the zero value selects that of StandbySize
@@ -34,13 +34,46 @@ func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
 	s.Search = cmp.Or(s.Search, comparisonSearch())
 	const near, far, none = 0, 1, 2
 	deployments := []deployment{
-		near: {name: "standby in the same region", binary: e.Parley, standby: true},
+		near: {name: "standby in another process", binary: e.Parley, standby: true},
 		far:  {name: fmt.Sprintf("standby in another region, %s round trip", s.RoundTrip), binary: e.Parley, standby: true, apart: s.RoundTrip},
 	}
 	if e.Floor {
 		deployments = append(deployments, deployment{name: "no standby", binary: e.Parley})
 	}
-	ts, _, end, err := s.startTrials(ctx, e, s.Typical, deployments)
+	found, latencies := make([]*searchResult, len(deployments)), make([][]runResult, len(deployments))
+	for i, d := range deployments {
+		found[i] = &searchResult{name: d.name}
+	}
+	for round := range uint64(max(s.Rounds, 1)) { //nolint:gosec // it is positive
+		for i, d := range deployments {
+			runs, err := s.measureAlone(ctx, e, d, round, found[i])
+			if err != nil {
+				return nil, err
+			}
+			latencies[i] = append(latencies[i], runs...)
+		}
+	}
+	var baseline *searchResult
+	var baselineLatency []runResult
+	if e.Floor {
+		baseline, baselineLatency = found[none], latencies[none]
+	}
+	rows := append(s.rows(found[near], baseline, latencies[near], baselineLatency), s.rows(found[far], baseline, latencies[far], baselineLatency)...)
+	s.describe(&rows[0], &trials{env: e}, found)
+	if !e.Floor {
+		return rows, nil
+	}
+	if s.Typical == TypicalSize() {
+		rows[0].Targets = atLeast(0.5, 0.7)
+	}
+	return append(rows, s.addedLatency(rows[len(rows)-1])), nil
+}
+
+// measureAlone starts a new cluster, measures its latency, adds one search to found, and stops it.
+func (s Standby) measureAlone(ctx context.Context, e *Env, d deployment, round uint64, found *searchResult) ([]runResult, error) {
+	const seedsPerRound = 1000 // more than a search has trials
+	s.Seed += round * seedsPerRound
+	ts, _, end, err := s.startTrials(ctx, e, s.Typical, []deployment{d})
 	if err != nil {
 		return nil, err
 	}
@@ -49,24 +82,13 @@ func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.search(ctx, ts)
+	s.Rounds = 1
+	one, err := s.search(ctx, ts)
 	if err != nil {
 		return nil, err
 	}
-	var baseline *searchResult
-	var baselineLatency []runResult
-	if e.Floor {
-		baseline, baselineLatency = found[none], latencies[none]
-	}
-	rows := append(s.rows(found[near], baseline, latencies[near], baselineLatency), s.rows(found[far], baseline, latencies[far], baselineLatency)...)
-	s.describe(&rows[0], ts, found)
-	if !e.Floor {
-		return rows, nil
-	}
-	if s.Typical == TypicalSize() {
-		rows[0].Targets = atLeast(0.45, 0.6)
-	}
-	return append(rows, s.addedLatency(rows[len(rows)-1])), nil
+	found.trials, found.rates = append(found.trials, one[0].trials...), append(found.rates, one[0].rates...)
+	return latencies[0], nil
 }
 
 // measureLatency measures each cluster at latencyPostsPerS. It fails if writes did not wait for a
@@ -97,7 +119,7 @@ func (s Standby) rows(with, baseline *searchResult, latencies, baselineLatencies
 func (s Standby) addedLatency(latency Row) Row {
 	added := Row{
 		Workload: latency.Workload, Measure: "added ack p50, round trips", Targets: atMost(2, 1), Counts: latency.Counts,
-		Notes: []string{"The added latency is the difference within each pair of runs, and includes the standby's commit."},
+		Notes: []string{"The added latency is the difference between the corresponding runs of two clusters, and includes the standby's commit."},
 	}
 	var trips []float64
 	for i, with := range latency.Parley.Runs {
