@@ -103,9 +103,22 @@ func (x *explanation) load(ctx context.Context, u topology.UserID) (err error) {
 	if x.trigger.isMention() && x.trigger != posted.triggerFor(x.recipient, replies[u].Follows) {
 		cause, x.post.TS = x.message.EditedRev, x.message.EditedTS
 	}
+	return x.loadProgress(ctx, cause)
+}
+
+// loadProgress reads when notifications started, and whether the worker has finished the change at rev.
+func (x *explanation) loadProgress(ctx context.Context, rev topology.Rev) error {
+	row, err := x.dir.Workspace(ctx, x.ref.Workspace)
+	if err != nil {
+		return err
+	}
+	cursors, err := x.readCursors(ctx, x.ref.Place, row.Timeline, []topology.ChannelID{x.ref.Channel})
+	if err != nil {
+		return err
+	}
 	values, err := x.dir.Settings(ctx, x.ref.Place, x.ref.Channel, []string{settingState, settingCursor})
 	x.since = decode[workspaceState](values[directory.SettingKey{Name: settingState}]).Since
-	x.scanned = cause <= parseCursor(values[directory.SettingKey{Name: settingCursor, Channel: x.ref.Channel}])
+	x.scanned = rev <= max(cursors[0], parseCursor(values[directory.SettingKey{Name: settingCursor, Channel: x.ref.Channel}]))
 	return err
 }
 

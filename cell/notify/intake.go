@@ -116,6 +116,9 @@ func (in *intake) Release(p topology.Shard) {
 	in.partitions[p] = partition{}
 }
 
+// arrivedKept is the largest map of arrived spans that a partition reuses.
+const arrivedKept = 64
+
 // collect adds the spans that have arrived to the channel states that stateOf returns.
 func (in *intake) collect(stateOf func(topology.ChannelRef) *channelState) {
 	in.mu.Lock()
@@ -133,7 +136,10 @@ func (in *intake) collect(stateOf func(topology.ChannelRef) *channelState) {
 			}
 			part.channels[ch] = struct{}{}
 		}
-		part.arrived = nil
+		if len(part.arrived) > arrivedKept {
+			part.arrived = nil
+		}
+		clear(part.arrived)
 	}
 }
 

@@ -23,6 +23,8 @@ func TestLoss(t *testing.T) {
 	c.Must(c.marks.PutRecords(ctx, []readstate.Record{{
 		User: c.reader("bob"), Channel: ch, Kind: readstate.KindNotified, Item: string(ch), Version: 9,
 		Value: `{"e":[{"r":3,"t":"mention","d":[{"to":"email","k":"email","r":"sent"}]}],"p":40,"m":40}`,
+	}, {
+		User: readstate.Everyone(c.place), Channel: ch, Kind: readstate.KindNotified, Item: "cursor", Version: 50,
 	}}))
 	a := cellapi.Assignment{
 		Workspace: "W1", Version: 5, Primary: "eu-1", Epoch: 2, Generation: 1, Timeline: 1, Promoted: true,

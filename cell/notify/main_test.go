@@ -53,13 +53,14 @@ type cell struct {
 	mail    *mailServer
 
 	*notify.Service
-	cfg        notify.Config
-	deps       notify.Deps
-	metrics    *prometheus.Registry
-	saveEvery  time.Duration // how often the worker stores its cursors
-	stopWorker func()
-	crashed    atomic.Bool  // the worker's writes are lost
-	reads      atomic.Int64 // the worker's reads of channel logs
+	cfg         notify.Config
+	deps        notify.Deps
+	metrics     *prometheus.Registry
+	saveEvery   time.Duration // how often the worker stores its cursors
+	stopWorker  func()
+	crashed     atomic.Bool  // the worker's writes are lost
+	lostCommits atomic.Bool  // only its positions in the event log are lost
+	reads       atomic.Int64 // the worker's reads of channel logs
 }
 
 // newCell returns a cell with workspace W1 and the given users, and does not start the worker.
@@ -98,7 +99,7 @@ func (c *cell) startWorker() {
 	c.t.Helper()
 	c.crashed.Store(false)
 	c.metrics = prometheus.NewRegistry()
-	w, err := notify.New(c.cfg, c.deps).SavingEvery(c.saveEvery).NewWorker(crashingLog{c.DB.Events(), &c.crashed}, c.metrics)
+	w, err := notify.New(c.cfg, c.deps).SavingEvery(c.saveEvery).NewWorker(crashingLog{crashingLog{c.DB.Events(), &c.lostCommits}, &c.crashed}, c.metrics)
 	c.Must(err)
 	c.stopWorker = testutil.Run(c.t, w.Run)
 }

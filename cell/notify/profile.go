@@ -20,7 +20,7 @@ const (
 	settingVAPID    = "notify/vapid"    // the private key
 	settingSecret   = "notify/secret"   // signs unsubscribe links
 	settingIncident = "notify/incident" // per channel; set or not
-	settingCursor   = "notify/cursor"   // per channel; the rev up to which all posts are finished
+	settingCursor   = "notify/cursor"   // per channel; written by earlier releases (see cursors.go)
 	// A user ID follows these prefixes. The value is a profile, or preferences for a channel.
 	prefixUser = "notify/user/"
 	// These settings repeat the preferences by which a message without mentions can notify a user,

@@ -100,10 +100,7 @@ func TestMove_N2(t *testing.T) {
 	for i := range 200 {
 		last = from.post(ch, fmt.Sprint("@ann finished ", i))
 	}
-	testutil.Eventually(from.t, "the cursor", func() bool {
-		cursor, err := from.Cache.Setting(t.Context(), from.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
-		return err == nil && cursor == fmt.Sprint(last.Rev)
-	})
+	from.awaitCursor(ch, last.Rev)
 	sent := from.post(ch, "@channel sent")
 	from.expect("bob", sent, "sent", "channel_mention")
 	from.subscribe("late")

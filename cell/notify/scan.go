@@ -74,7 +74,12 @@ func (s *scanner) needsReading(ctx context.Context, snap *snapshot, ch *channelS
 		}
 		ch.participants, ch.watchedBy = row.Participants.IDs(), snap
 	}
-	return ch.unscanned.mentions || len(ch.participants)+len(ch.watchers) > 0 || !snap.keywords.empty(), nil
+	return !ch.isSilent(snap), nil
+}
+
+// isSilent reports whether the channel's unscanned posts are known to notify no user.
+func (ch *channelState) isSilent(snap *snapshot) bool {
+	return ch.watchedBy == snap && !ch.unscanned.mentions && len(ch.participants)+len(ch.watchers) == 0 && snap.keywords.empty()
 }
 
 // findWatchers returns the channel's members whose level may be "all". It reads the members or looks

@@ -3,9 +3,7 @@ package notify
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,8 +29,6 @@ const (
 	// defaultSaveInterval is how often a workspace's cursors are stored. The target of a move scans the
 	// posts after them.
 	defaultSaveInterval = time.Minute
-	// cursorsPerSave keeps a directory transaction short. Each round runs at most one.
-	cursorsPerSave = 100
 	// workspaceTTL is how long the scanner caches the settings of an idle workspace.
 	workspaceTTL = 10 * time.Minute
 )
@@ -55,8 +51,11 @@ type workspace struct {
 	resumeAt time.Time
 	activeAt time.Time
 	saveAt   time.Time
-	snapshot *snapshot                           // nil until the workspace is open and has recipients
-	cursors  map[topology.ChannelID]topology.Rev // as stored
+	snapshot *snapshot // nil until the workspace is open and has recipients
+
+	timeline      topology.Timeline
+	cursors       map[topology.ChannelID]topology.Rev // as stored; nil until loadCursors
+	legacyCursors map[topology.ChannelID]string
 
 	// For a standby: when to read its status even without new posts, and when to release old posts.
 	checkAt, releaseAt time.Time
@@ -81,7 +80,7 @@ func (s *scanner) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		if err := s.round(ctx); err != nil && ctx.Err() == nil {
-			s.warn("reading the directory", topology.Place{}, err)
+			s.warn("reading the directory or storing cursors", topology.Place{}, err)
 		}
 	}
 }
@@ -113,7 +112,7 @@ func (s *scanner) round(ctx context.Context) error {
 		}
 	}
 	_ = scans.Wait() // the scans log their own errors
-	if saving != nil && saving.snapshot != nil && statuses[saving.place.Workspace].State == directory.StateOpen {
+	if saving != nil && saving.snapshot != nil && saving.cursors != nil && statuses[saving.place.Workspace].State == directory.StateOpen {
 		return s.saveCursors(ctx, saving)
 	}
 	return nil
@@ -178,11 +177,20 @@ func (s *scanner) prepare(ctx context.Context, ws *workspace, status directory.W
 		return false, nil
 	case state.Since == 0:
 		return false, s.startEmail(ctx, ws.place)
-	case ws.snapshot != nil && ws.snapshot.state == state:
-		return true, nil
 	}
-	err = s.load(ctx, ws, state)
+	err = s.refresh(ctx, ws, state, status.Timeline)
 	return err == nil, err
+}
+
+// refresh loads the cursors that ws lacks, and its settings if they have changed.
+func (s *scanner) refresh(ctx context.Context, ws *workspace, state workspaceState, t topology.Timeline) error {
+	if ws.timeline != t {
+		ws.timeline, ws.cursors = t, nil
+	}
+	if err := s.loadCursors(ctx, ws); err != nil || ws.snapshot != nil && ws.snapshot.state == state {
+		return err
+	}
+	return s.load(ctx, ws, state)
 }
 
 // startEmail starts the notifications of a workspace whose users had addresses before this cell could
@@ -205,16 +213,6 @@ func (s *scanner) discard(ws *workspace) {
 }
 
 func (s *scanner) load(ctx context.Context, ws *workspace, state workspaceState) (err error) {
-	if ws.cursors == nil {
-		stored, err := s.dir.ChannelSettings(ctx, ws.place, settingCursor)
-		if err != nil {
-			return err
-		}
-		ws.cursors = make(map[topology.ChannelID]topology.Rev, len(stored))
-		for ch, value := range stored {
-			ws.cursors[ch] = parseCursor(value)
-		}
-	}
 	snap := &snapshot{state: state, levelAll: map[topology.ChannelID]map[topology.UserID]bool{}}
 	if snap.incidents, err = s.dir.ChannelSettings(ctx, ws.place, settingIncident); err != nil {
 		return err
@@ -238,11 +236,6 @@ func (s *scanner) load(ctx context.Context, ws *workspace, state workspaceState)
 	return nil
 }
 
-func parseCursor(value string) topology.Rev {
-	rev, _ := strconv.ParseUint(value, 10, 64) // a missing cursor is 0
-	return topology.Rev(rev)
-}
-
 // startScans scans a workspace's channels that have posts after their cursors.
 func (s *scanner) startScans(ctx context.Context, ws *workspace, scans *errgroup.Group) {
 	var live, copied []*channelState
@@ -250,6 +243,9 @@ func (s *scanner) startScans(ctx context.Context, ws *workspace, scans *errgroup
 		s.advance(ch, ws.cursors[ch.ref.Channel])
 		switch {
 		case ch.unscanned.empty() || ch.dropped.Load():
+			delete(ws.pending, ch)
+		case ch.isSilent(ws.snapshot): // the usual case, which needs no goroutine
+			s.advance(ch, ch.unscanned.last)
 			delete(ws.pending, ch)
 		case ws.snapshot.incidents[ch.ref.Channel] != "":
 			live = append(live, ch)
@@ -270,41 +266,4 @@ func (s *scanner) startScans(ctx context.Context, ws *workspace, scans *errgroup
 			return nil
 		})
 	}
-}
-
-// saveCursors stores how far a workspace's channels are finished, and evicts the idle ones.
-func (s *scanner) saveCursors(ctx context.Context, ws *workspace) error {
-	changed := map[directory.SettingKey]topology.Rev{}
-	for id, ch := range ws.channels {
-		finished, idle := s.progress(ch)
-		switch {
-		case ch.dropped.Load() || idle && finished <= ws.cursors[id]:
-			s.drop(ch)
-			delete(ws.channels, id)
-		case finished <= ws.cursors[id] || ch.savedAt.After(time.Now().Add(-s.saveInterval/2)):
-		case len(changed) < cursorsPerSave:
-			changed[directory.SettingKey{Name: settingCursor, Channel: id}], ch.savedAt = finished, time.Now()
-		default:
-			ws.saveAt = time.Time{} // continue in the next round
-		}
-	}
-	if len(ws.channels) == 0 && time.Since(ws.activeAt) > workspaceTTL {
-		s.discard(ws)
-	}
-	if len(changed) == 0 {
-		return nil
-	}
-	err := s.dir.EditSettings(ctx, ws.place, slices.Collect(maps.Keys(changed)), func(values map[directory.SettingKey]string) error {
-		for key, rev := range changed {
-			values[key] = strconv.FormatUint(uint64(max(rev, parseCursor(values[key]))), 10)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	for key, rev := range changed {
-		ws.cursors[key.Channel] = rev
-	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"parley/cell/directory"
-	"parley/internal/testutil"
 	"parley/internal/wire/cellapi"
 )
 
@@ -17,7 +16,7 @@ func TestScanner_DoesNotWaitForAStalledStandby(t *testing.T) {
 	c, ctx := newCell(t, "bob"), t.Context()
 	ch := c.channel("general", "bob")
 	c.Must(c.Cache.SetEmailAddress(ctx, c.place, "bob", "bob@example.com"))
-	c.post(ch, "hello")
+	m := c.post(ch, "hello")
 	c.Cache.SetConfirmer(func(context.Context, directory.Confirmation) error {
 		<-ctx.Done()
 		return ctx.Err()
@@ -29,9 +28,5 @@ func TestScanner_DoesNotWaitForAStalledStandby(t *testing.T) {
 	c.Must(errors.Join(err, done[0].Err))
 	c.saveEvery = time.Millisecond
 	c.startWorker()
-	testutil.Eventually(c.t, "the cursor", func() bool {
-		cursor, err := c.Cache.Setting(ctx, c.place, directory.SettingKey{Name: "notify/cursor", Channel: ch})
-		c.Must(err)
-		return cursor != ""
-	})
+	c.awaitCursor(ch, m.Rev)
 }

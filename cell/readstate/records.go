@@ -17,7 +17,7 @@ type Kind byte
 const (
 	KindFollow     Kind = 'F'
 	KindMute       Kind = 'M'
-	KindNotified   Kind = 'N' // defined by package notify
+	KindNotified   Kind = 'N' // defined by package notify; the only one of these that a channel can own
 	KindPreference Kind = 'P'
 	KindThreadRead Kind = 'R'
 	KindSaved      Kind = 'S'

@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
+	"parley/cell/change"
 	"parley/cell/readstate"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -36,13 +38,17 @@ func (s *Source) records(ctx context.Context, row grant, r *http.Request) (_ []b
 			return nil, err
 		}
 	}
+	// The records that channels own are progress markers, which a restore could not use.
+	withChannels := row.reader == moveReader || row.reader == standbyReader
 	if !known {
-		if rs, page.Next, err = s.scanRecords(ctx, row.Place(), after); err != nil {
+		if rs, page.Next, err = s.scanRecords(ctx, row.Place(), after, withChannels); err != nil {
 			return nil, err
 		}
 	}
 	for _, r := range rs {
-		page.Records = append(page.Records, WireRecord(r))
+		if withChannels || r.User.ID != change.MentionAll {
+			page.Records = append(page.Records, WireRecord(r))
+		}
 	}
 	return json.Marshal(page)
 }
@@ -67,8 +73,37 @@ func (s *Source) recordsSince(ctx context.Context, row grant, token string) (rs 
 	}
 }
 
-// scanRecords returns the authored records of the next users. next is empty after the last user.
-func (s *Source) scanRecords(ctx context.Context, p topology.Place, after topology.UserID) (out []readstate.Record, next topology.UserID, err error) {
+// afterChannel precedes the channel ID in the position of a scan that has passed all users. It sorts after
+// every user ID, so a gateway of an earlier release ends the scan there.
+const afterChannel = "~"
+
+// scanRecords returns the next page of authored records: those of users, and then those of channels. next
+// is empty after the last page.
+func (s *Source) scanRecords(ctx context.Context, p topology.Place, after topology.UserID, withChannels bool) (out []readstate.Record, next topology.UserID, err error) {
+	lastChannel, usersDone := strings.CutPrefix(string(after), afterChannel)
+	if !usersDone {
+		if out, next, err = s.scanUserRecords(ctx, p, after); err != nil || next != "" || !withChannels {
+			return out, next, err
+		}
+		lastChannel = ""
+	}
+	chs, err := s.Directory.ChannelIDs(ctx, p, topology.ChannelID(lastChannel), positionsPage)
+	if err != nil {
+		return nil, "", err
+	}
+	qs := make([]readstate.Query, len(chs))
+	for i, ch := range chs {
+		qs[i] = readstate.Query{User: readstate.Everyone(p), Channel: ch, Kind: readstate.KindNotified, Limit: recordsProbe}
+	}
+	if len(chs) == positionsPage {
+		next = topology.UserID(afterChannel + chs[len(chs)-1])
+	}
+	found, err := s.Marks.Records(ctx, qs)
+	return append(out, slices.Concat(found...)...), next, err
+}
+
+// scanUserRecords returns the authored records of the next users. next is empty after the last user.
+func (s *Source) scanUserRecords(ctx context.Context, p topology.Place, after topology.UserID) (out []readstate.Record, next topology.UserID, err error) {
 	us, err := s.Directory.Users(ctx, p, after, positionsPage)
 	if err != nil {
 		return nil, "", err
