@@ -77,7 +77,8 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 // restrictCellRole lets processes without a gateway call nothing but the standby's receiver.
 func restrictCellRole(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if peer, err := replica.PeerOf(r); err == nil && peer.Role == pki.RoleCell && r.URL.Path != cellapi.PathConfirmations {
+		receiver := r.URL.Path == cellapi.PathConfirmations || r.URL.Path == cellapi.PathConfirmationStream
+		if peer, err := replica.PeerOf(r); err == nil && peer.Role == pki.RoleCell && !receiver {
 			problem.Write(w, problem.New(problem.Denied, "role %s is not allowed to call this endpoint", peer.Role))
 			return
 		}

@@ -314,6 +314,7 @@ func TestStandby_InvalidRequests(t *testing.T) {
 		{r.edge, http.MethodPut, cellapi.PathAssignments, []cellapi.AssignmentOrder{}, "403"},
 		{gateway, http.MethodPut, cellapi.PathAssignments, []cellapi.AssignmentOrder{}, "403"},
 		{r.edge, http.MethodPost, cellapi.PathConfirmations, []byte{1}, "403"},
+		{r.edge, http.MethodPost, cellapi.PathConfirmationStream, []byte{1}, "403"},
 		{gateway, http.MethodPost, cellapi.PathConfirmations, []byte{1, 2}, "truncated"},
 		{r.control, http.MethodPut, cellapi.PathAssignments, []byte(`[{"policy":"async"}]`), "unknown field"},
 		{r.control, http.MethodPut, cellapi.PathAssignments, make([]cellapi.AssignmentOrder, cellapi.MaxAssignments+1), "at most 256"},

@@ -101,13 +101,7 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 	if err := op.compareWithLog(ctx, r); err != nil {
 		return Head{}, err
 	}
-	bytes := 0
-	for i := range c.Changes {
-		bytes += c.Changes[i].ContentBytes()
-	}
-	req := newRequest(r, shutCount, len(c.Changes), bytes, op.stage)
-	req.allowDeleted = true // the request may be a retry of the deletion
-	if _, err := sh.enqueueAndWait(ctx, req); err != nil {
+	if _, err := sh.enqueueAndWait(ctx, op.newRequest(r, shutCount)); err != nil {
 		return Head{}, err
 	}
 	return op.head, nil
@@ -167,6 +161,16 @@ type adoptOp struct {
 	Copied
 	compared topology.Rev // the newest change that compareWithLog has checked
 	head     Head
+}
+
+func (op *adoptOp) newRequest(c *openChannel, shutCount uint64) *request {
+	bytes := 0
+	for i := range op.Changes {
+		bytes += op.Changes[i].ContentBytes()
+	}
+	r := newRequest(c, shutCount, len(op.Changes), bytes, op.stage)
+	r.allowDeleted = true // the request may be a retry of the deletion
+	return r
 }
 
 // overlap returns the number of leading changes with revs up to head.

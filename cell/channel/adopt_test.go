@@ -2,6 +2,7 @@ package channel_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,6 +63,46 @@ func TestAdopt_DetectsGapsAndDivergence(t *testing.T) {
 		to.derived(ref)
 		server.kill()
 		server = to.start("cs-1")
+	}
+}
+
+func TestStartAdoptions_CommitsOnlyWhatAdoptWould(t *testing.T) {
+	t.Parallel()
+	from, to := newCell(t), newCell(t)
+	from.start("cs-1")
+	to.start("cs-1")
+	to.dir.copied(place, true)
+	refs := []topology.ChannelRef{from.channel(1, "U1"), from.channel(2, "U1"), from.channel(3, "U1"), from.channel(4, "U1")}
+	var logs [][]change.Change
+	for _, ref := range refs {
+		for range 3 {
+			from.post(ref, "U1", "hello", "")
+		}
+		logs = append(logs, from.changesOf(ref))
+	}
+	for i := range 3 {
+		to.adopt(refs[i], logs[i][:2]...)
+	}
+	different := logs[2][1]
+	different.TS++
+	commit := func(cs ...channel.Copied) (committed []bool) {
+		for _, a := range to.Servers.StartAdoptions(to.ctx(), cs) {
+			committed = append(committed, a.Started() && a.Committed(to.ctx()))
+		}
+		return committed
+	}
+	got := commit(
+		channel.Copied{Channel: refs[0], Changes: logs[0][2:3]},
+		channel.Copied{Channel: refs[1], Changes: logs[1][3:]}, // a gap
+		channel.Copied{Channel: refs[2], Changes: []change.Change{different}},
+		channel.Copied{Channel: refs[3], Changes: logs[3]}, // not open
+	)
+	if !slices.Equal(got, []bool{true, false, false, false}) || len(to.changesOf(refs[0])) != 3 {
+		t.Errorf("committed %v, want only the first", got)
+	}
+	to.dir.copied(place, false)
+	if commit(channel.Copied{Channel: refs[0], Changes: logs[0][3:]})[0] {
+		t.Error("a workspace that is no copy adopted a change")
 	}
 }
 

@@ -53,6 +53,7 @@ func (d *Directory) Checkpoints(ctx context.Context, keys ...int32) (map[int32]i
 // RaiseCheckpoints implements checkpoint.Store.
 func (d *Directory) RaiseCheckpoints(ctx context.Context, values map[int32]int64) error {
 	return d.tx(ctx, func(tx *txn) error {
+		tx.countersOnly = true
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			if _, err := exists(ctx, tx, raiseCounter, checkpointName(key), values[key]); err != nil {
 				return err

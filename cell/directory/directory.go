@@ -299,6 +299,8 @@ type Directory struct {
 	confirmed confirmedPositions
 	pushes    *workspaceCoalescer[struct{}] // confirmations sent in the background
 	caches    subscribers                   // the caches of this process, for writes that invalidate them before returning
+
+	replications replicationCache
 }
 
 // initCoalescers connects the coalescers to d and returns d.

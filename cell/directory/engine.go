@@ -48,6 +48,7 @@ type txn struct {
 	locked       Replication // the row that lockInState returned last; zero if it was not called
 	writesBefore uint64      // that workspace's write counter before the transaction
 	firstChange  uint64      // the first change ID that the transaction took; 0 if none
+	countersOnly bool        // the transaction changes no workspace row, so replicationCache stays valid
 }
 
 const (
@@ -118,6 +119,9 @@ func (d *Directory) txOnce(ctx context.Context, tx *txn, do func(*txn) error) (e
 	if err != nil {
 		_ = tx.Rollback() // report the original error
 		return err
+	}
+	if !tx.countersOnly {
+		defer d.replications.beginCommit()()
 	}
 	if err = tx.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{

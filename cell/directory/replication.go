@@ -60,6 +60,7 @@ func (d *Directory) Replicated(ctx context.Context, after topology.WorkspaceID, 
 // ProbeWrite commits a small write, to check that the database accepts writes.
 func (d *Directory) ProbeWrite(ctx context.Context) error {
 	return d.tx(ctx, func(tx *txn) error {
+		tx.countersOnly = true
 		_, err := tx.ExecContext(ctx, `UPDATE counters SET value = value + 1 WHERE name = 'probe'`)
 		return err
 	})

@@ -70,6 +70,9 @@ func (c *catchUp) reach(ctx context.Context, writes uint64, advance func() (reac
 	return err
 }
 
+// HasDirectory reports whether PullDirectory is known to have nothing to do.
+func (p *Puller) HasDirectory(writes uint64) bool { return writes < p.rows.next.Load() }
+
 // PullDirectory returns once the directory has the primary's first writes transactions of this epoch.
 func (p *Puller) PullDirectory(ctx context.Context, writes uint64) error {
 	want := directory.Position{Epoch: p.epoch, Writes: writes}

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -16,15 +17,15 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// A batcher sends an item immediately while fewer than eagerRequests are in flight. Otherwise it
-// collects items until a request ends or a fraction of the usual response time has passed, so that
-// a distant or slow standby does not add a second round trip.
+// A batch costs both cells a synced write, whatever its size, so a batcher keeps an interval between
+// batches. It is zero for up to eagerItems unconfirmed items, so that light load and a single writer never
+// wait. It grows by intervalPerItem with each further one. Batches do not wait for earlier responses.
 const (
-	eagerRequests = 2
-	maxRequests   = 256
-	minLinger     = time.Millisecond
-	maxLinger     = 5 * time.Millisecond
-	batchBytes    = 256 << 10 // a larger item gets a request of its own
+	eagerItems      = 2
+	intervalPerItem = 500 * time.Microsecond
+	maxInterval     = 5 * time.Millisecond
+	maxRequests     = 256       // batches in flight
+	batchBytes      = 256 << 10 // a larger item gets a batch of its own
 )
 
 // A gateway that sends nothing for the silence timeout is assumed to have failed. The timeout
@@ -43,51 +44,66 @@ type attempt struct {
 	done  chan result // capacity 1; receives exactly one result
 }
 
-// batcher combines the items of all workspaces into requests to one partner cell.
+// batcher combines the items of all workspaces into batches for one partner cell.
 type batcher struct {
 	*partner
 
-	mu        sync.Mutex
-	queue     []*attempt // bounded by the callers that wait
-	inFlight  int
-	lingering bool // a timer will send the queue
-	failures  int  // consecutive requests that failed
+	mu          sync.Mutex
+	queue       []*attempt // bounded by the callers that wait
+	queuedBytes int
+	unconfirmed int // items in the queue or in a batch that is in flight
+	inFlight    int
+	sentAt      time.Time // of the latest batch
+	lingering   bool      // a timer will send the queue
+	failures    int       // consecutive batches that failed
 }
 
 func (b *batcher) enqueue(a *attempt) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.queue = append(b.queue, a)
-	b.dispatch(eagerRequests)
+	b.queue, b.queuedBytes, b.unconfirmed = append(b.queue, a), b.queuedBytes+len(a.payload), b.unconfirmed+1
+	b.schedule()
 }
 
-// dispatch starts requests while fewer than limit are in flight. The caller must hold mu.
-func (b *batcher) dispatch(limit int) {
-	for len(b.queue) > 0 && b.inFlight < limit {
-		n, size := 1, len(b.queue[0].payload)
-		for ; n < min(len(b.queue), maxItems); n++ {
-			if size += len(b.queue[n].payload); size > batchBytes {
-				break
-			}
-		}
-		batch := slices.Clone(b.queue[:n])
-		b.queue = slices.Delete(b.queue, 0, n)
-		b.inFlight++
-		go b.send(batch, backoff.Policy{First: silenceTimeout, Max: maxSilence}.Exact(b.failures)) // ends with the Sender's context
+// schedule sends the queue once it fills a batch or the interval has passed. The caller must hold mu.
+func (b *batcher) schedule() {
+	full := b.queuedBytes >= batchBytes || len(b.queue) >= maxItems
+	if len(b.queue) == 0 || b.lingering && !full {
+		return
 	}
-	if len(b.queue) > 0 && !b.lingering && b.inFlight < maxRequests {
-		b.lingering = true
-		time.AfterFunc(min(max(time.Duration(b.lag.Load())/8, minLinger), maxLinger), func() {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			b.lingering = false
-			b.dispatch(maxRequests)
-		})
+	wait := time.Until(b.sentAt.Add(min(time.Duration(b.unconfirmed-eagerItems)*intervalPerItem, maxInterval)))
+	if full || wait <= 0 {
+		b.dispatch()
+		return
+	}
+	b.lingering = true
+	time.AfterFunc(wait, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.lingering = false
+		b.dispatch()
+	})
+}
+
+// dispatch starts batches while fewer than maxRequests are in flight. The caller must hold mu.
+func (b *batcher) dispatch() {
+	for len(b.queue) > 0 && b.inFlight < maxRequests {
+		n, size := 1, len(b.queue[0].payload)
+		for ; n < min(len(b.queue), maxItems) && size+len(b.queue[n].payload) <= batchBytes; n++ {
+			size += len(b.queue[n].payload)
+		}
+		batch, timeout := slices.Clone(b.queue[:n]), backoff.Policy{First: silenceTimeout, Max: maxSilence}.Exact(b.failures)
+		b.queue, b.queuedBytes = slices.Delete(b.queue, 0, n), b.queuedBytes-size
+		b.inFlight, b.sentAt = b.inFlight+1, time.Now()
+		if send := func() { b.send(batch, timeout) }; !b.s.sends.Go(send) {
+			go send() // fails at once, because the Sender has stopped
+		}
 	}
 }
 
 // send delivers a result to every attempt of the batch.
 func (b *batcher) send(batch []*attempt, timeout time.Duration) {
+	items := len(batch)
 	batch, err := b.stamp(batch)
 	if err == nil {
 		err = b.writeCheckpoint(batch)
@@ -105,8 +121,8 @@ func (b *batcher) send(batch []*attempt, timeout time.Duration) {
 	if b.failures++; err == nil {
 		b.failures = 0
 	}
-	b.inFlight--
-	b.dispatch(eagerRequests)
+	b.inFlight, b.unconfirmed = b.inFlight-1, b.unconfirmed-items
+	b.schedule()
 }
 
 // stamp adds the current directory position to each item, which covers whatever its changes depend
@@ -119,7 +135,7 @@ func (b *batcher) stamp(batch []*attempt) ([]*attempt, error) {
 	slices.Sort(ids)
 	ctx, cancel := context.WithTimeout(b.s.ctx, positionTimeout)
 	defer cancel()
-	rows, err := b.s.deps.Directory.Replications(ctx, slices.Compact(ids))
+	rows, err := b.s.deps.Directory.CurrentReplications(ctx, slices.Compact(ids))
 	if err != nil {
 		return batch, err
 	}
@@ -146,7 +162,7 @@ func (b *batcher) writeCheckpoint(batch []*attempt) error {
 	return b.s.deps.Checkpoints.Write(ctx, has(kindDirectory))
 }
 
-// exchange sends one request. It delivers each result as it arrives and sets that attempt to nil.
+// exchange sends one batch. It delivers each result as it arrives and sets that attempt to nil.
 // Unless it fails, none remains.
 func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
 	items := make([]item, len(batch))
@@ -161,7 +177,7 @@ func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
 	b.s.metrics.requests.Inc()
 	b.s.metrics.bytes.Add(float64(len(body)))
 	began := time.Now()
-	return b.call(ctx, http.MethodPost, cellapi.PathConfirmations, body, func(response io.Reader) error {
+	read := func(response io.Reader) error {
 		in := bufio.NewReaderSize(response, 512)
 		for remaining := len(batch); remaining > 0; {
 			r, err := readResult(in, len(batch))
@@ -183,5 +199,11 @@ func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
 		}
 		_, _ = in.Discard(1) // reach the end of the stream, which is cheaper than resetting it
 		return nil
+	}
+	return b.call(ctx, func(addr, claim string) error {
+		if s := b.streamTo(addr); s != nil && len(body) <= maxFrameBytes {
+			return s.send(ctx, claim, body, read)
+		}
+		return b.request(ctx, addr, http.MethodPost, cellapi.PathConfirmations, bytes.NewReader(body), claim, read)
 	})
 }

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -88,7 +89,7 @@ func (p *partner) verifyReport(addr string) error {
 	own := p.s.deps.Checkpoints
 	query, _ := own.Session(p.witnessName(), addr)
 	var r report
-	err := p.request(ctx, addr, http.MethodPost, cellapi.PathConfirmations, encodeItems(nil), query.String(), func(body io.Reader) error {
+	err := p.request(ctx, addr, http.MethodPost, cellapi.PathConfirmations, bytes.NewReader(encodeItems(nil)), query.String(), func(body io.Reader) error {
 		if err := json.NewDecoder(io.LimitReader(body, maxReportBytes)).Decode(&r); !errors.Is(err, io.EOF) { // earlier releases send nothing
 			return err
 		}
@@ -142,8 +143,7 @@ func (s *Sender) JournalClaim(ctx context.Context, cell topology.CellID) (string
 }
 
 // admit checks the claim of a request, which earlier releases do not send.
-func (m *Manager) admit(r *http.Request, from topology.CellID) error {
-	text := r.Header.Get(checkpoint.Header)
+func (m *Manager) admit(text string, from topology.CellID) error {
 	if text == "" {
 		return nil
 	}

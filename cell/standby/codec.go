@@ -3,7 +3,7 @@ package standby
 import (
 	"bufio"
 	"encoding/binary"
-	"io"
+	"slices"
 
 	"parley/cell/change"
 	"parley/internal/problem"
@@ -111,12 +111,17 @@ func decodeItems(b []byte) (items []item, err error) {
 }
 
 func encodeChanges(ch topology.ChannelID, cs []change.Change) []byte {
-	const typicalBytes = 256
-	b := appendString(make([]byte, 0, len(cs)*typicalBytes), ch)
-	scratch := make([]byte, 0, typicalBytes)
+	const overhead = 160 // about the size of a change without its content
+	size := len(ch)
 	for i := range cs {
-		scratch = cs[i].Append(scratch[:0])
-		b = appendString(b, scratch)
+		size += overhead + cs[i].ContentBytes()
+	}
+	b := appendString(make([]byte, 0, size), ch)
+	for i := range cs {
+		var length [binary.MaxVarintLen64]byte
+		start := len(b)
+		b = cs[i].Append(b)
+		b = slices.Insert(b, start, binary.AppendUvarint(length[:0], uint64(len(b[start:])))...)
 	}
 	return b
 }
@@ -184,16 +189,12 @@ func readResult(in *bufio.Reader, items int) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	length, err := binary.ReadUvarint(in)
+	message, err := readString(in, maxMessageBytes)
 	if err != nil {
 		return result{}, err
 	}
-	if number > maxItems || int(number) > items || length > maxMessageBytes {
+	if number > maxItems || int(number) > items {
 		return result{}, problem.New(problem.Internal, "the standby's response is malformed")
-	}
-	message := make([]byte, length)
-	if _, err := io.ReadFull(in, message); err != nil {
-		return result{}, err
 	}
 	return result{index: int(number) - 1, outcome: outcome(code), message: string(message)}, nil
 }

@@ -186,7 +186,7 @@ func (p *partner) heartbeat(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), heartbeatTimeout)
 	defer cancel()
 	began := time.Now()
-	return p.call(ctx, http.MethodGet, cellapi.PathHeartbeat, nil, func(body io.Reader) error {
+	read := func(body io.Reader) error {
 		var beat cellapi.Heartbeat
 		if err := json.NewDecoder(io.LimitReader(body, 4*maxMessageBytes)).Decode(&beat); err != nil {
 			return err
@@ -196,6 +196,9 @@ func (p *partner) heartbeat(ctx context.Context) error {
 			return problem.Wrap(errUnwritable, problem.Unavailable, "cell %s cannot write: %s", p.cell, beat.Unwritable)
 		}
 		return nil
+	}
+	return p.call(ctx, func(addr, claim string) error {
+		return p.request(ctx, addr, http.MethodGet, cellapi.PathHeartbeat, http.NoBody, claim, read)
 	})
 }
 

@@ -57,6 +57,9 @@ type Manager struct {
 	slots   chan struct{}   // limits concurrent recoveries
 	stores  workerpool.Pool // stores the items of confirmation requests
 
+	stopping context.Context //nolint:containedctx // done when Run returns, which ends the streams
+	stop     context.CancelFunc
+
 	mu         sync.Mutex
 	ctx        context.Context //nolint:containedctx // Run's context, because passes outlive their request; nil outside Run
 	work       sync.WaitGroup
@@ -71,7 +74,9 @@ func NewManager(d Deps) *Manager {
 	if d.Witness == nil {
 		d.Witness = &checkpoint.Witness{}
 	}
+	stopping, stop := context.WithCancel(context.Background())
 	return &Manager{
+		stopping: stopping, stop: stop,
 		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
 		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
 		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{},
@@ -80,6 +85,7 @@ func NewManager(d Deps) *Manager {
 
 // Run allows background work until ctx is done, then waits for it to stop.
 func (m *Manager) Run(ctx context.Context, ready func()) error {
+	defer m.stop()
 	m.mu.Lock()
 	m.ctx = ctx
 	m.spawn(m.evictCopies)
@@ -113,9 +119,10 @@ func (m *Manager) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(func(*http.Request) (cellapi.ReplicationReport, error) { return m.Report(), nil }, pki.RoleControl))
 	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(r *http.Request) (cellapi.Heartbeat, error) {
 		peer, _ := replica.PeerOf(r) // serveJSON has checked it
-		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, m.admit(r, peer.Cell)
+		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, m.admit(r.Header.Get(checkpoint.Header), peer.Cell)
 	}, pki.RoleGateway))
 	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)
+	mux.HandleFunc("POST "+cellapi.PathConfirmationStream, m.serveConfirmationStream)
 }
 
 // maxOrdersBytes limits a request with cellapi.MaxAssignments orders.

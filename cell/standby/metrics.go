@@ -26,8 +26,8 @@ func newSenderMetrics(to prometheus.Registerer, s *Sender) *senderMetrics {
 			Name: "parley_standby_confirmation_seconds", Help: "Time that a committed change waited for its standby.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 15),
 		}),
-		requests: with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_requests_total", Help: "Requests with changes or read state sent to standbys."}),
-		bytes:    with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_sent_bytes_total", Help: "Size of the requests sent to standbys."}),
+		requests: with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_requests_total", Help: "Batches of changes or read state sent to standbys."}),
+		bytes:    with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_sent_bytes_total", Help: "Size of the batches sent to standbys."}),
 	}
 	for _, result := range []string{"confirmed", "released", "failed"} {
 		m.confirmations.WithLabelValues(result)

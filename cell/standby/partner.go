@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +29,8 @@ type partner struct {
 	mu           sync.Mutex
 	failingSince time.Time // start of the first heartbeat that failed after the last success; zero if none
 	unreachable  bool      // the latest heartbeat to every gateway got no response
+
+	streams map[string]*stream // by gateway address; nil while one is opening or was refused
 }
 
 // addrs returns the API addresses of the partner's gateways, starting with the one to try first.
@@ -59,19 +60,19 @@ func (p *partner) onGateway(do func(addr string) error) error {
 	return err
 }
 
-// call sends a request with the latest checkpoint, and passes the body of a successful response to read.
-func (p *partner) call(ctx context.Context, method, path string, body []byte, read func(io.Reader) error) error {
+// call passes the current gateway and a claim with the latest checkpoint to send.
+func (p *partner) call(ctx context.Context, send func(addr, claim string) error) error {
 	own, witness := p.s.deps.Checkpoints, p.witnessName()
 	return p.onGateway(func(addr string) (err error) {
 		if own == nil {
-			return p.request(ctx, addr, method, path, body, "", read)
+			return send(addr, "")
 		}
 		for range 2 { // a new session ends most refusals
 			if err = p.ensureSession(ctx, addr); err != nil {
 				return err
 			}
 			claim := own.Claim(witness, addr)
-			if err = p.request(ctx, addr, method, path, body, claim.String(), read); err == nil {
+			if err = send(addr, claim.String()); err == nil {
 				own.Admitted(witness, claim)
 				return nil
 			}
@@ -84,8 +85,9 @@ func (p *partner) call(ctx context.Context, method, path string, body []byte, re
 	})
 }
 
-func (p *partner) request(ctx context.Context, addr, method, path string, body []byte, claim string, read func(io.Reader) error) error {
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+addr+path, bytes.NewReader(body))
+// request sends one request, and passes the body of a successful response to read.
+func (p *partner) request(ctx context.Context, addr, method, path string, body io.Reader, claim string, read func(io.Reader) error) error {
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+addr+path, body)
 	if err != nil {
 		return err
 	}

@@ -12,22 +12,18 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/replica"
+	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
-const (
-	// keepaliveInterval is well below the sender's silenceTimeout.
-	keepaliveInterval = 150 * time.Millisecond
-	// flushDelay is how long a result waits for the others of its request. Most end in the same
-	// group commit.
-	flushDelay = time.Millisecond
-)
+// storeTimeout limits how long the standby works on an item. The primary then sends it again.
+const storeTimeout = 30 * time.Second
 
-// serveConfirmations stores the items of a request concurrently, and streams their results. An item
-// that must fetch data first therefore delays no other.
+// serveConfirmations stores the items of a request, and streams their results. It ignores write errors,
+// which mean that the primary has disconnected and the request's context is done.
 func (m *Manager) serveConfirmations(w http.ResponseWriter, r *http.Request) {
 	peer, err := requirePeer(r, pki.RoleGateway, pki.RoleCell)
 	var items []item
@@ -39,21 +35,24 @@ func (m *Manager) serveConfirmations(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err == nil {
-		err = m.admit(r, peer.Cell)
+		err = m.admit(r.Header.Get(checkpoint.Header), peer.Cell)
 	}
 	if err != nil {
 		problem.Write(w, err)
 		return
 	}
-	results := make(chan result, len(items))
-	for i, it := range items {
-		store := func() { results <- resultOf(i, m.store(r.Context(), peer.Cell, it)) }
-		if !m.stores.Go(store) {
-			go store() // requests are served until the listener closes, which may be after Run
-		}
-	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	streamResults(w, results, len(items))
+	out := respondTo(w, len(items))
+	m.storeBatch(r.Context(), peer.Cell, items, out)
+	out.wait()
+}
+
+func respondTo(w http.ResponseWriter, items int) *responder {
+	return newResponder(items, func(results []byte, status replyStatus) {
+		if _, _ = w.Write(results); status == replyMore {
+			_ = http.NewResponseController(w).Flush()
+		}
+	})
 }
 
 func readItems(w http.ResponseWriter, r *http.Request) ([]item, error) {
@@ -64,43 +63,73 @@ func readItems(w http.ResponseWriter, r *http.Request) ([]item, error) {
 	return decodeItems(body.Bytes())
 }
 
-func resultOf(index int, err error) result {
-	switch {
-	case err == nil:
-		return result{index: index, outcome: confirmed}
-	case channel.IsDiverged(err):
-		return result{index, ahead, err.Error()}
-	case replica.IsDiverged(err):
-		return result{index, diverged, err.Error()}
-	default:
-		return result{index, failed, err.Error()}
+func (m *Manager) spawnStore(store func()) {
+	if !m.stores.Go(store) {
+		go store() // requests are served until the listener closes, which may be after Run
 	}
 }
 
-// streamResults writes n results. It ignores write errors, which mean that the primary has
-// disconnected and the request's context is done.
-func streamResults(w http.ResponseWriter, results <-chan result, n int) {
-	flush := time.NewTimer(keepaliveInterval)
-	defer flush.Stop()
-	var unsent []byte
-	for n > 0 {
-		select {
-		case r := <-results:
-			if n--; n > 0 && len(unsent) == 0 {
-				flush.Reset(flushDelay)
-			}
-			unsent = appendResult(unsent, r)
-		case <-flush.C:
-			if len(unsent) == 0 {
-				unsent = append(unsent, keepalive)
-			}
-			_, _ = w.Write(unsent)
-			_ = http.NewResponseController(w).Flush()
-			unsent = unsent[:0]
-			flush.Reset(keepaliveInterval)
+// batchAdopter is implemented by channel.Cluster.
+type batchAdopter interface {
+	StartAdoptions(ctx context.Context, cs []channel.Copied) []channel.Adoption
+}
+
+// storeBatch adds the result of every item to out, possibly after it has returned. The changes that need
+// nothing but a commit share one. Every other item gets a goroutine, so that it delays no other.
+func (m *Manager) storeBatch(ctx context.Context, from topology.CellID, items []item, out *responder) {
+	storeAlone := func(i int) {
+		m.spawnStore(func() {
+			ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+			defer cancel()
+			out.add(resultOf(i, m.store(ctx, from, items[i])))
+		})
+	}
+	adopter, canShare := m.deps.Channels.(batchAdopter)
+	indexes, copied := make([]int, 0, len(items)), make([]channel.Copied, 0, len(items))
+	for i, it := range items {
+		if c, ready := m.readyChanges(ctx, from, it); ready && canShare {
+			indexes, copied = append(indexes, i), append(copied, c)
+		} else {
+			storeAlone(i)
 		}
 	}
-	_, _ = w.Write(unsent)
+	if len(copied) == 0 {
+		return
+	}
+	adoptions := adopter.StartAdoptions(ctx, copied)
+	for k, a := range adoptions {
+		if !a.Started() {
+			storeAlone(indexes[k])
+		}
+	}
+	results := make([]result, 0, len(adoptions))
+	for k, a := range adoptions {
+		switch {
+		case !a.Started():
+		case a.Committed(ctx):
+			results = append(results, result{index: indexes[k], outcome: confirmed})
+		default: // store fills a gap or reports the reason
+			storeAlone(indexes[k])
+		}
+	}
+	out.add(results...)
+}
+
+// readyChanges returns an item's changes if store would commit them without fetching anything (S2, S3).
+func (m *Manager) readyChanges(ctx context.Context, from topology.CellID, it item) (_ channel.Copied, ready bool) {
+	if it.kind != kindChanges {
+		return channel.Copied{}, false
+	}
+	row, err := m.dir.Workspace(ctx, it.workspace)
+	if err != nil || !accepts(row, from, it) || !m.copyOf(row).puller.HasDirectory(it.writes) {
+		return channel.Copied{}, false
+	}
+	ch, cs, err := decodeChanges(it.payload)
+	return channel.Copied{Channel: topology.ChannelRef{Place: row.Place(), Channel: ch}, Changes: cs, Urgent: true}, err == nil && !hasFiles(cs)
+}
+
+func hasFiles(cs []change.Change) bool {
+	return slices.ContainsFunc(cs, func(c change.Change) bool { return len(c.Files) > 0 })
 }
 
 // accepts reports whether the row is the standby that the item addresses (S2).
@@ -140,7 +169,7 @@ func (c *standbyCopy) storeChanges(ctx context.Context, it item) error {
 	ch, cs, err := decodeChanges(it.payload)
 	switch {
 	case err != nil, failpoint.Mutant(failpoint.LogFirst):
-	case slices.ContainsFunc(cs, func(c change.Change) bool { return len(c.Files) > 0 }):
+	case hasFiles(cs):
 		err = c.puller.PullFiles(ctx, it.writes)
 	default: // the content of another user's upload does not delay a post
 		err = c.puller.PullDirectory(ctx, it.writes)

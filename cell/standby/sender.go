@@ -18,6 +18,7 @@ import (
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/workerpool"
 )
 
 // SenderDeps holds the dependencies of a Sender.
@@ -42,6 +43,7 @@ type Sender struct {
 	ctx     context.Context //nolint:containedctx // ends with Run, because a request serves many callers
 	stop    context.CancelFunc
 	slow    slowWaits
+	sends   workerpool.Pool // runs batcher.send
 
 	mu       sync.Mutex
 	batchers map[topology.CellID]*batcher
@@ -61,6 +63,7 @@ func NewSender(d SenderDeps) *Sender {
 // Run watches the confirmations that take long, until ctx is done. Later waits fail. It is not ready
 // until the partner cells have had a chance to reveal a rollback, and returns checkpoint.ErrReopen if one does.
 func (s *Sender) Run(ctx context.Context, ready func()) error {
+	defer s.sends.Close()
 	defer s.stop()
 	bus := s.deps.Bus.Attach(&s.slow)
 	defer bus.Close()
@@ -78,7 +81,7 @@ func (s *Sender) batcher(cell topology.CellID) *batcher {
 	defer s.mu.Unlock()
 	b := s.batchers[cell]
 	if b == nil {
-		b = &batcher{partner: &partner{cell: cell, s: s}}
+		b = &batcher{partner: &partner{cell: cell, s: s, streams: map[string]*stream{}}}
 		s.batchers[cell] = b
 	}
 	return b

@@ -29,11 +29,14 @@ const roundTrip = 80 * time.Millisecond
 // primary is a Sender on a real directory, whose standby is a function behind a simulated network.
 type primary struct {
 	*Sender
-	t        *testing.T
-	rows     *directory.Directory
-	bus      router.Bus
-	version  uint64
-	requests atomic.Int32
+	t                 *testing.T
+	rows              *directory.Directory
+	bus               router.Bus
+	version           uint64
+	requests, streams atomic.Int32
+	batches           atomic.Int32                       // in requests and streams
+	outdated          atomic.Bool                        // the standby serves no streams
+	endStream         atomic.Pointer[context.CancelFunc] // of the latest one
 	// store handles an item in the gateway at addr.
 	store func(ctx context.Context, addr string, it item) error
 }
@@ -80,6 +83,9 @@ var errHung = problem.New(problem.Unavailable, "the gateway hangs")
 // RoundTrip delays the request by a whole round trip. A gateway whose store returns errHung for a
 // directory item sends nothing at all.
 func (p *primary) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == cellapi.PathConfirmationStream {
+		return p.openStream(r)
+	}
 	p.requests.Add(1)
 	ctx := r.Context()
 	items, err := readItems(nil, r)
@@ -89,21 +95,30 @@ func (p *primary) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := sleep.For(ctx, roundTrip); err != nil {
 		return nil, err
 	}
-	if p.store(ctx, r.URL.Host, item{kind: kindDirectory}) == errHung { //nolint:errorlint // it is not wrapped
+	if p.hangs(ctx, r.URL.Host) {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}
-	results := make(chan result, len(items))
-	for i, it := range items {
-		go func() { results <- resultOf(i, p.store(ctx, r.URL.Host, it)) }()
 	}
 	body, pipe := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = body.CloseWithError(ctx.Err()) })
 	go func() {
-		streamResults(pipeWriter{httptest.NewRecorder(), pipe}, results, len(items))
+		out := respondTo(pipeWriter{httptest.NewRecorder(), pipe}, len(items))
+		p.storeAll(ctx, r.URL.Host, items, out)
+		out.wait()
 		_ = pipe.Close()
 	}()
 	return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
+}
+
+func (p *primary) hangs(ctx context.Context, addr string) bool {
+	return p.store(ctx, addr, item{kind: kindDirectory}) == errHung //nolint:errorlint // it is not wrapped
+}
+
+func (p *primary) storeAll(ctx context.Context, addr string, items []item, out *responder) {
+	p.batches.Add(1)
+	for i, it := range items {
+		go func() { out.add(resultOf(i, p.store(ctx, addr, it))) }()
+	}
 }
 
 type pipeWriter struct {
@@ -152,12 +167,12 @@ func TestSender_PostsWaitOneRoundTripBesideAStalledWorkspace(t *testing.T) {
 			p.wait(time.Millisecond)
 		}
 		for _, w := range waits {
-			if c := <-w; c.err != nil || c.took > roundTrip+maxLinger+flushDelay {
+			if c := <-w; c.err != nil || c.took > roundTrip+maxInterval+flushDelay {
 				t.Fatalf("a confirmation took %s with a round trip of %s: %v", c.took, roundTrip, c.err)
 			}
 		}
-		if n := p.requests.Load(); n > 200 {
-			t.Errorf("1,000 changes took %d requests", n)
+		if n := p.batches.Load(); n > 120 {
+			t.Errorf("1,000 changes took %d batches", n)
 		}
 	})
 }

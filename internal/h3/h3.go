@@ -42,6 +42,17 @@ type Server struct {
 	Net     network.Network
 }
 
+type stoppingKey struct{}
+
+// Stopping returns a context that is done when the server of a request begins to shut down. A handler
+// that never ends by itself must then return, or it delays the shutdown.
+func Stopping(request context.Context) context.Context {
+	if stopping, ok := request.Value(stoppingKey{}).(context.Context); ok {
+		return stopping
+	}
+	return context.WithoutCancel(request)
+}
+
 // Run listens, calls ready and serves until ctx is done. It then gives in-flight requests a short
 // grace period to finish.
 func (s *Server) Run(ctx context.Context, ready func()) error {
@@ -54,8 +65,13 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 		return problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", s.Addr)
 	}
 	defer func() { _ = socket.Close() }() // the server has stopped using it
+	stopping, beginStop := context.WithCancel(context.WithoutCancel(ctx))
+	defer beginStop()
 	srv := &http3.Server{
 		Handler: pathmtu.PadResponses(s.Handler), TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: withoutURIs(s.Log),
+		ConnContext: func(conn context.Context, _ *quic.Conn) context.Context {
+			return context.WithValue(conn, stoppingKey{}, stopping)
+		},
 		QUICConfig: pathmtu.Limit(&quic.Config{
 			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
 			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
@@ -72,6 +88,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if failpoint.Crashed(ctx) {
 		_ = socket.Close() // close first: a crashed server sends no shutdown frames
 	}
+	beginStop()
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil && !errors.Is(err, context.DeadlineExceeded) {

@@ -5,6 +5,7 @@ package sim_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +47,8 @@ type cell struct {
 	joined bool          // servers batch several shards into one write
 	writes time.Duration // disk write latency
 	// partnerFault alters the requests that this cell sends to its primary or its standby.
-	partnerFault atomic.Pointer[requestFault]
+	partnerFault   atomic.Pointer[requestFault]
+	partnerStreams sync.Map // see faultyTransport
 
 	// rolledBack is set while a detected rollback is not an error.
 	rolledBack atomic.Bool
@@ -97,7 +99,7 @@ func (c *cell) newProcess(checkpoints *checkpoint.Writer) *process {
 	p := &process{checkpoints: checkpoints, Cell: c.stores.NewProcess(), readers: replica.NewReaders(c.marks)}
 	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
 	p.sender = standby.NewSender(standby.SenderDeps{
-		Directory: p.Cache, Web: faultyTransport{p.partners, &c.partnerFault}, Gateways: c.leases.apiAddrs, Bus: p.Bus, Log: c.log,
+		Directory: p.Cache, Web: faultyTransport{p.partners, &c.partnerFault, &c.partnerStreams}, Gateways: c.leases.apiAddrs, Bus: p.Bus, Log: c.log,
 		Checkpoints: checkpoints,
 	})
 	p.Cache.SetConfirmer(p.sender.ConfirmDirectory)

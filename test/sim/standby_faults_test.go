@@ -24,23 +24,51 @@ var errLost = errors.New("the simulation lost the message")
 // requestFault replaces a request between a primary and its standby.
 type requestFault func(req *http.Request, next http.RoundTripper) (*http.Response, error)
 
-// faultyTransport applies the current fault, if any, to each request.
+// faultyTransport applies the current fault, if any, to each request. Faults work on whole requests, so it
+// refuses streams meanwhile, as an earlier release would.
 type faultyTransport struct {
-	next  http.RoundTripper
-	fault *atomic.Pointer[requestFault]
+	next    http.RoundTripper
+	fault   *atomic.Pointer[requestFault]
+	streams *sync.Map // the body of each stream's response
 }
 
 func (t faultyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Path == cellapi.PathConfirmationStream {
+		return t.openStream(req)
+	}
 	if f := t.fault.Load(); f != nil {
 		return (*f)(req, t.next)
 	}
 	return t.next.RoundTrip(req)
 }
 
-// alterRequests applies a fault to the cell's requests to its partners until undo is called.
+func (t faultyTransport) openStream(req *http.Request) (*http.Response, error) {
+	res, err := t.next.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	t.streams.Store(res.Body, nil)
+	if t.fault.Load() != nil {
+		return nil, errors.Join(errLost, res.Body.Close())
+	}
+	return res, nil
+}
+
+// alterRequests ends the cell's streams, and applies a fault to its requests to its partners until undo is
+// called.
 func (c *cell) alterRequests(f requestFault) (undo func()) {
 	c.partnerFault.Store(&f)
+	c.cutStreams()
 	return func() { c.partnerFault.Store(nil) }
+}
+
+// cutStreams breaks the streams to the cell's standbys, whatever they have in flight.
+func (c *cell) cutStreams() {
+	for body := range c.partnerStreams.Range {
+		c.partnerStreams.Delete(body)
+		_ = body.(io.Closer).Close() // it may have ended
+	}
+	time.Sleep(time.Microsecond) // lets the sender notice
 }
 
 // exchange sends a copy of a confirmation request and buffers the response, so that the response
@@ -116,8 +144,14 @@ func (c *controller) disturbAssignments(ctx context.Context, r *sharedRand) {
 }
 
 // disturbConfirmations loses, delays and duplicates the cell's confirmation requests and their
-// responses, until ctx is done.
+// responses, until ctx is done. In half of the calls it keeps breaking the cell's streams instead.
 func (c *cell) disturbConfirmations(ctx context.Context, r *sharedRand) {
+	if r.intN(2) == 0 {
+		for sleep.For(ctx, r.delay()/4) == nil {
+			c.cutStreams()
+		}
+		return
+	}
 	defer c.alterRequests(func(req *http.Request, next http.RoundTripper) (*http.Response, error) {
 		if req.URL.Path != cellapi.PathConfirmations {
 			return next.RoundTrip(req)

@@ -5,6 +5,9 @@ const (
 	// PathConfirmations takes a POST of changes for the standby to store, and streams a result for
 	// each. Package standby defines the encoding.
 	PathConfirmations = PathReplication + "/confirmations"
+	// PathConfirmationStream takes a POST whose body carries any number of such requests. Earlier
+	// releases do not serve it.
+	PathConfirmationStream = PathConfirmations + "/stream"
 	// PathHeartbeat returns a Heartbeat.
 	PathHeartbeat = PathReplication + "/heartbeat"
 )
