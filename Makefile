@@ -251,7 +251,7 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 # interrupted run. QUICK and ONLY print their results and save nothing. TEXTS_CREDIT is a line for the page that names
 # the source and license of TEXTS. ROUNDS is the number of searches for each highest rate.
 BENCH_DIR ?= /var/tmp
-BEFORE    ?= 77a5384
+BEFORE    ?= 2ce65ee
 bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ONLY)") \
 	$(if $(QUICK),--quick,$(if $(ONLY),,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json --resume --write docs/$(1).md))
 

@@ -30,12 +30,13 @@ func openLoopCommand(e *workload.Env) *cobra.Command {
 		"count latency from the time at which each post was scheduled. Trials of --duration search for the\n" +
 		"highest rate with a delivery p99 under 200 ms. A trial of --sustain then confirms it, and must also\n" +
 		"show no growing backlog of background work. With --compare-with, an earlier build takes part, and\n" +
-		"both builds are also measured at 1,000 posts/s in --runs runs."
+		"both builds are also measured at the earlier one's highest rate, in --runs runs."
 	cmd.Example = "  parley bench open-loop --texts export.zip --compare-with ./parley-previous --plot latency.svg\n" +
 		"  parley bench open-loop --rate 1000 --duration 20s --profile 10s --profiles . --trace trace.out"
 	f := cmd.Flags()
 	f.IntVar(&w.Rate, "rate", 0, "measure this many posts per second for --duration, once unless --runs is set (0 = search)")
 	f.BoolVar(&w.TLS, "tls", false, "connect clients over TLS")
+	f.BoolVar(&w.QUIC, "quic", false, "connect the edge to the cell over QUIC, as separate processes do, instead of through memory")
 	f.BoolVar(&w.Standby, "standby", false, "give the workspace a standby in another process, in both builds; --compare-with needs a build that supports standbys")
 	f.StringVar(&w.Trace, "trace", "", "record an execution trace of the server in an extra run and save it to this file")
 	f.DurationVar(&w.TraceDuration, "trace-duration", w.TraceDuration, "duration of the execution trace")

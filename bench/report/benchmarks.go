@@ -94,7 +94,7 @@ func quickSizes() *sizes {
 // embeddedSections returns the sections of docs/benchmarks.md.
 func embeddedSections(s *sizes) []section {
 	openLoopTLS := s.openLoop
-	openLoopTLS.TLS = true
+	openLoopTLS.TLS, openLoopTLS.QUIC = true, true
 	return []section{
 		{title: "Open-loop load", notes: openLoopNotes, benchmarks: []benchmark{
 			{"open-loop", few, s.openLoop.Run},

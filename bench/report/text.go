@@ -10,7 +10,8 @@ configuration. The server and the load generator share the machine's cores, so t
 
 - The server, the baseline and the load generator are separate processes on one machine, connected over loopback. Each user has one
   socket. Clients use TLS only in the rows that say so.
-- Parley's results cover the full path: socket → edge → QUIC → cell → synced write → QUIC → edge → socket. The control plane, etcd
+- Parley's results cover the full path: socket → edge → cell → synced write → edge → socket. The edge reaches the cell through memory,
+  as in ` + "`parley serve`" + `, except in the rows that say QUIC and between regions. The control plane, etcd
   and the workers run in the same process.
 - The load generator checks every socket's revs. Errors (lost, duplicated, reordered or rejected messages, and broken sockets) must be 0.
   If a row has errors or an aborted run, its targets are marked "invalid" instead of "pass" or "miss".
@@ -55,9 +56,8 @@ const openLoopNotes = `- Posts arrive at random times (a Poisson process) in ran
 - Server CPU time runs from an empty backlog until the backlog is empty again, so it includes background work.
 - The raw durable hub group-commits with fdatasync before it acks or delivers. It does not authenticate, keep history or index. The
   load generator needs about as much CPU as the hub, and may limit its result.
-- All servers of a workload keep running, with their sockets connected, while one of them is measured. An idle server's background
-  work takes CPU time from the measured one. In the workspaces row, this can lower the baseline and so raise the ratio.
-- The targets against the earlier build were set for 77a5384.
+- One server runs at a time. Each search and each run at a fixed rate starts a new one, and the servers take turns.
+- The targets against the earlier build were set for 2ce65ee.
 `
 
 const fanOutNotes = `- Fan-out is closed-loop: a post is in flight until it is acked and delivered to every socket, and then the next is sent. All sockets

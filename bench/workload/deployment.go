@@ -1,11 +1,10 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"parley/bench/archive"
@@ -26,53 +25,53 @@ type deployment struct {
 	workspaces int
 }
 
-// startTrials starts the deployments with the same population. end stops them and removes dir.
-func (s Search) startTrials(ctx context.Context, e *Env, t Typical, deployments []deployment) (_ *trials, dir string, end func(), err error) {
-	if err := t.validate(); err != nil {
-		return nil, "", nil, err
+// alternate starts each deployment in turn with the same population, calls measure with its index, and
+// stops it. It repeats that rounds times. Only one server runs at a time, because an idle one takes CPU
+// time from the measured one.
+func (s Search) alternate(ctx context.Context, e *Env, t Typical, deployments []deployment, rounds int, measure func(int, *trials) error) error {
+	if err := cmp.Or(t.validate(), s.validateSearch()); err != nil {
+		return err
 	}
-	if err := s.validateSearch(); err != nil {
-		return nil, "", nil, err
-	}
-	ts := &trials{env: e, seed: s.Seed, count: map[*subject]uint64{}}
-	if ts.texts, err = e.loadTexts(); err != nil {
-		return nil, "", nil, err
-	}
-	dir, remove, err := e.tempDir("open-loop")
+	texts, err := e.loadTexts()
 	if err != nil {
-		return nil, "", nil, err
+		return err
 	}
-	end = func() {
-		for _, one := range ts.subjects {
-			one.close()
+	const seedsPerRound = 1000 // more than a search has trials
+	for seed := s.Seed; rounds > 0; seed, rounds = seed+seedsPerRound, rounds-1 {
+		for i, d := range deployments {
+			ts := &trials{env: e, texts: texts, seed: seed}
+			if err := d.run(ctx, t, ts, func() error { return measure(i, ts) }); err != nil {
+				return problem.Wrap(err, problem.KindOf(err), "%s: %s", d.name, problem.Show(err))
+			}
 		}
-		remove()
 	}
-	quiet := *e
+	return nil
+}
+
+// run makes a new server the subject of ts for the duration of measure.
+func (d deployment) run(ctx context.Context, t Typical, ts *trials, measure func() error) error {
+	dir, remove, err := ts.env.tempDir("open-loop")
+	if err != nil {
+		return err
+	}
+	defer remove()
+	ts.env.Say(d.name + ": starting and seeding")
+	quiet := *ts.env
 	quiet.Say = func(string) {} // the load generator's progress would hide the server and the rate of a trial
-	for i, d := range deployments {
-		e.Say(d.name + ": starting and seeding")
-		stop := keepAlive(ctx, ts.subjects)
-		one, err := d.start(ctx, &quiet, t, filepath.Join(dir, strconv.Itoa(i)))
-		if stop(); err != nil {
-			end()
-			return nil, "", nil, problem.Wrap(err, problem.KindOf(err), "%s: %s", d.name, problem.Show(err))
-		}
-		one.name = d.name
-		ts.subjects = append(ts.subjects, one)
+	if ts.subject, err = d.start(ctx, &quiet, t, dir); err != nil {
+		return err
 	}
-	return ts, dir, end, nil
+	defer ts.subject.close()
+	ts.subject.name, ts.dir = d.name, dir
+	return measure()
 }
 
 // start starts the server, seeds it and connects the online users in the primary's region.
 func (d deployment) start(ctx context.Context, e *Env, t Typical, dir string) (*subject, error) {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, err
-	}
 	if d.binary == "" {
 		return e.hubSubject(ctx, dir, true, t.subscriptions())
 	}
-	cfg := cluster.Config{Binary: d.binary, Dir: filepath.Join(dir, "data"), Apart: d.apart, TLS: e.tls}
+	cfg := cluster.Config{Binary: d.binary, Dir: filepath.Join(dir, "data"), Apart: d.apart, TLS: e.tls, QUIC: e.quic}
 	c, err := cluster.Start(ctx, cfg)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -18,9 +19,10 @@ type OpenLoop struct {
 
 	Rate    int // if not 0, measure this many posts per second instead of searching
 	TLS     bool
+	QUIC    bool // the edge reaches the cell as if it were another process
 	Standby bool // give the workspace a standby in a second cell
-	// ReferenceRate is the rate at which a search also compares latency and CPU time with
-	// Env.Before, in Env.Runs runs of ReferenceDuration.
+	// ReferenceRate is the rate at which a search also compares latency, CPU time and memory with
+	// Env.Before, in Env.Runs runs of ReferenceDuration. 0 selects the highest rate of that build.
 	ReferenceRate     int
 	ReferenceDuration time.Duration
 	// Trace, if set, is the file for an execution trace, which an extra run records for
@@ -33,7 +35,7 @@ type OpenLoop struct {
 func OpenLoopSize() OpenLoop {
 	return OpenLoop{
 		Typical: TypicalSize(), Search: Search{Sustain: time.Minute, Rounds: 1, Seed: 1},
-		ReferenceRate: 1000, ReferenceDuration: 10 * time.Second, TraceDuration: 3 * time.Second,
+		ReferenceDuration: time.Minute, TraceDuration: 3 * time.Second,
 	}
 }
 
@@ -47,7 +49,7 @@ func (o OpenLoop) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if o.Trace != "" && (o.TraceDuration < time.Second || o.TraceDuration > time.Minute) {
 		return nil, problem.Field("trace-duration", "must be 1 s to 1 min")
 	}
-	e = e.withTLS(o.TLS)
+	e = e.withTLS(o.TLS).withQUIC(o.QUIC)
 	own := deployment{name: "Parley", binary: e.Parley, standby: o.Standby}
 	deployments := []deployment{own}
 	if e.Before != "" {
@@ -56,21 +58,18 @@ func (o OpenLoop) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if e.Floor {
 		deployments = append(deployments, deployment{name: rawDurableHub})
 	}
-	ts, dir, end, err := o.startTrials(ctx, e, o.Typical, deployments)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
 	measure := o.measureHighestRate
 	if o.Rate > 0 {
 		measure = o.measureFixedRate
 	}
-	rows, rate, err := measure(ctx, ts)
-	if err != nil || rate == 0 {
+	rows, rate, err := measure(ctx, e, deployments)
+	if err != nil || rate == 0 || e.Profile == 0 && o.Trace == "" {
 		return rows, err
 	}
-	rows[0].Profile, err = o.record(ctx, ts, rate, dir)
-	return rows, err
+	return rows, o.alternate(ctx, e, o.Typical, deployments[:1], 1, func(_ int, ts *trials) (err error) {
+		rows[0].Profile, err = o.record(ctx, ts, rate)
+		return err
+	})
 }
 
 // CompareBuilds is like Run without the raw durable hub. It measures nothing unless Env.Before is set.
@@ -89,32 +88,29 @@ func (o OpenLoop) name(rate string) string {
 	if o.TLS {
 		name += ", TLS"
 	}
+	if o.QUIC {
+		name += ", QUIC"
+	}
 	if o.Standby {
 		name += ", standby"
 	}
 	return name
 }
 
-// targets returns t if the workload is a published one.
-func (o OpenLoop) targets(t []Target) []Target {
-	if o.Typical != TypicalSize() || o.Standby {
+// rateTargets returns the targets against the earlier build, for the two published workloads.
+func (o OpenLoop) rateTargets() []Target {
+	switch {
+	case o.Typical != TypicalSize() || o.Standby || o.TLS != o.QUIC:
 		return nil
+	case o.QUIC:
+		return atLeast(1.8, 3)
 	}
-	return t
+	return atLeast(2.5, 4)
 }
 
 // measureHighestRate compares Parley's highest rate with that of each other server.
-func (o OpenLoop) measureHighestRate(ctx context.Context, ts *trials) (rows []Row, rate int, err error) {
-	var reference []Row
-	if ts.env.Before != "" { // first, while both builds have stored the same number of messages
-		runs, err := ts.repeat(ctx, ts.subjects[:2], o.ReferenceRate, o.ReferenceDuration)
-		if err != nil {
-			return nil, 0, err
-		}
-		reference = o.fixedRateRows(ts.subjects[:2], runs)
-		reference[1].Targets = o.targets(atMost(0.3, 0.15))
-	}
-	found, err := o.search(ctx, ts)
+func (o OpenLoop) measureHighestRate(ctx context.Context, e *Env, deployments []deployment) (rows []Row, rate int, err error) {
+	found, err := o.search(ctx, e, o.Typical, deployments, nil)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -125,28 +121,64 @@ func (o OpenLoop) measureHighestRate(ctx context.Context, ts *trials) (rows []Ro
 	for _, other := range found[1:] {
 		r := found[0].row(name, other)
 		if other.name == earlierBuild {
-			r.Targets = o.targets(atLeast(2, 3.3))
+			r.Targets = o.rateTargets()
 		}
 		rows = append(rows, r)
 	}
-	o.describe(&rows[0], ts, found)
-	return append(rows, reference...), int(rows[0].Parley.Median), nil
+	o.describe(&rows[0], e, found)
+	if e.Before != "" {
+		reference, err := o.measureReference(ctx, e, deployments[:2], cmp.Or(o.ReferenceRate, int(statOf(found[1].rates).Median)))
+		if err != nil {
+			return nil, 0, err
+		}
+		rows = append(rows, reference...)
+	}
+	return rows, int(rows[0].Parley.Median), nil
+}
+
+// measureReference compares two builds at one rate, unless that is 0.
+func (o OpenLoop) measureReference(ctx context.Context, e *Env, builds []deployment, rate int) ([]Row, error) {
+	if rate == 0 {
+		return nil, nil
+	}
+	runs, err := o.repeat(ctx, e, builds, rate, o.ReferenceDuration)
+	if err != nil {
+		return nil, err
+	}
+	rows := o.fixedRateRows(builds, runs)
+	if o.rateTargets() != nil && !o.QUIC && o.ReferenceRate == 0 {
+		const p99, rss = 1, 4
+		rows[p99].Targets, rows[rss].Targets = atMost(50, 20), atMost(350, 200)
+		rows[p99].Against, rows[rss].Against = "", ""
+		rows[0].Notes = append(rows[0].Notes, "The targets for the p99 and the RSS apply to the absolute values. Their baseline is the earlier build.")
+	}
+	return rows, nil
 }
 
 // measureFixedRate measures all servers at o.Rate.
-func (o OpenLoop) measureFixedRate(ctx context.Context, ts *trials) ([]Row, int, error) {
-	runs, err := ts.repeat(ctx, ts.subjects, o.Rate, ts.env.For)
+func (o OpenLoop) measureFixedRate(ctx context.Context, e *Env, deployments []deployment) ([]Row, int, error) {
+	runs, err := o.repeat(ctx, e, deployments, o.Rate, e.For)
 	if err != nil {
 		return nil, 0, err
 	}
-	rows := o.fixedRateRows(ts.subjects, runs)
-	rows[0].Notes = append(rows[0].Notes, ts.env.textsNote())
+	rows := o.fixedRateRows(deployments, runs)
+	rows[0].Notes = append(rows[0].Notes, e.textsNote())
 	return rows, o.Rate, nil
 }
 
-// fixedRateRows compares the first subject with the second, if there is one. The rows are the
-// delivery p50, p99 and maximum, and the CPU time.
-func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
+// repeat runs Env.Runs trials at one rate on each deployment, each on a new server.
+func (o OpenLoop) repeat(ctx context.Context, e *Env, deployments []deployment, rate int, d time.Duration) ([][]trial, error) {
+	runs := make([][]trial, len(deployments))
+	return runs, o.alternate(ctx, e, o.Typical, deployments, e.Runs, func(i int, ts *trials) error {
+		t, err := ts.runAt(ctx, rate, d)
+		runs[i] = append(runs[i], t)
+		return err
+	})
+}
+
+// fixedRateRows compares the first server with the second, if there is one. The rows are the
+// delivery p50, p99 and maximum, the CPU time and the memory.
+func (o OpenLoop) fixedRateRows(subjects []deployment, runs [][]trial) []Row {
 	var rows []Row
 	for _, metric := range []struct {
 		name string
@@ -156,6 +188,7 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 		{"delivery p99, ms", func(t *trial) float64 { return ms(t.Delivery.P99) }},
 		{"delivery maximum, ms", func(t *trial) float64 { return ms(t.Delivery.Max) }},
 		{"server CPU per delivery, µs", func(t *trial) float64 { return micros(t.cpuPerDelivery()) }},
+		{"peak RSS, MB", func(t *trial) float64 { return float64(t.peakRSS) / 1e6 }},
 	} {
 		r := Row{Workload: o.name(fmt.Sprintf("%d posts/s", runs[0][0].rate)), Measure: metric.name}
 		values := make([][]float64, max(len(runs), 2))
@@ -171,6 +204,9 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 		r.set(values[0], values[1])
 		rows = append(rows, r)
 	}
+	if len(subjects) > 1 && subjects[1].name == rawDurableHub { // its memory is not sampled
+		rows = rows[:len(rows)-1]
+	}
 	for i, s := range subjects {
 		for _, t := range runs[i] {
 			note := s.name + ", " + t.String()
@@ -185,14 +221,14 @@ func (o OpenLoop) fixedRateRows(subjects []*subject, runs [][]trial) []Row {
 
 // record takes Parley's CPU profile and execution trace, if they are enabled. Each has its own run,
 // so that its overhead affects nothing else.
-func (o OpenLoop) record(ctx context.Context, ts *trials, rate int, dir string) ([]Share, error) {
-	s := ts.subjects[0]
-	plan := func(d time.Duration) load.Plan { return ts.plan(s, rate, d) }
+func (o OpenLoop) record(ctx context.Context, ts *trials, rate int) ([]Share, error) {
+	s := ts.subject
+	plan := func(d time.Duration) load.Plan { return ts.plan(rate, d) }
 	file := fmt.Sprintf("open-loop-%d.pprof", rate)
 	if o.TLS {
 		file = "tls-" + file
 	}
-	shares, err := ts.env.profile(ctx, s, plan(0), filepath.Join(dir, file))
+	shares, err := ts.env.profile(ctx, s, plan(0), filepath.Join(ts.dir, file))
 	if err != nil || o.Trace == "" {
 		return shares, err
 	}

@@ -19,7 +19,7 @@ const (
 
 // rateSearch finds the highest rate that a server sustains. Short trials find an upper bound, and
 // only a sustained trial can establish the result. The caller runs the trial that rate and
-// sustained describe and reports its outcome, so that it can interleave several searches.
+// sustained describe and reports its outcome.
 type rateSearch struct {
 	rate      int
 	sustained bool

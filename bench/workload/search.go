@@ -39,50 +39,39 @@ type searchResult struct {
 	rates  []float64
 }
 
-// search finds each subject's highest rate. The subjects take turns after every trial, so that
-// changes in the machine's speed affect all of them.
-func (s Search) search(ctx context.Context, ts *trials) ([]*searchResult, error) {
-	found := make([]*searchResult, len(ts.subjects))
-	for i, one := range ts.subjects {
-		found[i] = &searchResult{name: one.name}
+// search finds each deployment's highest rate, in s.Rounds rounds. If first is not nil, it is called with
+// each new server before the search.
+func (s Search) search(ctx context.Context, e *Env, t Typical, deployments []deployment, first func(int, *trials) error) ([]*searchResult, error) {
+	found := make([]*searchResult, len(deployments))
+	for i, d := range deployments {
+		found[i] = &searchResult{name: d.name}
 	}
-	for range s.Rounds {
-		searches := make([]*rateSearch, len(found))
-		for i := range searches {
-			searches[i] = newRateSearch()
-		}
-		for _, sustained := range []bool{false, true} {
-			if err := s.runPhase(ctx, ts, searches, sustained, found); err != nil {
-				return nil, err
+	return found, s.alternate(ctx, e, t, deployments, s.Rounds, func(i int, ts *trials) error {
+		if first != nil {
+			if err := first(i, ts); err != nil {
+				return err
 			}
 		}
-		for i, search := range searches {
-			found[i].rates = append(found[i].rates, float64(search.result()))
-		}
-	}
-	return found, nil
+		return s.searchOnce(ctx, ts, found[i])
+	})
 }
 
-// runPhase runs the short or the sustained trials of all searches.
-func (s Search) runPhase(ctx context.Context, ts *trials, searches []*rateSearch, sustained bool, found []*searchResult) error {
-	inPhase := func(search *rateSearch) bool { return !search.done && search.sustained == sustained }
-	for slices.ContainsFunc(searches, inPhase) {
-		for i, search := range searches {
-			if !inPhase(search) {
-				continue
-			}
-			p := ts.plan(ts.subjects[i], search.rate, ts.env.For)
-			if sustained {
-				p.For, p.P99Limit = s.Sustain, typicalP99Limit
-			}
-			t, err := ts.run(ctx, ts.subjects[i], p, sustained)
-			if err != nil {
-				return problem.Wrap(err, problem.KindOf(err), "%s: %s", found[i].name, problem.Show(err))
-			}
-			found[i].trials = append(found[i].trials, t)
-			search.record(t.failure() == "", t.Aborted)
+// searchOnce adds the trials and the result of one search to found.
+func (s Search) searchOnce(ctx context.Context, ts *trials, found *searchResult) error {
+	search := newRateSearch()
+	for !search.done {
+		p := ts.plan(search.rate, ts.env.For)
+		if search.sustained {
+			p.For, p.P99Limit = s.Sustain, typicalP99Limit
 		}
+		t, err := ts.run(ctx, p, search.sustained)
+		if err != nil {
+			return err
+		}
+		found.trials = append(found.trials, t)
+		search.record(t.failure() == "", t.Aborted)
 	}
+	found.rates = append(found.rates, float64(search.result()))
 	return nil
 }
 
@@ -102,8 +91,8 @@ func (r *searchResult) row(name string, baseline *searchResult) Row {
 }
 
 // describe adds the method, the outcome of every trial and the latency curves to a row.
-func (s Search) describe(row *Row, ts *trials, found []*searchResult) {
-	row.Notes = append(row.Notes, fmt.Sprintf("Searches per server: %d, with trials of %s. A rate counts only after a trial of %s. %s", s.Rounds, ts.env.For, s.Sustain, ts.env.textsNote()))
+func (s Search) describe(row *Row, e *Env, found []*searchResult) {
+	row.Notes = append(row.Notes, fmt.Sprintf("Searches per server: %d, with trials of %s. A rate counts only after a trial of %s. %s", s.Rounds, e.For, s.Sustain, e.textsNote()))
 	for _, r := range found {
 		var outcomes []string
 		for _, t := range r.trials {

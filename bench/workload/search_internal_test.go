@@ -122,12 +122,12 @@ func (h *stubHub) Counts() load.Counts { return h.total }
 // A socket that breaks between trials is in the counts of no trial.
 func TestTrials_FailAfterASocketBroke(t *testing.T) {
 	h := &stubHub{}
-	s, ts := &subject{proc: h, load: h}, &trials{env: &Env{Say: func(string) {}}}
-	if _, err := ts.run(t.Context(), s, load.Plan{}, false); err != nil {
+	ts := &trials{env: &Env{Say: func(string) {}}, subject: &subject{proc: h, load: h}}
+	if _, err := ts.run(t.Context(), load.Plan{}, false); err != nil {
 		t.Fatal(err)
 	}
 	h.total.Broken = 1
-	if _, err := ts.run(t.Context(), s, load.Plan{}, false); !problem.Is(err, problem.Unavailable) {
+	if _, err := ts.run(t.Context(), load.Plan{}, false); !problem.Is(err, problem.Unavailable) {
 		t.Errorf("got %v, want kind unavailable", err)
 	}
 }
@@ -136,7 +136,7 @@ func TestFixedRateRows_AreInvalidAfterErrorsOrAnAbort(t *testing.T) {
 	for _, result := range []load.Result{{Aborted: true}, {Counts: load.Counts{Refused: 1}}, {Counts: load.Counts{Lost: 2}}} {
 		bad := trial{runResult: runResult{Result: result}}
 		for _, runs := range [][][]trial{{{bad, {}}, {{}}}, {{{}}, {bad, {}}}} {
-			for _, r := range OpenLoopSize().fixedRateRows([]*subject{{name: "Parley"}, {name: earlierBuild}}, runs) {
+			for _, r := range OpenLoopSize().fixedRateRows([]deployment{{name: "Parley"}, {name: earlierBuild}}, runs) {
 				if r.Valid() || r.Counts != result.Counts {
 					t.Errorf("%s after %+v: valid %t, counts %+v", r.Measure, result, r.Valid(), r.Counts)
 				}

@@ -40,18 +40,14 @@ func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if e.Floor {
 		deployments = append(deployments, deployment{name: "no standby", binary: e.Parley})
 	}
-	found, latencies := make([]*searchResult, len(deployments)), make([][]runResult, len(deployments))
-	for i, d := range deployments {
-		found[i] = &searchResult{name: d.name}
-	}
-	for round := range uint64(max(s.Rounds, 1)) { //nolint:gosec // it is positive
-		for i, d := range deployments {
-			runs, err := s.measureAlone(ctx, e, d, round, found[i])
-			if err != nil {
-				return nil, err
-			}
-			latencies[i] = append(latencies[i], runs...)
-		}
+	latencies := make([][]runResult, len(deployments))
+	found, err := s.search(ctx, e, s.Typical, deployments, func(i int, ts *trials) error {
+		runs, err := measureLatency(ctx, ts)
+		latencies[i] = append(latencies[i], runs...)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	var baseline *searchResult
 	var baselineLatency []runResult
@@ -59,7 +55,7 @@ func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
 		baseline, baselineLatency = found[none], latencies[none]
 	}
 	rows := append(s.rows(found[near], baseline, latencies[near], baselineLatency), s.rows(found[far], baseline, latencies[far], baselineLatency)...)
-	s.describe(&rows[0], &trials{env: e}, found)
+	s.describe(&rows[0], e, found)
 	if !e.Floor {
 		return rows, nil
 	}
@@ -69,42 +65,20 @@ func (s Standby) Run(ctx context.Context, e *Env) ([]Row, error) {
 	return append(rows, s.addedLatency(rows[len(rows)-1])), nil
 }
 
-// measureAlone starts a new cluster, measures its latency, adds one search to found, and stops it.
-func (s Standby) measureAlone(ctx context.Context, e *Env, d deployment, round uint64, found *searchResult) ([]runResult, error) {
-	const seedsPerRound = 1000 // more than a search has trials
-	s.Seed += round * seedsPerRound
-	ts, _, end, err := s.startTrials(ctx, e, s.Typical, []deployment{d})
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	latencies, err := s.measureLatency(ctx, ts)
-	if err != nil {
-		return nil, err
-	}
-	s.Rounds = 1
-	one, err := s.search(ctx, ts)
-	if err != nil {
-		return nil, err
-	}
-	found.trials, found.rates = append(found.trials, one[0].trials...), append(found.rates, one[0].rates...)
-	return latencies[0], nil
-}
-
-// measureLatency measures each cluster at latencyPostsPerS. It fails if writes did not wait for a
-// standby, because they would be too fast.
-func (Standby) measureLatency(ctx context.Context, ts *trials) ([][]runResult, error) {
-	runs, err := ts.repeat(ctx, ts.subjects, latencyPostsPerS, ts.env.For)
-	out := make([][]runResult, len(runs))
-	for i := range runs {
-		for _, t := range runs[i] {
-			if t.degraded {
-				return nil, problem.New(problem.Unavailable, "the %s was degraded during a run; use an idle machine", ts.subjects[i].name)
-			}
-			out[i] = append(out[i], t.runResult)
+// measureLatency measures a cluster at latencyPostsPerS. It fails if writes did not wait for a standby,
+// because they would be too fast.
+func measureLatency(ctx context.Context, ts *trials) (runs []runResult, err error) {
+	for range ts.env.Runs {
+		t, err := ts.runAt(ctx, latencyPostsPerS, ts.env.For)
+		if err != nil {
+			return nil, err
 		}
+		if t.degraded {
+			return nil, problem.New(problem.Unavailable, "the standby was degraded during a run; use an idle machine")
+		}
+		runs = append(runs, t.runResult)
 	}
-	return out, err
+	return runs, nil
 }
 
 // rows returns the highest rate and the latency of one cluster with a standby.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pending "parley/bench/backlog"
+	"parley/bench/cluster"
 	"parley/bench/load"
 	"parley/internal/problem"
 )
@@ -17,6 +18,7 @@ const (
 	maxPendingSecs    = 2
 	trialDrainTimeout = time.Minute
 	backlogInterval   = time.Second
+	trialRSSInterval  = 100 * time.Millisecond
 	// minBacklogDuration is the shortest fixed-rate run in which the backlog is sampled.
 	minBacklogDuration = 20 * time.Second
 	// minSamplingDuration is the shortest trial that must yield enough samples to compute the
@@ -36,7 +38,8 @@ type trial struct {
 	sustained      bool
 	backlog        []float64 // sampled every backlogInterval in a sustained trial of Parley
 	backlogUnknown bool
-	degraded       bool // some writes did not wait for the standby
+	peakRSS        int64 // bytes; 0 for the raw hub
+	degraded       bool  // some writes did not wait for the standby
 }
 
 // failure returns why the server did not keep up, or "" if it did.
@@ -76,37 +79,36 @@ func (t *trial) String() string {
 	return s
 }
 
-// trials runs open-loop trials on a set of servers, one at a time.
+// trials runs open-loop trials on one server.
 type trials struct {
-	env      *Env
-	subjects []*subject
-	texts    load.Texts
-	seed     uint64
-	count    map[*subject]uint64
+	env     *Env
+	subject *subject
+	dir     string // removed with the server
+	texts   load.Texts
+	seed    uint64 // of the previous trial
 }
 
-// plan returns the load of a subject's next trial. The nth trial of every subject has the same
-// seed.
-func (ts *trials) plan(s *subject, rate int, d time.Duration) load.Plan {
-	ts.count[s]++
+// plan returns the load of the next trial. The nth trial of every server has the same seed.
+func (ts *trials) plan(rate int, d time.Duration) load.Plan {
+	ts.seed++
 	return load.Plan{
-		PerS: rate, Poisson: true, Seed: ts.seed + ts.count[s], Texts: ts.texts, Warm: ts.env.Warm, For: d,
+		PerS: rate, Poisson: true, Seed: ts.seed, Texts: ts.texts, Warm: ts.env.Warm, For: d,
 		MaxPending: maxPendingSecs*rate + minRate, Drain: trialDrainTimeout,
 	}
 }
 
-// run measures s under p. It starts and ends with an empty backlog, so that background work counts
+// run measures the server under p. It starts and ends with an empty backlog, so that background work counts
 // toward the CPU time and does not slow down the next trial.
-func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bool) (t trial, err error) {
+func (ts *trials) run(ctx context.Context, p load.Plan, sustained bool) (t trial, err error) {
+	s := ts.subject
 	t = trial{rate: p.PerS, sustained: sustained}
 	ts.env.Say(fmt.Sprintf("%s: %d posts/s for %s", s.name, p.PerS, p.For))
-	others := without(ts.subjects, s)
 	if s.parley == nil {
-		t.runResult, err = s.measure(ctx, p, others)
+		t.runResult, err = s.measure(ctx, p, nil)
 		t.serverCPU = time.Duration(float64(t.serverCPU) * (t.Took + p.Warm).Seconds() / t.Took.Seconds()) // with the warm-up
 		return t, cmp.Or(err, s.checkSockets())
 	}
-	stop := keepAlive(ctx, ts.subjects)
+	stop := keepAlive(ctx, []*subject{s})
 	degraded, err := s.parley.WatchStandby(ctx)
 	if stop(); err != nil {
 		return t, err
@@ -115,14 +117,45 @@ func (ts *trials) run(ctx context.Context, s *subject, p load.Plan, sustained bo
 	if sustained {
 		samples = s.sampleBacklog(ctx, p.Warm+p.For)
 	}
-	t.runResult, err = s.measureTotalCPU(ctx, p, others, ts.env.Say)
+	peak := samplePeakRSS(s.parley, trialRSSInterval)
+	t.runResult, err = s.measureTotalCPU(ctx, p, nil, ts.env.Say)
+	t.peakRSS = peak()
 	t.backlog, t.backlogUnknown = samples()
 	if err = cmp.Or(err, s.checkSockets()); err != nil {
 		return t, err
 	}
-	defer keepAlive(ctx, ts.subjects)()
+	defer keepAlive(ctx, []*subject{s})()
 	t.degraded, err = degraded(ctx)
 	return t, err
+}
+
+// runAt runs one trial at a fixed rate.
+func (ts *trials) runAt(ctx context.Context, rate int, d time.Duration) (trial, error) {
+	return ts.run(ctx, ts.plan(rate, d), d >= minBacklogDuration)
+}
+
+// samplePeakRSS reads the RSS of c until finish is called, which returns the highest value.
+func samplePeakRSS(c *cluster.Cluster, interval time.Duration) (finish func() int64) {
+	stop, result := make(chan struct{}), make(chan int64)
+	go func() {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for peak := int64(0); ; {
+			if rss, err := c.RSS(); err == nil { // if the process has exited, the load fails
+				peak = max(peak, rss)
+			}
+			select {
+			case <-stop:
+				result <- peak
+				return
+			case <-tick.C:
+			}
+		}
+	}()
+	return func() int64 {
+		close(stop)
+		return <-result
+	}
 }
 
 // checkSockets returns an error if any socket has broken, during a trial or between trials. The load
@@ -169,19 +202,4 @@ func (s *subject) sampleBacklog(ctx context.Context, d time.Duration) (finish fu
 func backlogUnknown(samples []float64, failures int, d time.Duration) bool {
 	_, enough := pending.Growth(samples)
 	return failures > len(samples) || !enough && d >= minSamplingDuration
-}
-
-// repeat runs Env.Runs trials at one rate on each subject, alternating between them.
-func (ts *trials) repeat(ctx context.Context, subjects []*subject, rate int, d time.Duration) ([][]trial, error) {
-	runs := make([][]trial, len(subjects))
-	for range ts.env.Runs {
-		for i, s := range subjects {
-			t, err := ts.run(ctx, s, ts.plan(s, rate, d), d >= minBacklogDuration)
-			if err != nil {
-				return nil, problem.Wrap(err, problem.KindOf(err), "%s: %s", s.name, problem.Show(err))
-			}
-			runs[i] = append(runs[i], t)
-		}
-	}
-	return runs, nil
 }

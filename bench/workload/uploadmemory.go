@@ -71,18 +71,7 @@ func uploadRSS(ctx context.Context, e *Env, size int64) (before, peak int64, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- edge[0](ctx) }()
-	tick := time.NewTicker(rssSampleInterval)
-	defer tick.Stop()
-	for peak = before; ; {
-		select {
-		case err := <-done:
-			return before, peak, err
-		case <-tick.C:
-			if rss, err := c.RSS(); err == nil { // if the process has exited, the upload fails
-				peak = max(peak, rss)
-			}
-		}
-	}
+	finish := samplePeakRSS(c, rssSampleInterval)
+	err = edge[0](ctx)
+	return before, max(before, finish()), err
 }

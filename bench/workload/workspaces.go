@@ -20,10 +20,10 @@ type Workspaces struct {
 func WorkspacesSize() Workspaces { return Workspaces{Search: comparisonSearch(), Workspaces: 1000} }
 
 // comparisonSearch returns the search for workloads that compare two configurations of Parley.
-func comparisonSearch() Search { return Search{Sustain: 30 * time.Second, Rounds: 1, Seed: 1} }
+func comparisonSearch() Search { return Search{Sustain: time.Minute, Rounds: 1, Seed: 1} }
 
 // A user belongs to one workspace, so each channel needs its own sockets. Five online members keep
-// the sockets of both clusters within a limit of 20,000 open files.
+// the sockets well within a limit of 20,000 open files.
 const (
 	workspaceMembers = 10
 	workspaceOnline  = 5
@@ -40,12 +40,7 @@ func (w Workspaces) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if e.Floor {
 		deployments = append(deployments, deployment{name: "one workspace", binary: e.Parley, workspaces: 1})
 	}
-	ts, _, end, err := w.startTrials(ctx, e, population, deployments)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	found, err := w.search(ctx, ts)
+	found, err := w.search(ctx, e, population, deployments, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -57,6 +52,6 @@ func (w Workspaces) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if e.Floor && w.Workspaces == WorkspacesSize().Workspaces {
 		r.Targets = atLeast(0.8, 0.95)
 	}
-	w.describe(&r, ts, found)
+	w.describe(&r, e, found)
 	return []Row{r}, nil
 }
