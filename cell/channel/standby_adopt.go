@@ -77,8 +77,8 @@ func (a Adoption) Started() bool { return a.request != nil }
 // Committed waits for a started Adoption, and reports whether its changes are durable. Call it once.
 func (a Adoption) Committed(ctx context.Context) bool {
 	select {
-	case res := <-a.request.done:
-		return res.err == nil
+	case <-a.request.done:
+		return a.request.result.err == nil
 	case <-ctx.Done():
 		return false
 	}

@@ -17,7 +17,10 @@ const (
 	minPercent = 50
 	maxPercent = 800
 	// A busy server raises GOGC to collect about once per targetInterval. The resulting garbage is limited
-	// to maxHeadroom bytes or the part of the heap that a collection scans, whichever is more.
+	// to maxHeadroom bytes or the part of the heap that a collection scans, whichever is more. If bulk work
+	// would then cause more than one collection per minInterval, the limit rises, up to bulkHeadroom.
+	minInterval    = 1500 * time.Millisecond
+	bulkHeadroom   = 320 << 20
 	targetInterval = 20 * time.Second
 	maxHeadroom    = 64 << 20
 	// The tuner runs every sampleInterval and looks at the last window.
@@ -118,6 +121,9 @@ func (h heapStats) percent(before heapStats) int {
 	if (h.connections-before.connections)*connectionBytes > h.live/rampUpDivisor {
 		return rampUpPercent
 	}
-	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), max(maxHeadroom, h.scanned))
+	garbageIn := func(d time.Duration) uint64 {
+		return uint64(float64(h.allocated-before.allocated) * d.Seconds() / window.Seconds())
+	}
+	room := min(garbageIn(targetInterval), max(maxHeadroom, h.scanned, min(garbageIn(minInterval), bulkHeadroom)))
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }
