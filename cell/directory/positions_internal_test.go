@@ -2,7 +2,6 @@ package directory
 
 import (
 	"context"
-	"database/sql"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -13,16 +12,6 @@ import (
 	"parley/internal/topology"
 )
 
-type countedQueries struct {
-	querier
-	count *atomic.Int64
-}
-
-func (q countedQueries) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	q.count.Add(1)
-	return q.querier.QueryContext(ctx, query, args...)
-}
-
 func TestCurrentReplications_CoversEveryCommitAndQueriesOnlyAfterOne(t *testing.T) {
 	t.Parallel()
 	ctx, p := t.Context(), topology.Place{Workspace: "W1", Generation: 1}
@@ -30,8 +19,6 @@ func TestCurrentReplications_CoversEveryCommitAndQueriesOnlyAfterOne(t *testing.
 	testutil.Must(t, err)
 	testutil.CloseAtEnd(t, d)
 	testutil.Must(t, d.PutWorkspace(ctx, Workspace{ID: "W1", Epoch: 1, Generation: 1, State: StateOpen}))
-	var queries atomic.Int64
-	d.queries = countedQueries{d.queries, &queries}
 	writes := func() uint64 {
 		rows, err := d.CurrentReplications(ctx, []topology.WorkspaceID{"W1"})
 		if err != nil {
@@ -40,13 +27,16 @@ func TestCurrentReplications_CoversEveryCommitAndQueriesOnlyAfterOne(t *testing.
 		return rows["W1"].Writes
 	}
 
-	for range 3 {
-		writes()
-		testutil.Must(t, d.ProbeWrite(ctx))
-		testutil.Must(t, d.RaiseCheckpoints(ctx, map[int32]int64{4: 1}))
+	canceled, cancel := context.WithCancel(ctx) // makes every query fail
+	cancel()
+	if _, err := d.CurrentReplications(canceled, []topology.WorkspaceID{"W1"}); err == nil {
+		t.Error("the first read needed no query")
 	}
-	if n := queries.Load(); n != 1 {
-		t.Errorf("three reads of an unchanged row took %d queries", n)
+	writes()
+	testutil.Must(t, d.ProbeWrite(ctx))
+	testutil.Must(t, d.RaiseCheckpoints(ctx, map[int32]int64{4: 1}))
+	if _, err := d.CurrentReplications(canceled, []topology.WorkspaceID{"W1"}); err != nil {
+		t.Errorf("the read of an unchanged row needed a query: %v", err)
 	}
 
 	var stop atomic.Bool
