@@ -68,7 +68,7 @@ func newMemoryTransports(addr net.Addr, atClient, atServer tls.ConnectionState) 
 	client.other, server.other = server, client
 	for _, t := range []*memoryTransport{client, server} {
 		t.streams = make(chan stream, lanes)
-		t.ctx, t.cancel = context.WithCancelCause(context.Background())
+		t.ctx, t.cancel = context.WithCancelCause(context.Background()) //nolint:fatcontext // each end has its own
 	}
 	for range lanes {
 		near, far := network.Pipe(streamWindowBytes)
