@@ -5,11 +5,14 @@ package operations_test
 import (
 	"archive/zip"
 	"bytes"
+	"net/http"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"parley/app/cli"
 	"parley/internal/testcluster"
@@ -87,6 +90,21 @@ func (o *scopedOperator) move(flags string) string {
 	return number[1]
 }
 
+// beginUpload creates an upload without sending its content, and returns its ID.
+func (c *cluster) beginUpload(token string) string {
+	c.t.Helper()
+	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodPost, c.URLs(testcluster.Edge)[0]+"/api/v1/uploads", nil)
+	c.must(err)
+	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Tus-Resumable": {"1.0.0"}, "Upload-Length": {"10"}, "Upload-Metadata": {"filename YS50eHQ="}}
+	res, err := (&http.Client{Timeout: time.Minute}).Do(req)
+	c.must(err)
+	c.must(res.Body.Close())
+	if res.StatusCode != http.StatusCreated {
+		c.t.Fatalf("creating an upload returned %s", res.Status)
+	}
+	return path.Base(res.Header.Get("Location"))
+}
+
 // TestScopes runs every command that security.md lists for a scope with a token that has only that
 // scope.
 func TestScopes(t *testing.T) {
@@ -115,7 +133,8 @@ func TestScopes(t *testing.T) {
 		}
 		hook := regexp.MustCompile(`"id": *"(\w+)"`).FindStringSubmatch(o.can("webhook list --workspace acme -o json"))[1]
 		hook = regexp.MustCompile(`"id": *"(\w+)"`).FindStringSubmatch(o.can("webhook rotate " + hook + " --workspace acme -o json"))[1]
-		o.can("webhook revoke "+hook+" --workspace acme", "workspace token acme --user ann", "workspace token acme --role admin")
+		o.can("webhook revoke "+hook+" --workspace acme", "workspace token acme --role admin")
+		o.can("upload cancel " + c.beginUpload(strings.TrimSpace(o.can("workspace token acme --user ann"))) + " --workspace acme")
 		o.can("workspace review acme", "workspace unlock acme")
 		o.can("user deactivate ann --workspace acme", "user restore ann --workspace acme", "user sign-out ann --workspace acme")
 		o.cannot("workspace list", "audit", "cell cordon eu-1")
