@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -42,6 +43,7 @@ func (c *capture) addUsers(ctx context.Context) error {
 		return nil
 	}
 	c.enter("read positions")
+	scanning := time.Now() // a step of c.Now during the scan must not postpone the next one
 	err := c.retry(ctx, func() error {
 		if c.seq > 0 && c.cursors.hashes == nil { // an earlier process has stored some or all of them
 			if err := c.scanUsers(ctx, func(context.Context, Record) error { return nil }); err != nil || c.newHashes.sum() == c.next.UsersSum {
@@ -51,7 +53,7 @@ func (c *capture) addUsers(ctx context.Context) error {
 		}
 		return c.scanUsers(ctx, c.add)
 	})
-	c.readUsers, c.cursors.usersDue = true, began.Add(scanShare*c.Now().Sub(began))
+	c.readUsers, c.cursors.usersDue = true, began.Add(scanShare*time.Since(scanning))
 	return err
 }
 
