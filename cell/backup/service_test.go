@@ -104,6 +104,10 @@ func TestChainsAreReplacedAndExpire(t *testing.T) {
 		return ids
 	}
 	want(t, "chains after 6 days", after(6*day), []string{first})
+	c.skew.Store(int64(8 * day))
+	testutil.Eventually(t, "the second chain has a restore point", func() bool { // its time decides when the first expires
+		return s.Report().Workspaces[0].NewestUS > c.now().Add(-day).UnixMicro()
+	})
 	both := after(8 * day)
 	if len(both) != 2 {
 		t.Fatalf("chains after 8 days: %v, want two", both)
