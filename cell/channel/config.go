@@ -43,7 +43,7 @@ type Config struct {
 	// do not count: they stay in the message log and block nothing.
 	LagMax int
 	// CacheBytes limits the memory of idle open channels: at least 1 MiB. Changes not yet applied
-	// to the history store use additional memory.
+	// to the history store use additional memory, and recently applied ones up to a quarter more.
 	CacheBytes int64
 	// ChannelsMax is the number of open channels above which idle ones are evicted: at least 64.
 	ChannelsMax int
