@@ -198,12 +198,15 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   await max.sees('lunch at noon?')
 
   const eva = await User.create(browser)
+  // She starts in #general even if her direct conversations load first.
+  const directs = eva.page.getByRole('navigation', { name: 'Direct messages' }).getByText('Max Holm')
+  await eva.page.route('**/api/v1/channels?*', (route) => directs.waitFor().then(() => route.continue()), { times: 1 })
   await eva.page.goto(new URL(link).origin)
   await eva.page.getByRole('button', { name: /single sign-on/i }).click()
   await eva.page.getByLabel('Provider account').fill('eva@example.com')
   await eva.page.keyboard.press('Enter')
   await inGeneral(eva.page)
-  await eva.page.getByRole('navigation', { name: 'Direct messages' }).getByText('Max Holm').click()
+  await directs.click()
   await eva.sees('the keys are with me')
   await eva.page.getByRole('navigation').getByText('hiring').click()
   await eva.sees('two offers')

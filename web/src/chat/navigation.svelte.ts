@@ -93,8 +93,11 @@ export class Navigation {
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
     const listed = [...ws.channels, ...ws.directs]
-    const start = ws.channels.find((c) => c.name === 'general') ?? ws.channels.find((c) => c.default) ?? listed[0]
-    return (listed.find((c) => c.id === last) ?? start)?.id ?? ''
+    const preferred = listed.find((c) => c.id === last) ?? ws.channels.find((c) => c.name === 'general')
+    if (preferred) return preferred.id
+    // The two lists arrive in either order, and the choice is kept.
+    if (!ws.channelsLoaded && (ws.status === 'starting' || ws.status === 'online')) return ''
+    return (ws.channels.find((c) => c.default) ?? listed[0])?.id ?? ''
   })
 
   readonly channel: Channel | undefined = $derived(this.workspace?.channel(this.channelId))

@@ -41,7 +41,8 @@ export class Channels {
   readonly #fetching = new Map<string, Promise<ChannelModel>>()
   /** Placeholders for channels that were referenced before their metadata loaded. */
   #placeholders = new Map<string, ChannelModel>()
-  #loaded = false
+  /** Whether both lists have arrived from the server at least once. */
+  loaded = $state(false)
   #loading?: Promise<void>
   #dirty = new Set<ChannelModel>()
   #timer?: ReturnType<typeof setTimeout>
@@ -154,7 +155,7 @@ export class Channels {
     this.#all.forEach(reconcile)
     await this.#loading?.catch(() => undefined)
     // Always load once, because cached names may be stale.
-    if (stale || !this.#loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
+    if (stale || !this.loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
   }
 
   onEvent(e: ChannelChange): void {
@@ -203,7 +204,7 @@ export class Channels {
   /** Fetches the current metadata of the user's channels and open conversations. */
   load(): Promise<void> {
     this.#loading ??= Promise.all([this.#loadAll('channels', { mine: true }), this.#loadAll('dms', { open: true })])
-      .then(() => void (this.#loaded = true))
+      .then(() => void (this.loaded = true))
       .finally(() => (this.#loading = undefined))
     return this.#loading
   }

@@ -304,6 +304,7 @@ class FakeWorkspace implements T.Workspace {
   get unreadMentions() {
     return this.mentionList.items.filter((e) => e.unread).length
   }
+  readonly channelsLoaded = true
   get directs() {
     return this.all.filter((c) => c.direct && !c.closed)
   }

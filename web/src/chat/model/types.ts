@@ -75,6 +75,8 @@ export interface Workspace {
   readonly channels: readonly Channel[]
   /** The open direct conversations, most recently active first. */
   readonly directs: readonly Channel[]
+  /** False while `channels` and `directs` hold only what was cached or has arrived so far. */
+  readonly channelsLoaded: boolean
   /** Totals across unmuted channels and direct conversations. The badge shows `mentions`. */
   readonly unread: number
   readonly mentions: number

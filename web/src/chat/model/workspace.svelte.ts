@@ -117,6 +117,9 @@ export class WorkspaceModel implements T.Workspace {
   get directs(): readonly ChannelModel[] {
     return this.channelList.directs
   }
+  get channelsLoaded(): boolean {
+    return this.channelList.loaded
+  }
   get unsent(): readonly T.Message[] {
     return this.outbox.items
   }
