@@ -240,6 +240,9 @@ func (l *Load) postNumber(b []byte) uint64 {
 
 func (l *Load) handleAck(id string, now int64) {
 	n, err := strconv.ParseUint(id, 10, 64)
+	if err == nil && l.wasTimedOut(n) {
+		return
+	}
 	f := l.pending[n]
 	if err != nil || f == nil || f.acked {
 		l.sum.Doubled++
@@ -253,11 +256,14 @@ func (l *Load) handleAck(id string, now int64) {
 // handleRejection discards a post that got an error response. In a closed-loop run it sends a
 // replacement.
 func (l *Load) handleRejection(id, reason string) {
-	l.sum.Refused++
-	l.sum.Rejection = reason
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
+		if l.wasTimedOut(n) {
+			return
+		}
 		delete(l.pending, n)
 	}
+	l.sum.Refused++
+	l.sum.Rejection = reason
 	if l.refill {
 		l.post(l.now())
 	}
@@ -274,10 +280,22 @@ func (l *Load) finish(f *pendingPost) {
 	}
 }
 
-// expirePending counts all unfinished posts as lost (invariant L3).
+// wasTimedOut reports whether this is the first response to a post that has timed out.
+func (l *Load) wasTimedOut(n uint64) bool {
+	was := l.timedOut[n]
+	delete(l.timedOut, n)
+	return was
+}
+
+// expirePending counts all unfinished posts as errors (invariant L3).
 func (l *Load) expirePending() {
 	for n, f := range l.pending {
-		l.sum.Lost += int64(max(f.left, 1))
+		if f.acked {
+			l.sum.Lost += int64(f.left)
+		} else {
+			l.sum.TimedOut++
+			l.timedOut[n] = true
+		}
 		delete(l.pending, n)
 	}
 	for _, ch := range l.order {

@@ -12,8 +12,8 @@
 //     at a fixed rate regardless of responses (open loop).
 //   - L2: After a hello at rev c, each socket receives revs c+1, c+2 … of a channel. Any deviation
 //     counts as lost, duplicated or out of order and fails the run.
-//   - L3: A post counts as lost if its ack or a delivery is still missing DrainMax after the last
-//     post was sent.
+//   - L3: DrainMax after the last post was sent, a post without a response has timed out, and the
+//     missing deliveries of an acked post are lost. A later response is not a second error.
 //   - L4: In an open-loop run, latency counts from the time at which a post was scheduled. A
 //     generator that falls behind therefore reports higher latency, not a lighter load.
 package load
@@ -87,8 +87,9 @@ type Load struct {
 
 	plan        Plan // of the current or last run
 	pending     map[uint64]*pendingPost
-	next        uint64 // number of the next post
-	refill      bool   // closed loop: each finished post triggers the next
+	timedOut    map[uint64]bool // posts of earlier runs that may still get a response
+	next        uint64          // number of the next post
+	refill      bool            // closed loop: each finished post triggers the next
 	pacer       pacer
 	nextChannel uint64 // round-robin counter
 	pingedAt    int64  // time of the last pings, in seconds since start
@@ -115,7 +116,7 @@ func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	}
 	l := &Load{
 		cfg: cfg, poll: poll, byFD: make(map[int32]*conn, len(cfg.Sockets)), channels: map[string]*channel{},
-		buf: make([]byte, readBytes), start: time.Now(), pending: map[uint64]*pendingPost{},
+		buf: make([]byte, readBytes), start: time.Now(), pending: map[uint64]*pendingPost{}, timedOut: map[uint64]bool{},
 	}
 	l.resetHistograms()
 	defer func() {

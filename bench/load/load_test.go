@@ -160,8 +160,8 @@ func TestLoad_L1_KeepsAFixedRateUntilStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if sent, due := float64(r.Posts+r.Lost), perS*r.Took.Seconds(); r.Took > 30*time.Second || sent < due*0.9 || sent > due*1.1 || r.Posts*2 > r.Lost*2+2 {
-		t.Errorf("%d acked and %d unacked posts in %s, want %d per second", r.Posts, r.Lost, r.Took, perS)
+	if sent, due := float64(r.Posts+r.TimedOut), perS*r.Took.Seconds(); r.Took > 30*time.Second || sent < due*0.9 || sent > due*1.1 || r.Posts*2 > r.TimedOut*2+2 {
+		t.Errorf("%d acked and %d unacked posts in %s, want %d per second", r.Posts, r.TimedOut, r.Took, perS)
 	}
 	if _, err := l.Run(t.Context(), load.Plan{PerS: perS, InFlight: 1, For: time.Second}); err == nil {
 		t.Error("Run accepted a plan with both PerS and InFlight")
@@ -170,8 +170,8 @@ func TestLoad_L1_KeepsAFixedRateUntilStopped(t *testing.T) {
 
 func TestLoad_ClosedSocketIsAFault(t *testing.T) {
 	r := run(t, 1, func(uint64, chat.ClientFrame) []string { return []string{"close"} })
-	if r.Broken != 1 || r.Lost != 1 {
-		t.Errorf("%+v, want a broken socket and a lost post", r)
+	if r.Broken != 1 || r.TimedOut != 1 {
+		t.Errorf("%+v, want a broken socket and a post without a response", r)
 	}
 }
 

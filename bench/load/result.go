@@ -1,6 +1,7 @@
 package load
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -12,7 +13,8 @@ type Counts struct {
 	Posts     int64 `json:"posts"`     // finished: acked and delivered everywhere
 	Delivered int64 `json:"delivered"` // message events read
 	Refused   int64 `json:"refused"`   // posts that got an error response
-	Lost      int64 `json:"lost"`      // revs that a socket missed, and posts that never finished
+	TimedOut  int64 `json:"timed_out"` // posts without a response at the end of the run
+	Lost      int64 `json:"lost"`      // revs that a socket missed, and missing deliveries of acked posts
 	Doubled   int64 `json:"doubled"`
 	Disorder  int64 `json:"disorder"`
 	Broken    int64 `json:"broken"` // sockets that the server closed
@@ -25,13 +27,24 @@ func (c Counts) minus(o Counts) Counts {
 		c.Rejection = ""
 	}
 	return Counts{
-		c.Posts - o.Posts, c.Delivered - o.Delivered, c.Refused - o.Refused, c.Lost - o.Lost,
+		c.Posts - o.Posts, c.Delivered - o.Delivered, c.Refused - o.Refused, c.TimedOut - o.TimedOut, c.Lost - o.Lost,
 		c.Doubled - o.Doubled, c.Disorder - o.Disorder, c.Broken - o.Broken, c.Rejection,
 	}
 }
 
 // Faults returns the total number of errors, which must be 0 in a valid run.
-func (c Counts) Faults() int64 { return c.Refused + c.Lost + c.Doubled + c.Disorder + c.Broken }
+func (c Counts) Faults() int64 {
+	return c.Refused + c.TimedOut + c.Lost + c.Doubled + c.Disorder + c.Broken
+}
+
+// DescribeFaults lists the errors by kind.
+func (c Counts) DescribeFaults() string {
+	rejected := fmt.Sprintf("%d rejected", c.Refused)
+	if c.Rejection != "" {
+		rejected += fmt.Sprintf(" (for example with %q)", c.Rejection)
+	}
+	return fmt.Sprintf("%d lost, %d duplicated, %d out of order, %s, %d timed out, %d broken sockets", c.Lost, c.Doubled, c.Disorder, rejected, c.TimedOut, c.Broken)
+}
 
 // Latency summarizes a latency histogram.
 type Latency struct {

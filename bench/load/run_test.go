@@ -45,7 +45,7 @@ func TestRun_L4_LatencyCountsFromTheSchedule(t *testing.T) {
 func TestRun_AbortsWhenTheServerFallsBehind(t *testing.T) {
 	l := connect(t, load.Config{}, server(t, func(uint64, chat.ClientFrame) []string { return nil }))
 	r, err := l.Run(t.Context(), load.Plan{PerS: 1000, Poisson: true, For: time.Hour, MaxPending: 20, Drain: time.Millisecond})
-	if err != nil || !r.Aborted || r.Lost != 21 {
+	if err != nil || !r.Aborted || r.TimedOut != 21 {
 		t.Errorf("%+v, %v; want an abort after 21 posts", r, err)
 	}
 }
@@ -55,5 +55,27 @@ func TestRun_AbortsWhenTheP99CannotBeMet(t *testing.T) {
 	r, err := l.Run(t.Context(), load.Plan{PerS: 200, For: time.Minute, P99Limit: time.Nanosecond, Drain: time.Minute})
 	if err != nil || !r.Aborted || r.Posts <= 120 {
 		t.Errorf("%+v, %v; want an abort after more than 1 %% of 12,000 posts", r, err)
+	}
+}
+
+func TestRun_L3_LateResponseIsOneTimeout(t *testing.T) {
+	var first chat.ClientFrame
+	l := connect(t, load.Config{}, server(t, func(n uint64, f chat.ClientFrame) []string {
+		switch n {
+		case 1:
+			first = f
+			return nil
+		case 2:
+			return append(respond(1, first), respond(2, f)...)
+		}
+		return respond(n, f)
+	}))
+	for _, drain := range []time.Duration{time.Millisecond, time.Minute} {
+		if _, err := l.Run(t.Context(), load.Plan{InFlight: 1, For: time.Millisecond, Drain: drain}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if c := l.Counts(); c.TimedOut != 1 || c.Faults() != 1 {
+		t.Errorf("%s; want one timeout and nothing else", c.DescribeFaults())
 	}
 }

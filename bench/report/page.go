@@ -113,12 +113,15 @@ func (p *page) details(w io.Writer) {
 	fmt.Fprintf(w, "\n## Details\n")
 	heading := ""
 	for _, r := range p.rows(p.sections...) {
-		if len(r.Notes) == 0 && len(r.Profile) == 0 {
+		if len(r.Notes) == 0 && len(r.Profile) == 0 && r.Counts.Faults() == 0 {
 			continue
 		}
 		if r.Workload != heading {
 			heading = r.Workload
 			fmt.Fprintf(w, "\n**%s**\n\n", heading)
+		}
+		if r.Counts.Faults() > 0 {
+			fmt.Fprintf(w, "- Errors of the row %q: %s.\n", r.Measure, r.Counts.DescribeFaults())
 		}
 		for _, n := range r.Notes {
 			fmt.Fprintf(w, "- %s\n", strings.TrimSpace(n))

@@ -46,12 +46,7 @@ func Table(w io.Writer, rows []workload.Row) error {
 func Faults(rows []workload.Row) error {
 	for _, r := range rows {
 		if c := r.Counts; c.Faults() > 0 {
-			rejected := fmt.Sprintf("%d rejected", c.Refused)
-			if c.Rejection != "" {
-				rejected += fmt.Sprintf(" (for example with %q)", c.Rejection)
-			}
-			return problem.New(problem.Internal, "%s: %d lost, %d duplicated, %d out of order, %s, %d broken sockets; all must be 0",
-				r.Workload, c.Lost, c.Doubled, c.Disorder, rejected, c.Broken)
+			return problem.New(problem.Internal, "%s: %s; all must be 0", r.Workload, c.DescribeFaults())
 		}
 	}
 	return nil

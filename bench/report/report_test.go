@@ -80,7 +80,7 @@ func TestFaults_AnyFaultIsAnError(t *testing.T) {
 	if err := report.Faults([]workload.Row{r}); err != nil {
 		t.Error(err)
 	}
-	for _, c := range []load.Counts{{Lost: 1}, {Doubled: 1}, {Disorder: 1}, {Refused: 1}, {Broken: 1}} {
+	for _, c := range []load.Counts{{Lost: 1}, {Doubled: 1}, {Disorder: 1}, {Refused: 1}, {TimedOut: 1}, {Broken: 1}} {
 		r.Counts = c
 		if report.Faults([]workload.Row{r}) == nil {
 			t.Errorf("Faults returned no error for %+v", c)

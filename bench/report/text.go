@@ -13,7 +13,7 @@ configuration. The server and the load generator share the machine's cores, so t
 - Parley's results cover the full path: socket → edge → cell → synced write → edge → socket. The edge reaches the cell through memory,
   as in ` + "`parley serve`" + `, except in the rows that say QUIC and between regions. The control plane, etcd
   and the workers run in the same process.
-- The load generator checks every socket's revs. Errors (lost, duplicated, reordered or rejected messages, and broken sockets) must be 0.
+- The load generator checks every socket's revs. Errors (lost, duplicated, reordered or rejected messages, timeouts and broken sockets) must be 0.
   If a row has errors or an aborted run, its targets are marked "invalid" instead of "pass" or "miss".
 - At a fixed rate, latency counts from the time at which a post was scheduled, even if the load generator sent it late.
 - Values are medians of the runs, with the minimum and maximum in parentheses. Ratios are computed from the medians. A value without

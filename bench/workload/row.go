@@ -139,7 +139,7 @@ func (r *Row) compare(runs [][]runResult, of func(runResult) float64) {
 
 func addCounts(a, b load.Counts) load.Counts {
 	return load.Counts{
-		Posts: a.Posts + b.Posts, Delivered: a.Delivered + b.Delivered, Refused: a.Refused + b.Refused, Lost: a.Lost + b.Lost,
+		Posts: a.Posts + b.Posts, Delivered: a.Delivered + b.Delivered, Refused: a.Refused + b.Refused, TimedOut: a.TimedOut + b.TimedOut, Lost: a.Lost + b.Lost,
 		Doubled: a.Doubled + b.Doubled, Disorder: a.Disorder + b.Disorder, Broken: a.Broken + b.Broken,
 		Rejection: cmp.Or(a.Rejection, b.Rejection),
 	}
