@@ -165,7 +165,7 @@ func (p *posters) waits() []time.Duration {
 func brokersCPU(b *testing.B) time.Duration {
 	b.Helper()
 	out, err := exec.CommandContext(b.Context(), os.Getenv("PARLEY_TEST_ENGINES"), "status", os.Getenv("PARLEY_TEST_SET"), "-o", "json").Output()
-	if err != nil {
+	if len(out) == 0 { // the status is also an error if the set's other engines are down
 		b.Fatalf("PARLEY_TEST_ENGINES and PARLEY_TEST_SET do not identify a running engine set: %v", err)
 	}
 	var nodes []struct {
@@ -177,7 +177,7 @@ func brokersCPU(b *testing.B) time.Duration {
 	}
 	var sum time.Duration
 	for _, n := range nodes {
-		if n.Engine == "kafka" {
+		if n.Engine == "kafka" && n.PID > 0 {
 			sum += processCPU(b, n.PID)
 		}
 	}
