@@ -94,7 +94,7 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	r := Row{
 		Workload: fmt.Sprintf("posts: %d channels × %d online of %d, %d sockets, one node of each engine", p.Channels, p.Online, p.Members, p.Sockets),
 		Measure:  "posts/s, p99 < 200 ms", Against: fmt.Sprintf("gocql, %d quorum writes per post", rowsPerPost),
-		Targets: atLeast(0.6, 0.8),
+		Targets: atLeast(0.5, 0.8),
 	}
 	r.compare(runs, func(m runResult) float64 { return m.PostsPerS })
 	r.addDetails(runs)

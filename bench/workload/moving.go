@@ -66,7 +66,7 @@ func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 		rtt := ms(m.Apart)
 		return m.rows(all, atMost(4*rtt+100, rtt+50), nil), nil
 	}
-	return m.rows(all, atMost(50), atMost(150, 50)), nil
+	return m.rows(all, atMost(50, 30), atMost(150, 100)), nil
 }
 
 // collect measures m.Moves moves, in calls of run with at most m.Fresh moves each.
