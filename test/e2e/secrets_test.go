@@ -19,15 +19,6 @@ import (
 func checkSecretsAcrossCells(t *testing.T, d *dev) {
 	t.Helper()
 	const ws, address = "vault", "sol@example.com"
-	succeeds := func(args ...string) {
-		t.Helper()
-		eventually(t, "", func() string {
-			if _, err := d.run(t, args...); err != nil {
-				return err.Error()
-			}
-			return ""
-		})
-	}
 	tokenOf := func(name string) string {
 		return strings.TrimSpace(d.must(t, nil, "workspace", "token", ws, "--user", name))
 	}
@@ -38,7 +29,7 @@ func checkSecretsAcrossCells(t *testing.T, d *dev) {
 	}
 	d.must(t, nil, "workspace", "create", "--slug", ws, "--region", "eu", "--pin", "eu-1")
 	d.must(t, nil, "workspace", "update", ws, "--pin", "")
-	succeeds("user", "list", "--workspace", ws)
+	d.retry(t, "user", "list", "--workspace", ws)
 	provider := ssotest.Start(t)
 	d.must(t, nil, "sso", "set", "--workspace", ws, "--issuer", provider.URL, "--client-id", ssotest.ClientID, "--client-secret", ssotest.ClientSecret)
 	d.must(t, nil, "user", "create", "sol", "--workspace", ws)
@@ -70,19 +61,19 @@ func checkSecretsAcrossCells(t *testing.T, d *dev) {
 		}
 	}
 
-	succeeds("workspace", "move", ws, "--to", "eu-2")
+	d.retry(t, "workspace", "move", ws, "--to", "eu-2")
 	requireSecrets("moved", "eu-2")
 
-	succeeds("workspace", "update", ws, "--standby", "us-1")
-	succeeds("workspace", "failover", ws)
+	d.retry(t, "workspace", "update", ws, "--standby", "us-1")
+	d.retry(t, "workspace", "failover", ws)
 	requireSecrets("promoted", "us-1")
 
 	key, backups := filepath.Join(t.TempDir(), "backup.key"), t.TempDir()
-	succeeds("workspace", "update", ws, "--standby", "none")
+	d.retry(t, "workspace", "update", ws, "--standby", "none")
 	d.must(t, nil, "backup", "keygen", key)
 	d.must(t, nil, "backup", "create", "--workspace", ws, "--to", backups, "--key", key)
-	succeeds("backup", "restore", "--workspace", ws, "--from", backups, "--key", key, "--replace", "--cell", "us-2")
-	succeeds("workspace", "review", ws)
+	d.retry(t, "backup", "restore", "--workspace", ws, "--from", backups, "--key", key, "--replace", "--cell", "us-2")
+	d.retry(t, "workspace", "review", ws)
 	d.must(t, nil, "workspace", "unlock", ws)
 	requireSecrets("restored", "us-2")
 }

@@ -39,6 +39,17 @@ func eventually(t *testing.T, want string, get func() string) {
 	}
 }
 
+// retry runs a command until it succeeds.
+func (d *dev) retry(t *testing.T, args ...string) {
+	t.Helper()
+	eventually(t, "", func() string {
+		if _, err := d.run(t, args...); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
+
 func checkOperators(t *testing.T, d *dev) {
 	t.Helper()
 	for args, want := range map[string]string{
