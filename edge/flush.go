@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // flushers writes out the sockets that have received frames, in the order in which they got their first.
@@ -17,17 +18,27 @@ import (
 //
 // A write costs about the same for one frame as for many, and is the largest cost of a post. The loops
 // therefore yield to all other work. An idle edge writes at once. On a busy one the queue grows, and
-// each write carries the frames that arrived while its socket waited.
+// each write carries the frames that arrived while its socket waited. They stop yielding for sockets that
+// are overdue, because a compaction or a garbage collection keeps the processor for 10 ms after each yield.
 type flushers struct {
 	wake chan struct{} // capacity 1
 
 	mu      sync.Mutex
-	waiting []*clientSocket // waiting[next:] is the queue
+	waiting []queuedSocket // waiting[next:] is the queue
 	next    int
 }
 
-// flushTurn is the number of sockets that a loop writes before it yields.
-const flushTurn = 16
+type queuedSocket struct {
+	socket *clientSocket
+	since  time.Time
+}
+
+const (
+	// flushTurn is the number of sockets that a loop writes before it yields.
+	flushTurn = 16
+	// flushOverdue is the time in the queue after which a socket is overdue.
+	flushOverdue = 60 * time.Millisecond
+)
 
 func newFlushers() *flushers { return &flushers{wake: make(chan struct{}, 1)} }
 
@@ -36,11 +47,14 @@ func (f *flushers) flush(ss []*clientSocket) {
 	if len(ss) == 0 {
 		return
 	}
+	now := time.Now()
 	f.mu.Lock()
 	if f.next > len(f.waiting)/2 {
 		f.waiting, f.next = slices.Delete(f.waiting, 0, f.next), 0
 	}
-	f.waiting = append(f.waiting, ss...)
+	for _, s := range ss {
+		f.waiting = append(f.waiting, queuedSocket{s, now})
+	}
 	f.mu.Unlock()
 	f.wakeLoop()
 }
@@ -52,20 +66,22 @@ func (f *flushers) wakeLoop() {
 	}
 }
 
-// take moves the next sockets to turn, and returns their number and whether others are left.
-func (f *flushers) take(turn []*clientSocket) (n int, more bool) {
+// take moves the next sockets to turn. It returns their number, whether others are left, and whether
+// any of those is overdue.
+func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n = copy(turn, f.waiting[f.next:])
 	clear(f.waiting[f.next:][:n])
 	f.next += n
-	return n, f.next < len(f.waiting)
+	more = f.next < len(f.waiting)
+	return n, more, more && time.Since(f.waiting[f.next].since) > flushOverdue
 }
 
 // run is one loop. It flushes sockets until ctx is done.
 func (f *flushers) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
-	var turn [flushTurn]*clientSocket
+	var turn [flushTurn]queuedSocket
 	for {
 		select {
 		case <-ctx.Done():
@@ -74,14 +90,15 @@ func (f *flushers) run(ctx context.Context) {
 		}
 		for more := true; more; {
 			var n int
-			if n, more = f.take(turn[:]); more {
+			var overdue bool
+			if n, more, overdue = f.take(turn[:]); more {
 				f.wakeLoop()
 			}
-			for _, s := range turn[:n] {
-				s.flush(scratch)
+			for _, q := range turn[:n] {
+				q.socket.flush(scratch)
 			}
 			clear(turn[:n])
-			if more {
+			if more && !overdue {
 				runtime.Gosched()
 			}
 		}
