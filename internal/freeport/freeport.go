@@ -22,6 +22,12 @@ const (
 	last  = 32_000
 )
 
+// reserved reports whether a port belongs to the stored clusters in test/e2e/testdata, whose Raft logs
+// record their ports.
+func reserved(port int) bool {
+	return port >= 21_840 && port < 21_900 || port >= 29_600 && port < 29_700
+}
+
 // Next returns a port on 127.0.0.1 that is free for TCP and UDP. Processes allocate ports
 // sequentially from a shared counter file, so a port is not reused until the counter wraps around.
 func Next(ctx context.Context) (int, error) {
@@ -43,7 +49,7 @@ func Next(ctx context.Context) (int, error) {
 		if port > last {
 			port = first
 		}
-		if !isFree(ctx, port) {
+		if reserved(port) || !IsFree(ctx, port) {
 			continue
 		}
 		_, err := f.WriteAt([]byte(strconv.Itoa(port)), 0) // every port has five digits, so no truncation is needed
@@ -52,7 +58,8 @@ func Next(ctx context.Context) (int, error) {
 	return 0, problem.New(problem.Unavailable, "all ports from %d to %d are in use", first, last)
 }
 
-func isFree(ctx context.Context, port int) bool {
+// IsFree reports whether a port on 127.0.0.1 is free for TCP and UDP.
+func IsFree(ctx context.Context, port int) bool {
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {

@@ -4,6 +4,7 @@ package e2e_test
 
 import (
 	"archive/tar"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,11 +14,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
 	"parley/client"
+	"parley/internal/freeport"
+	"parley/internal/sleep"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -71,6 +75,7 @@ func TestStoredData(t *testing.T) { //nolint:tparallel // several archives have 
 			want := readJSON[stored](t, name+".json")
 			dir := t.TempDir()
 			unpack(t, archive, dir)
+			awaitStoredPorts(t, dir)
 			requireClearSecrets(t, dir, want)
 			d := start(t, dir, "--email-delay", "200ms")
 			checkStored(t, d, want)
@@ -82,6 +87,21 @@ func TestStoredData(t *testing.T) { //nolint:tparallel // several archives have 
 			checkStoredAmendments(t, d, want)
 			checkDowngradeRefused(t, dir)
 		})
+	}
+}
+
+// awaitStoredPorts waits until the ports of an unpacked cluster are free. Some are ephemeral ports,
+// which the kernel may have given to another test.
+func awaitStoredPorts(t *testing.T, dir string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	for name, port := range readJSON[map[string]int](t, filepath.Join(dir, "ports.json")) {
+		for !freeport.IsFree(ctx, port) {
+			if sleep.For(ctx, 100*time.Millisecond) != nil {
+				t.Fatalf("port %d of %s is still in use", port, name)
+			}
+		}
 	}
 }
 
