@@ -31,6 +31,7 @@ import (
 	"parley/cell/standby"
 	"parley/cell/unread"
 	"parley/internal/admin"
+	"parley/internal/admission"
 	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
@@ -153,6 +154,8 @@ type cell struct {
 	previousRun topology.Incarnation
 	checkpoints *checkpoint.Writer // nil while a rollback is pending
 	rollback    checkpoint.Rollback
+
+	admission *admission.Controller // nil without gateways
 
 	*stores
 	cached    *directory.Cache
@@ -282,7 +285,7 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
-	for _, wire := range []func() error{w.wireRegistry, w.wireStoreCheck, w.wireCheckpoints, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}
@@ -406,7 +409,7 @@ func (w *cell) wireServices() error {
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Now: time.Now},
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
-		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer,
+		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission,
 	}
 	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {
@@ -446,7 +449,7 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 		SessionsMax: w.SessionsMax, Net: w.Net,
 	}, gateway.Deps{
 		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread, Inbox: w.inbox,
-		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer,
+		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer, Admission: w.admission,
 		Metrics: prometheus.WrapRegistererWith(prometheus.Labels{"gateway": string(g.ID)}, w.metrics.newRegistry(string(g.ID))),
 	})
 	if err != nil {

@@ -140,7 +140,7 @@ func (s *Service) withCurrentPassword(ctx context.Context, c Caller, password st
 	limits := currentPasswordLimits(c.User)
 	var checked directory.Account
 	matches := true
-	err := s.hasher.withSlot(ctx, func(slot hashSlot) error {
+	err := s.hasher.withSlot(ctx, c.Place.Workspace, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
 			if err = limits.check(ctx, r, s.now()); err == nil {
 				checked, err = r.Account(ctx, c.User)

@@ -7,14 +7,13 @@ import (
 	"encoding/base64"
 	"fmt"
 	"log/slog"
-	mathrand "math/rand/v2"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"parley/cell/pace"
-	"parley/internal/problem"
+	"parley/internal/admission"
+	"parley/internal/topology"
 )
 
 // HashCost holds the Argon2id parameters. Parallelism is always 1.
@@ -29,8 +28,8 @@ const (
 
 	// maxHashSlots limits the concurrent hashes of a process to 8 × 19 MiB.
 	maxHashSlots = 8
-	// hashQueueSize limits the requests that wait for a slot.
-	hashQueueSize = 512
+	// hashQueueSize limits the requests that wait for a slot. One workspace can have half of them.
+	hashQueueSize = 1024
 	// hashQueueTimeout leaves 3 s of the edge's 10 s timeout for the hash and the transaction.
 	hashQueueTimeout = 7 * time.Second
 
@@ -43,8 +42,8 @@ type hasher struct {
 	cost    HashCost
 	command []string
 	log     *slog.Logger
-	slots   chan *hashWorker // the free slots; waiters are served in order
-	waiting atomic.Int64
+	queue   *admission.Queue
+	workers chan *hashWorker // the idle ones
 	pacer   *pace.Pacer
 	metrics *metrics
 }
@@ -54,11 +53,12 @@ func newHasher(cfg Config, pacer *pace.Pacer, m *metrics, log *slog.Logger) *has
 	if cost == (HashCost{}) {
 		cost = HashCost{defaultMemoryKiB, defaultPasses}
 	}
-	slots := make(chan *hashWorker, min(max(1, runtime.GOMAXPROCS(0)/2), maxHashSlots))
-	for range cap(slots) {
-		slots <- &hashWorker{}
+	workers := make(chan *hashWorker, min(max(1, runtime.GOMAXPROCS(0)/2), maxHashSlots))
+	for range cap(workers) {
+		workers <- &hashWorker{}
 	}
-	return &hasher{cost: cost, command: cfg.HashCommand, log: log, slots: slots, pacer: pacer, metrics: m}
+	queue := admission.NewQueue(admission.Config{What: "sign-ins", Slots: cap(workers), MaxWait: hashQueueTimeout, MaxWaiting: hashQueueSize, Unavailable: true})
+	return &hasher{cost: cost, command: cfg.HashCommand, log: log, queue: queue, workers: workers, pacer: pacer, metrics: m}
 }
 
 // hashSlot is the permission to hash passwords.
@@ -68,35 +68,22 @@ type hashSlot struct {
 	worker *hashWorker
 }
 
-// withSlot waits for a slot and calls do. do should also make the queries that precede its hash, so
-// that a burst of requests does not run all of them at once.
-func (h *hasher) withSlot(ctx context.Context, do func(hashSlot) error) error {
-	worker, err := h.acquire(ctx)
+// withSlot waits for the workspace's turn and calls do. do should also make the queries that precede its
+// hash, so that a burst of requests does not run all of them at once.
+func (h *hasher) withSlot(ctx context.Context, ws topology.WorkspaceID, do func(hashSlot) error) error {
+	h.metrics.hashQueue.Inc()
+	slot, err := h.queue.Acquire(ctx, admission.Request{Workspace: ws})
+	h.metrics.hashQueue.Dec()
 	if err != nil {
+		if ctx.Err() == nil {
+			h.metrics.hashRejections.Inc()
+		}
 		return err
 	}
-	defer func() { h.slots <- worker }()
+	defer slot.Release()
+	worker := <-h.workers // there is one for each slot
+	defer func() { h.workers <- worker }()
 	return do(hashSlot{h, worker})
-}
-
-func (h *hasher) acquire(ctx context.Context) (*hashWorker, error) {
-	h.metrics.hashQueue.Inc()
-	defer h.metrics.hashQueue.Dec()
-	defer h.waiting.Add(-1)
-	if h.waiting.Add(1) <= hashQueueSize {
-		// The jitter keeps the requests of one burst from timing out and retrying together.
-		timeout := time.NewTimer(hashQueueTimeout - mathrand.N(hashQueueTimeout/2))
-		defer timeout.Stop()
-		select {
-		case worker := <-h.slots:
-			return worker, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-timeout.C:
-		}
-	}
-	h.metrics.hashRejections.Inc()
-	return nil, &problem.Error{Kind: problem.Unavailable, Msg: "too many users are signing in at the same time; try again in a few seconds", RetryAfter: time.Second + mathrand.N(2*time.Second)}
 }
 
 // hash returns the stored form of a password, in PHC string format.

@@ -64,29 +64,36 @@ func TestHasher_Worker(t *testing.T) {
 	verify("in a new worker", 1)
 }
 
-func TestHasher_BoundsConcurrencyAndQueue(t *testing.T) {
+func TestHasher_WorkspacesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const hashTime = 50 * time.Millisecond
 		h := newHasher(Config{}, nil, newMetrics(nil), nil)
 		var running, rejected atomic.Int64
+		hash := func(hashSlot) error {
+			if n := running.Add(1); n > int64(cap(h.workers)) {
+				t.Errorf("%d hashes run at once", n)
+			}
+			<-time.After(hashTime)
+			running.Add(-1)
+			return nil
+		}
 		var wg sync.WaitGroup
-		release := make(chan struct{})
-		for range cap(h.slots) + hashQueueSize + 10 {
+		for range 2 * hashQueueSize {
 			wg.Go(func() {
-				err := h.withSlot(t.Context(), func(hashSlot) error { running.Add(1); <-release; return nil })
-				if problem.Is(err, problem.Unavailable) && problem.RetryAfterSeconds(err) >= 1 {
+				if err := h.withSlot(t.Context(), "busy", hash); problem.Is(err, problem.Unavailable) && problem.RetryAfterSeconds(err) >= 1 {
 					rejected.Add(1)
 				}
 			})
-			synctest.Wait()
 		}
-		if running.Load() != int64(cap(h.slots)) || rejected.Load() != 10 {
-			t.Errorf("%d run and %d were rejected at once, want %d and 10", running.Load(), rejected.Load(), cap(h.slots))
+		if synctest.Wait(); rejected.Load() < hashQueueSize {
+			t.Errorf("%d sign-ins were rejected at once", rejected.Load())
 		}
-		<-time.After(hashQueueTimeout)
-		if synctest.Wait(); rejected.Load() != hashQueueSize+10 {
-			t.Errorf("%d were rejected after the timeout", rejected.Load())
+		for range 3 {
+			began := time.Now()
+			if err := h.withSlot(t.Context(), "quiet", hash); err != nil || time.Since(began) > 3*hashTime {
+				t.Errorf("another workspace's sign-in took %s: %v", time.Since(began), err)
+			}
 		}
-		close(release)
 		wg.Wait()
 	})
 }

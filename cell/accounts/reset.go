@@ -168,7 +168,7 @@ func (s *Service) CompleteReset(ctx context.Context, c Caller, in chat.ResetPass
 func (s *Service) hashNewPassword(ctx context.Context, p topology.Place, password string,
 	authorize func(context.Context, *directory.AccountReader) ([]string, error),
 ) (hash string, err error) {
-	err = s.hasher.withSlot(ctx, func(slot hashSlot) error {
+	err = s.hasher.withSlot(ctx, p.Workspace, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) error {
 			known, err := authorize(ctx, r)
 			if err != nil {

@@ -27,7 +27,7 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 	limits := passwordLimits(in.Login, c.Address)
 	var checked directory.Account
 	var matches bool
-	err = s.hasher.withSlot(ctx, func(slot hashSlot) error {
+	err = s.hasher.withSlot(ctx, c.Place.Workspace, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
 			if err = limits.check(ctx, r, s.now()); err == nil { // saves the hash; judge decides
 				checked, err = findWithPassword(ctx, r, in.Login)

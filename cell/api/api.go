@@ -28,6 +28,7 @@ import (
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/sso"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
@@ -105,7 +106,8 @@ type Deps struct {
 	Keys      func() []token.Key // returns the signing keys from the region's registry; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
-	Tracer    *tracing.Tracer // nil disables tracing
+	Tracer    *tracing.Tracer       // nil disables tracing
+	Admission *admission.Controller // nil admits every request
 }
 
 // API serves the chat API of a cell, except for the features that have their own package under
@@ -141,7 +143,7 @@ type API struct {
 // Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
-	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log})
+	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
 	a := &API{
 		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
 		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,

@@ -43,7 +43,7 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 	if err != nil {
 		return err
 	}
-	out := &downloadWriter{to: w, header: http.Header{}}
+	out := &downloadWriter{to: w, header: http.Header{}, admit: func() (func(int) func(), error) { return a.router.AdmitBlock(ctx) }}
 	var content *files.Reader
 	mediaType, etag, caching := f.Type, string(f.ID), "private, no-cache" // revalidation rechecks access
 
@@ -129,6 +129,7 @@ func filenameParams(name string) string {
 // read, so that a failure of the store can still be reported.
 type downloadWriter struct {
 	to      http.ResponseWriter
+	admit   func() (sending func(bytes int) (sent func()), err error)
 	header  http.Header
 	status  int
 	started bool
@@ -161,13 +162,21 @@ func (d *downloadWriter) Write(b []byte) (int, error) {
 func (d *downloadWriter) ReadFrom(r io.Reader) (total int64, _ error) {
 	buf := make([]byte, downloadBufferBytes)
 	for {
-		n, err := r.Read(buf)
-		if n > 0 {
-			if _, err := d.Write(buf[:n]); err != nil {
-				return total, err
-			}
-			total += int64(n)
+		sending, err := d.admit()
+		if err != nil {
+			d.readErr = err
+			return total, err
 		}
+		n, err := r.Read(buf)
+		var writeErr error
+		sent := sending(n)
+		if n > 0 {
+			_, writeErr = d.Write(buf[:n])
+		}
+		if sent(); writeErr != nil {
+			return total, writeErr
+		}
+		total += int64(n)
 		if err == io.EOF {
 			return total, nil
 		}

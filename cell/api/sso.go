@@ -39,8 +39,8 @@ func (a *API) registerSSO(r *route.Router) {
 	route.Add(r, route.Owners, http.MethodDelete, settings, "delete-sso", "Turn single sign-on off", http.StatusNoContent, 0, a.deleteSSO)
 	route.Add(r, route.Owners, http.MethodDelete, settings+"/identities/{user_id}", "unlink-sso", "Unlink a user from their account at the identity provider", http.StatusNoContent, 0, a.unlinkSSO)
 	route.Add(r, route.Anonymous, http.MethodPost, authPath+"/sso/start", "start-sso", "Begin a sign-in at the workspace's identity provider", http.StatusOK, authBodyBytesMax, a.startSSO)
-	route.AddInternal(r, route.Internal{Path: cellapi.PathSSOExchange, Locked: problem.Denied}, a.sso.Exchange)
-	route.AddInternal(r, route.Internal{Path: cellapi.PathSSOSignIn, Locked: problem.Denied}, a.sso.SignIn)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathSSOExchange, Locked: problem.Denied, SignIn: true}, a.sso.Exchange)
+	route.AddInternal(r, route.Internal{Path: cellapi.PathSSOSignIn, Locked: problem.Denied, SignIn: true}, a.sso.SignIn)
 	documentSSOFinish(r)
 
 	route.Add(r, route.Guests, http.MethodPut, "/api/v1/terminal_login", "approve-terminal", "Let the terminal that shows a code sign in as the caller", http.StatusNoContent, chat.BodyBytesMax, a.approveTerminal)

@@ -37,6 +37,7 @@ import (
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/router"
+	"parley/internal/admission"
 	"parley/internal/failpoint"
 	"parley/internal/link"
 	"parley/internal/network"
@@ -154,6 +155,7 @@ type Deps struct {
 	Log       *slog.Logger
 	Metrics   prometheus.Registerer // nil disables metrics
 	Tracer    *tracing.Tracer       // nil disables tracing
+	Admission *admission.Controller // nil admits every request
 }
 
 // Gateway serves client sessions to edges. Create it with New and call Run once. For a graceful
@@ -167,7 +169,7 @@ type Gateway struct {
 	topics  *routerTopics
 
 	peers     *peerSet
-	admission *admission
+	admission *sessionCounter
 	users     *userRegistry
 	followers *followerSet
 	gaps      *gapDetector

@@ -100,11 +100,11 @@ func (l *listSyncer) reconcileSubscriptions(ctx context.Context, u *user, live [
 // subscribeAfterJoin subscribes sessions to a channel that their user has joined, starting with the
 // join event.
 func (l *listSyncer) subscribeAfterJoin(ctx context.Context, u *user, ss []*session, m directory.Membership) {
-	release, ok := l.limiter.acquireOpenSlot(ctx)
-	if !ok {
+	slot, err := l.limiter.acquireOpenSlot(ctx, u.key.Workspace, u.key.id)
+	if err != nil {
 		return
 	}
-	defer release()
+	defer slot.Release()
 	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	fs, err := l.followers.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})

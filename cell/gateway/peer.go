@@ -37,7 +37,7 @@ type peerDeps struct {
 	log        *slog.Logger
 	eventRevs  *revs.Paths
 	peers      *peerSet
-	admission  *admission
+	admission  *sessionCounter
 	sessions   *sessionLifecycle
 	requests   *requestHandler
 	watcher    *presenceWatcher

@@ -10,8 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/router"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -21,14 +23,15 @@ import (
 
 // requestHandler executes the requests that clients send over their sockets.
 type requestHandler struct {
-	now     func() time.Time
-	dir     Directory
-	servers channel.Servers
-	unread  Unread
-	bus     router.Bus
-	tracer  *tracing.Tracer
-	posts   prometheus.Counter
-	tasks   *taskGroup
+	now       func() time.Time
+	dir       Directory
+	servers   channel.Servers
+	unread    Unread
+	bus       router.Bus
+	tracer    *tracing.Tracer
+	posts     prometheus.Counter
+	tasks     *taskGroup
+	admission *admission.Controller
 
 	deadlines     sharedDeadline
 	postsInFlight atomic.Int64 // total over all links
@@ -37,8 +40,15 @@ type requestHandler struct {
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
 	return &requestHandler{
 		now: deps.Now, dir: deps.Directory, servers: deps.Servers, unread: deps.Unread, bus: deps.Bus, tracer: deps.Tracer,
-		posts: posts, tasks: tasks,
+		posts: posts, tasks: tasks, admission: deps.Admission,
 	}
+}
+
+// queuedPost is a post that a session has received.
+type queuedPost struct {
+	frame.Post
+
+	arrived time.Time
 }
 
 // post queues a client's message. A session's posts to one channel are processed sequentially, in
@@ -59,16 +69,17 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	s.inFlight++
 	h.postsInFlight.Add(1)
 	busy := s.oldestPost(f.Channel) >= 0
-	s.posts = append(s.posts, f)
+	p := queuedPost{f, time.Now()}
+	s.posts = append(s.posts, p)
 	s.mu.Unlock()
 	if !busy {
-		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, f) })
+		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, p) })
 	}
 }
 
 // drainPosts processes f and then the session's later posts to the same channel. If the session
 // closes, the current post still completes, and the edge retries unacknowledged posts elsewhere.
-func (h *requestHandler) drainPosts(ctx context.Context, s *session, f frame.Post) {
+func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPost) {
 	for more := true; more; f, more = s.finishPost(f.Channel) {
 		if !s.isClosed() {
 			h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
@@ -78,7 +89,7 @@ func (h *requestHandler) drainPosts(ctx context.Context, s *session, f frame.Pos
 }
 
 // finishPost removes the oldest post to a channel and returns the next one, if there is one.
-func (s *session) finishPost(ch topology.ChannelID) (next frame.Post, ok bool) {
+func (s *session) finishPost(ch topology.ChannelID) (next queuedPost, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inFlight--
@@ -87,7 +98,7 @@ func (s *session) finishPost(ch topology.ChannelID) (next frame.Post, ok bool) {
 		s.posts = nil
 	}
 	if i = s.oldestPost(ch); i < 0 {
-		return frame.Post{}, false
+		return queuedPost{}, false
 	}
 	return s.posts[i], true
 }
@@ -95,7 +106,7 @@ func (s *session) finishPost(ch topology.ChannelID) (next frame.Post, ok bool) {
 // oldestPost returns the index in s.posts of the first post to a channel, or -1. The caller must hold
 // s.mu.
 func (s *session) oldestPost(ch topology.ChannelID) int {
-	return slices.IndexFunc(s.posts, func(f frame.Post) bool { return f.Channel == ch })
+	return slices.IndexFunc(s.posts, func(f queuedPost) bool { return f.Channel == ch })
 }
 
 // sharedDeadline lets requests that start at about the same time share one timeout context. A timer
@@ -124,18 +135,39 @@ func (d *sharedDeadline) next(ctx context.Context, timeout time.Duration) contex
 // then aborted.
 const movedRetryDelay = 5 * time.Millisecond
 
-func (h *requestHandler) postOne(ctx context.Context, s *session, f frame.Post) {
+func (h *requestHandler) postOne(ctx context.Context, s *session, f queuedPost) {
 	h.posts.Inc()
 	p := channel.Post{
 		Channel: topology.ChannelRef{Place: s.place, Channel: f.Channel}, Author: s.open.User,
 		Root: f.ThreadRoot, Text: f.Text, Key: f.Key, Trace: h.tracer.Join("gateway", f.Trace),
 	}
-	done, err := h.servers.Post(ctx, p)
+	done, err := h.commit(ctx, p, f.arrived)
 	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
-		done, err = h.servers.Post(ctx, p)
+		done, err = h.commit(ctx, p, time.Time{})
 	}
 	p.Trace.End(err)
 	s.respond(f.Channel, f.Req, s.hideChannel(f.Channel, err), frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
+}
+
+// commit waits for a post's turn and sends it to its channel server.
+func (h *requestHandler) commit(ctx context.Context, p channel.Post, arrived time.Time) (change.Change, error) {
+	ticket, err := h.admission.Admit(ctx, admission.Post, admission.Request{Workspace: p.Channel.Workspace, User: p.Author, Bytes: len(p.Text), Arrived: arrived})
+	if err != nil {
+		return change.Change{}, err
+	}
+	defer ticket.Done(len(p.Text))
+	return h.servers.Post(ctx, p)
+}
+
+// storeReadPosition waits for the turn of a mark_read request and executes it.
+func (h *requestHandler) storeReadPosition(ctx context.Context, s *session, f frame.MarkRead) error {
+	ticket, err := h.admission.Admit(ctx, admission.Read, admission.Request{Workspace: s.place.Workspace, User: s.open.User})
+	if err != nil {
+		return err
+	}
+	defer ticket.Done(0)
+	_, err = h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
+	return err
 }
 
 // markRead updates the user's read position. The user's sessions learn of it through a router
@@ -148,9 +180,9 @@ func (h *requestHandler) markRead(s *session, f frame.MarkRead) {
 	h.tasks.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		_, err := h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
+		err := h.storeReadPosition(ctx, s, f)
 		for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil {
-			_, err = h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
+			err = h.storeReadPosition(ctx, s, f)
 		}
 		if err == nil {
 			if serving, _ := stillServes(ctx, h.dir, s.place); !serving {

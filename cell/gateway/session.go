@@ -48,7 +48,7 @@ type session struct {
 	live           bool // caught up: urev is valid and channel list changes are delivered
 	urev           topology.URev
 	subs           subscriptions                       // channels that are live or catching up
-	posts          []frame.Post                        // running and queued posts, oldest first, at most postsMax; nil if there are none
+	posts          []queuedPost                        // running and queued posts, oldest first, at most postsMax; nil if there are none
 	leftAt         map[topology.ChannelID]topology.Rev // rev at which the user last left each channel
 	unsubscribing  map[topology.ChannelID]bool         // channels being handled by unsubscribeAfterLeave
 	inFlight       int                                 // requests awaiting a response

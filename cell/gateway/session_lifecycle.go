@@ -16,7 +16,7 @@ import (
 type sessionLifecycle struct {
 	dir         Directory
 	tasks       *taskGroup
-	admission   *admission
+	admission   *sessionCounter
 	limiter     *setupLimiter
 	burst       *reconnectBurst
 	accounts    *accountChecker
@@ -88,12 +88,12 @@ func (l *sessionLifecycle) run(s *session) {
 
 // limitedHandshake runs the handshake while holding an open slot and a time slice.
 func (l *sessionLifecycle) limitedHandshake(s *session) (helloState, error) {
-	release, ok := l.limiter.acquireOpenSlot(s.ctx)
-	if !ok {
-		return helloState{}, s.ctx.Err()
+	slot, err := l.limiter.acquireOpenSlot(s.ctx, s.open.Workspace, s.open.User)
+	if err != nil {
+		return helloState{}, err
 	}
-	defer release()
-	defer l.limiter.acquireTimeSlice(s.ctx)()
+	defer slot.Release()
+	defer l.limiter.acquireTimeSlice(s.ctx, s.open.Workspace)()
 	return l.handshake(s)
 }
 

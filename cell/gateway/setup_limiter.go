@@ -2,38 +2,41 @@ package gateway
 
 import (
 	"context"
-	"sync"
 	"time"
+
+	"parley/internal/admission"
+	"parley/internal/topology"
 )
 
-// openingMax limits concurrent session opens and new subscriptions. Further ones wait.
-const openingMax = 256
+const (
+	// openingMax limits concurrent session opens and new subscriptions. Further ones wait.
+	openingMax = 256
+	// The session limit bounds the queues of setup, and a session's edge ends the wait, so these two
+	// limits are only backstops.
+	setupWaitMax, setupWaitingMax = 10 * time.Minute, 4 << 20
+)
 
-// setupLimiter limits the concurrency of session setup.
+// setupLimiter limits the concurrency of session setup. Workspaces and their users take turns.
 type setupLimiter struct {
-	openSem      chan struct{}
-	timeSliceSem chan struct{} // limits sessions actively running setup; nil means unlimited
+	opens      *admission.Queue
+	timeSlices *admission.Queue // limits sessions actively running setup; nil means unlimited
 }
 
 func newSetupLimiter(timeSlices int) *setupLimiter {
-	l := &setupLimiter{openSem: make(chan struct{}, openingMax)}
-	if timeSlices > 0 {
-		l.timeSliceSem = make(chan struct{}, timeSlices)
+	cfg := admission.Config{What: "new connections", Slots: openingMax, MinShare: 1, MaxWait: setupWaitMax, MaxWaiting: setupWaitingMax}
+	l := &setupLimiter{opens: admission.NewQueue(cfg)}
+	if cfg.Slots, cfg.MinShare = timeSlices, 0; timeSlices > 0 {
+		l.timeSlices = admission.NewQueue(cfg)
 	}
 	return l
 }
 
-// acquireOpenSlot waits for a slot in openSem. It returns false if ctx is done first.
-func (l *setupLimiter) acquireOpenSlot(ctx context.Context) (release func(), ok bool) {
-	select {
-	case l.openSem <- struct{}{}:
-		return func() { <-l.openSem }, true
-	case <-ctx.Done():
-		return nil, false
-	}
+// acquireOpenSlot waits until a user's session or subscription may be opened.
+func (l *setupLimiter) acquireOpenSlot(ctx context.Context, ws topology.WorkspaceID, u topology.UserID) (*admission.Slot, error) {
+	return l.opens.Acquire(ctx, admission.Request{Workspace: ws, User: u})
 }
 
-// timeSlice is the longest that a session holds a slot in timeSliceSem, so that a blocked session
+// timeSlice is the longest that a session holds a slot in timeSlices, so that a blocked session
 // does not delay others.
 const timeSlice = 5 * time.Millisecond
 
@@ -41,19 +44,17 @@ const timeSlice = 5 * time.Millisecond
 // setup is CPU-bound, and while all cores are busy the Go runtime polls the network only 100 times
 // per second. Opening hundreds of sessions concurrently would therefore delay every event and
 // response.
-func (l *setupLimiter) acquireTimeSlice(ctx context.Context) (done func()) {
-	if l.timeSliceSem == nil {
+func (l *setupLimiter) acquireTimeSlice(ctx context.Context, ws topology.WorkspaceID) (done func()) {
+	if l.timeSlices == nil {
 		return func() {}
 	}
-	select {
-	case l.timeSliceSem <- struct{}{}:
-	case <-ctx.Done():
+	slot, err := l.timeSlices.Acquire(ctx, admission.Request{Workspace: ws})
+	if err != nil {
 		return func() {}
 	}
-	release := sync.OnceFunc(func() { <-l.timeSliceSem })
-	t := time.AfterFunc(timeSlice, release)
+	t := time.AfterFunc(timeSlice, slot.Release)
 	return func() {
 		t.Stop()
-		release()
+		slot.Release()
 	}
 }

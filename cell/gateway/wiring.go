@@ -9,7 +9,7 @@ import (
 func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 	now, log, dir := deps.Now, deps.Log, deps.Directory
 	tasks, topics, peers, burst := &taskGroup{log: log}, &routerTopics{}, &peerSet{}, &reconnectBurst{}
-	admitted, limiter := newAdmission(cfg.SessionsMax, m.sessions), newSetupLimiter(cfg.TurnsMax)
+	admitted, limiter := newSessionCounter(cfg.SessionsMax, m.sessions), newSetupLimiter(cfg.TurnsMax)
 	logs, lists, states := newLogReader(deps.Servers), &listReader{dir: dir}, newStateSender(deps)
 
 	// A follower wakes the worker of a user who joins its channel, and that worker acquires followers.

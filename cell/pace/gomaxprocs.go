@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"parley/internal/admission"
 )
 
 // The Go runtime polls the network when it has an idle processor, and otherwise only every 10 ms.
@@ -30,7 +30,7 @@ type procBoost struct {
 // may adjust GOMAXPROCS unless $GOMAXPROCS is set.
 func ForProcess() *Pacer {
 	p := New(nil)
-	p.cpuTime = processCPUTime
+	p.cpuTime = admission.ProcessCPUTime
 	if os.Getenv("GOMAXPROCS") == "" {
 		p.boost = &procBoost{}
 	}
@@ -57,11 +57,4 @@ func (s *procBoost) restore() {
 	defer s.mu.Unlock()
 	s.timer = nil
 	runtime.SetDefaultGOMAXPROCS()
-}
-
-// processCPUTime returns the user and system CPU time of the process.
-func processCPUTime() time.Duration {
-	var u unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // fails only for invalid arguments
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -27,6 +27,10 @@ type guardedWriter struct {
 	recheck bool
 	confirm bool // the response may acknowledge directory data; see needsConfirmation
 
+	finish  func() // ends the request's admission; see admit
+	streams bool   // the body has its own admission; see AdmitBlock
+
+	written     int
 	wroteHeader bool
 	replaced    bool // an error was sent instead, so further writes are discarded
 }
@@ -61,6 +65,9 @@ func acknowledges(status int) bool {
 // WriteHeader implements http.ResponseWriter.
 func (g *guardedWriter) WriteHeader(status int) {
 	g.wroteHeader = true
+	if g.streams {
+		g.finish()
+	}
 	switch {
 	case status == http.StatusMisdirectedRequest:
 		if row, err := g.rt.Directory.Settled(g.ctx, g.place.Workspace); err == nil {
@@ -120,6 +127,7 @@ func (g *guardedWriter) Write(b []byte) (int, error) {
 	if g.replaced {
 		return len(b), nil
 	}
+	g.written += len(b)
 	return g.ResponseWriter.Write(b)
 }
 

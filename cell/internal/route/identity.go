@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/admission"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/token"
@@ -53,7 +54,9 @@ func (rt *Router) identify(next http.Handler) http.Handler {
 		}
 		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		ctx := directory.WithActor(r.Context(), c.User, c.Address)
-		next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
+		rt.admit(g, r, classOf(r), admission.Request{User: c.User}, func() {
+			next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
+		})
 	})
 }
 
@@ -67,7 +70,9 @@ func (rt *Router) anonymous(next http.Handler) http.Handler {
 		}
 		c := Caller{Place: row.Place(), Address: r.Header.Get(cellapi.HeaderAddress)}
 		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
-		next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
+		rt.admit(g, r, admission.SignIn, admission.Request{User: topology.UserID(c.Address)}, func() { // addresses take turns
+			next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -23,6 +24,8 @@ type Internal struct {
 	Locked problem.Kind
 	// Recheck replaces the response with an error if the workspace moved during the request.
 	Recheck bool
+	// SignIn admits the route with the other requests that have no credential.
+	SignIn bool
 	// Decode reads the request body. The default is DecodeStrict.
 	Decode func(w http.ResponseWriter, r *http.Request, in any) error
 }
@@ -32,6 +35,10 @@ func AddInternal[I, O any](rt *Router, op Internal, handle func(context.Context,
 	if op.Decode == nil {
 		op.Decode = DecodeStrict
 	}
+	class := admission.Read
+	if op.SignIn {
+		class = admission.SignIn
+	}
 	rt.root.HandleFunc("POST "+op.Path, func(w http.ResponseWriter, r *http.Request) {
 		row, epoch, err := rt.servedWorkspace(w, r)
 		if err != nil {
@@ -39,21 +46,24 @@ func AddInternal[I, O any](rt *Router, op Internal, handle func(context.Context,
 			return
 		}
 		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: row.Place(), epoch: epoch, recheck: op.Recheck}
-		var in I
-		var out O
-		err = op.Decode(w, r, &in)
-		if err == nil && op.Locked != "" {
-			err = rt.checkUnlocked(r.Context(), row.Place(), op.Locked)
-		}
-		if err == nil {
-			out, err = handle(r.Context(), row.Place(), in)
-		}
-		if err != nil {
-			problem.Write(g, err)
-			return
-		}
-		g.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
+		// All requests to one route take turns with the workspace's users, as if they came from one more.
+		rt.admit(g, r, class, admission.Request{User: topology.UserID(op.Path), Followup: true}, func() {
+			var in I
+			var out O
+			err = op.Decode(w, r, &in)
+			if err == nil && op.Locked != "" {
+				err = rt.checkUnlocked(r.Context(), row.Place(), op.Locked)
+			}
+			if err == nil {
+				out, err = handle(r.Context(), row.Place(), in)
+			}
+			if err != nil {
+				problem.Write(g, err)
+				return
+			}
+			g.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
+		})
 	})
 }
 

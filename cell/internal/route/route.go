@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"parley/cell/directory"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/revs"
@@ -40,6 +41,7 @@ type Deps struct {
 	Cache     *directory.Cache
 	Now       func() time.Time
 	Log       *slog.Logger
+	Admission *admission.Controller // nil admits every request
 }
 
 // Router serves the registered routes.

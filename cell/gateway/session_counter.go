@@ -10,8 +10,8 @@ import (
 	"parley/internal/problem"
 )
 
-// admission counts the open sessions. It rejects new ones at the limit and during a drain.
-type admission struct {
+// sessionCounter counts the open sessions. It rejects new ones at the limit and during a drain.
+type sessionCounter struct {
 	limit int
 	gauge prometheus.Gauge
 
@@ -21,13 +21,13 @@ type admission struct {
 	released chan struct{} // closed and replaced whenever a session closes
 }
 
-func newAdmission(limit int, gauge prometheus.Gauge) *admission {
-	return &admission{limit: limit, gauge: gauge, released: make(chan struct{})}
+func newSessionCounter(limit int, gauge prometheus.Gauge) *sessionCounter {
+	return &sessionCounter{limit: limit, gauge: gauge, released: make(chan struct{})}
 }
 
 // admit counts a new session, or returns the reason to refuse it. The caller must call release when
 // an admitted session closes.
-func (a *admission) admit() *problem.Error {
+func (a *sessionCounter) admit() *problem.Error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -41,7 +41,7 @@ func (a *admission) admit() *problem.Error {
 	return nil
 }
 
-func (a *admission) release() {
+func (a *sessionCounter) release() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.gauge.Dec()
@@ -50,26 +50,26 @@ func (a *admission) release() {
 	a.released = make(chan struct{})
 }
 
-func (a *admission) count() int {
+func (a *sessionCounter) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.sessions
 }
 
-func (a *admission) startDraining() {
+func (a *sessionCounter) startDraining() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.draining = true
 }
 
-func (a *admission) isDraining() bool {
+func (a *sessionCounter) isDraining() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.draining
 }
 
 // waitUntilDrained waits until no sessions remain, for at most timeout.
-func (a *admission) waitUntilDrained(ctx context.Context, timeout time.Duration) error {
+func (a *sessionCounter) waitUntilDrained(ctx context.Context, timeout time.Duration) error {
 	t := time.NewTimer(timeout)
 	defer t.Stop()
 	for {

@@ -1,0 +1,65 @@
+package admission
+
+import "time"
+
+// Class is a kind of work in a cell. Heartbeats, replication and the cutover of a move have no class,
+// because they never wait for admission.
+type Class int
+
+// The classes, from the highest priority to the lowest.
+const (
+	Post   Class = iota // posts, edits, deletions, reactions and pins
+	Read                // reads, and writes that are not messages
+	SignIn              // requests without a credential
+	Search
+	Bulk // file transfers, imports and exports
+	numClasses
+)
+
+// String returns the class's name in metrics.
+func (c Class) String() string { return [...]string{"post", "read", "sign_in", "search", "bulk"}[c] }
+
+// config returns the settings of a class's queue in a process with the given number of cores.
+func (c Class) config(cores int) Config {
+	switch c {
+	case Post:
+		return Config{
+			What: "posts", Slots: 512 * cores, BytesPerSlot: 8 << 10, UserSlots: 256, MinShare: 8,
+			MaxWait: 4 * time.Second, StandingWait: 250 * time.Millisecond, MaxWaiting: 4096 * cores,
+		}
+	case Read:
+		return Config{
+			What: "requests", Slots: 16 * cores, BytesPerSlot: 256 << 10, UserSlots: 16, MinShare: 4,
+			MaxWait: 5 * time.Second, StandingWait: time.Second, MaxWaiting: 2048 * cores,
+		}
+	case SignIn: // most of the slots wait for the password hasher, and Exhausted means too many wrong passwords
+		return Config{What: "sign-ins", Slots: 16 * cores, MinShare: 4, MaxWait: 5 * time.Second, MaxWaiting: 1024, Unavailable: true}
+	case Search:
+		return Config{
+			What: "searches", Slots: 4 * cores, UserSlots: 4, MinShare: 2, MaxWait: 5 * time.Second, StandingWait: time.Second, MaxWaiting: 512,
+		}
+	default:
+		return Config{What: "transfers", Slots: 16 * cores, MinShare: 4, MaxWait: 7 * time.Second, MaxWaiting: 2048}
+	}
+}
+
+// cost estimates the processor and store time of a request from how long it held its slots.
+func (c Class) cost(held time.Duration, width, bytes int) time.Duration {
+	switch c {
+	case Post: // it shares a group commit, and may wait for a distant standby
+		held = min(held/8, time.Millisecond) * time.Duration(width)
+	case SignIn: // it waits for the hasher or an identity provider
+		held = min(held, 50*time.Millisecond)
+	default:
+	}
+	return held + time.Duration(bytes)*time.Second/bytesPerSecond
+}
+
+// minLimit returns the fewest slots to which throttling reduces a workspace whose requests take
+// meanHold. Posts keep a minimum rate, so that the distance to a standby does not matter.
+func (c Class) minLimit(cores int, meanHold time.Duration) float64 {
+	if c == Post {
+		return float64(cores) * max(2, 100*meanHold.Seconds())
+	}
+	return float64(cores) / 8
+}
