@@ -182,6 +182,9 @@ func testMove(t *testing.T, older bool) {
 		}
 	}
 	say(1)
+	for i := range 5 { // an older build's first pass copies what history has
+		from.logOf(topology.ChannelRef{Place: here, Channel: from.channel(i)})
+	}
 	if s := to.order("copy", 7, func(o *cellapi.MoveOrder) { o.Owner, o.From = "eu-1", []string{from.addr} }); s.State != "copy" || s.Copy.Level != 0 {
 		t.Errorf("before the source cell grants access: %+v, %+v", s, s.Copy)
 	}

@@ -100,8 +100,10 @@ func testMoveWithRetention(t *testing.T, trimmed bool, alter func(*channel.Deps)
 	from.order("lend", 7)
 	copyTo(cellapi.CopyOnce)
 	from.expireBefore(here, ms[6])
+	from.logOf(firstChannel(here)) // until history has them, a tombstone's rev counts the amendments that expired with it
 	want := from.visibleMessages(here)
 	from.moveTo(to, 7, 1)
+	to.logOf(firstChannel(there))
 	if diff := cmp.Diff(want, to.visibleMessages(there)); diff != "" {
 		t.Errorf("the copy differs (-source +target):\n%s", diff)
 	}
