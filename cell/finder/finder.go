@@ -16,6 +16,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/search"
+	"parley/internal/cache"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -53,6 +54,8 @@ const (
 	relevantMax = 1_000
 	// readConcurrency is the number of concurrent reads per search.
 	readConcurrency = 8
+	// breakersMax limits the workspaces whose circuit breaker is kept.
+	breakersMax = 10_000
 )
 
 // Deps holds the dependencies of a Finder.
@@ -67,11 +70,13 @@ type Deps struct {
 // Finder executes searches. It is safe for concurrent use.
 type Finder struct {
 	Deps
-	breaker breaker
+	breakers *cache.Cache[topology.WorkspaceID, *breaker] // one each, because a workspace's own queries can time out
 }
 
 // New returns a Finder. It starts no goroutines.
-func New(d Deps) *Finder { return &Finder{Deps: d} }
+func New(d Deps) *Finder {
+	return &Finder{Deps: d, breakers: cache.New[topology.WorkspaceID, *breaker](breakersMax)}
+}
 
 // Caller identifies the caller of a search.
 type Caller struct {
@@ -118,17 +123,17 @@ func (f *Finder) Find(ctx context.Context, a Caller, r Request) (Page, error) {
 	if err != nil || p.empty {
 		return Page{}, err
 	}
-	if f.breaker.allows(f.Now()) {
+	if b := f.breakers.GetOrCreate(a.Workspace, func() *breaker { return &breaker{} }); b.allows(f.Now()) {
 		page, err := f.searchIndex(ctx, p)
-		if errors.Is(err, search.ErrRebuilding) { // affects only this workspace, so it must not trip the breaker
+		if errors.Is(err, search.ErrRebuilding) { // the index is available again as soon as the rebuild ends
 			return f.searchRecent(ctx, p)
 		}
 		failed := isIndexError(err)
-		tripped := f.breaker.record(f.Now(), failed)
+		tripped := b.record(f.Now(), failed)
 		if !failed || ctx.Err() != nil {
 			return page, err
 		}
-		if tripped { // log once per outage
+		if tripped { // log once per outage and workspace
 			f.Log.Warn("search index is unavailable; falling back to recent messages", "workspace", a.Workspace, "err", err)
 		}
 	}
@@ -147,9 +152,13 @@ func isIndexError(err error) bool {
 
 // searchIndex returns a page of results from the index.
 func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
-	indexCtx, cancel := context.WithTimeout(ctx, indexTimeout)
-	defer cancel()
-	return f.fillPage(ctx, p, func() ([]search.Hit, bool, error) { return f.nextHits(indexCtx, p) })
+	left := indexTimeout // verifying hits does not count, because it says nothing about the index
+	return f.fillPage(ctx, p, func() ([]search.Hit, bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, left)
+		defer cancel()
+		defer func(began time.Time) { left -= time.Since(began) }(time.Now())
+		return f.nextHits(ctx, p)
+	})
 }
 
 // fillPage verifies the hits that next returns until the page is full.
@@ -194,17 +203,16 @@ func (f *Finder) nextHits(ctx context.Context, p *plan) (hits []search.Hit, more
 	return hits[min(skip, len(hits)):], len(hits) == q.Limit && q.Limit < relevantMax, err
 }
 
-// verify loads the hits' messages and returns those that still match and that the caller may see.
-func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Found, error) {
-	all, keep := make([]Found, len(hits)), make([]bool, len(hits))
-	g, ctx := errgroup.WithContext(ctx)
+// verify loads the hits' messages and returns those that still match and that the caller may see. Only
+// the loads are concurrent, so that a search takes one core.
+func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) (out []Found, _ error) {
+	all := make([]candidate, len(hits))
+	g, loadCtx := errgroup.WithContext(ctx)
 	g.SetLimit(readConcurrency)
 	for i, h := range hits {
 		g.Go(func() (err error) {
-			all[i], keep[i], err = f.verifyHit(ctx, p, h)
-			all[i].rank = p.skip + i
-			if problem.Is(err, problem.NotFound) {
-				err = nil
+			if all[i], err = f.loadCandidate(loadCtx, p, h); problem.Is(err, problem.NotFound) {
+				return nil
 			}
 			return err
 		})
@@ -212,30 +220,41 @@ func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Foun
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	out := all[:0]
-	for i := range all {
-		if keep[i] {
-			out = append(out, all[i])
+	for i, h := range hits {
+		m := &all[i].Message
+		if m.ID != h.ID {
+			continue
+		}
+		doc := search.Build(topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}, m, all[i].private)
+		if where, ok := p.match(&doc); ok {
+			where = slices.DeleteFunc(where, func(s search.Span) bool { return s.End > len(m.Text) }) // matches in file names
+			out = append(out, Found{Channel: h.Channel, Message: *m, Where: where, at: h.Point, rank: p.skip + i})
+		}
+		if err := ctx.Err(); err != nil {
+			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// verifyHit loads the current version of a hit's message and reports whether it is a valid result.
-func (f *Finder) verifyHit(ctx context.Context, p *plan, h search.Hit) (Found, bool, error) {
+// candidate is the current version of a hit's message.
+type candidate struct {
+	history.Message
+
+	private bool
+}
+
+// loadCandidate returns the zero value if the caller may not read the hit's channel.
+func (f *Finder) loadCandidate(ctx context.Context, p *plan, h search.Hit) (candidate, error) {
 	row, err := directory.Readable(ctx, f.Directory, p.caller.Place, p.caller.User, p.caller.Admin, h.Channel)
 	if err != nil || row.Importing {
-		return Found{}, false, err
+		return candidate{}, err
 	}
-	ref := topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}
-	m, err := f.loadMessage(ctx, ref, h)
-	if err != nil || m.ID != h.ID {
-		return Found{}, false, err
+	m, err := f.loadMessage(ctx, topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}, h)
+	if err != nil {
+		return candidate{}, err
 	}
-	doc := search.Build(ref, &m, row.Private)
-	where, ok := p.match(&doc)
-	where = slices.DeleteFunc(where, func(s search.Span) bool { return s.End > len(m.Text) }) // matches in file names
-	return Found{Channel: h.Channel, Message: m, Where: where, at: h.Point}, ok, nil
+	return candidate{m, row.Private}, nil
 }
 
 func (f *Finder) loadMessage(ctx context.Context, ch topology.ChannelRef, h search.Hit) (history.Message, error) {

@@ -232,6 +232,52 @@ func TestFind_RebuildDegradesOnlyItsWorkspace(t *testing.T) {
 	}
 }
 
+// A workspace whose queries time out trips only its own circuit breaker.
+func TestFind_SlowQueriesDegradeOnlyTheirWorkspace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := propose(1, func(int) string { return "needle" })
+		slow := topology.Place{Workspace: "W2", Generation: 1}
+		f := finder.New(finder.Deps{Index: hangingFor{p, slow}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+		for _, at := range []topology.Place{slow, slow, slow, slow, place} {
+			page, err := f.Find(t.Context(), finder.Caller{Place: at, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
+			if err != nil || page.Degraded != (at == slow) {
+				t.Errorf("%v: %+v, %v", at, page, err)
+			}
+		}
+	})
+}
+
+// hangingFor is an index that does not respond to the queries of one workspace, or after their deadline.
+type hangingFor struct {
+	search.Index
+	place topology.Place
+}
+
+func (x hangingFor) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
+	if q.Place == x.place || ctx.Err() != nil {
+		return hanging{}.Find(ctx, q)
+	}
+	return x.Index.Find(ctx, q)
+}
+
+func TestFind_SlowMessageReadsDoNotCountAgainstTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := propose(100, func(int) string { return "edited since" })
+		f := finder.New(finder.Deps{Index: hangingFor{Index: p}, Directory: c, Messages: slowMessages{c}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+		page, err := f.Find(t.Context(), finder.Caller{Place: place, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
+		if err != nil || page.Degraded || p.asked < 2 {
+			t.Errorf("after %d index queries: %+v, %v", p.asked, page, err)
+		}
+	})
+}
+
+type slowMessages struct{ *cell }
+
+func (s slowMessages) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
+	<-time.After(time.Second)
+	return s.cell.Get(ctx, ch, id)
+}
+
 // rebuilding is an index that does not cover one workspace generation yet.
 type rebuilding struct {
 	search.Index
