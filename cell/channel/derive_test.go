@@ -102,6 +102,24 @@ func TestDerive_RejectsPostsAtTheLagLimit(t *testing.T) {
 	c.post(ref, "U1", "x", "")
 }
 
+func TestDerive_KeepsTheEndOfTheLagLimitForQuietWorkspaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCell(t)
+		c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.LagMax = 1024 })
+		busy, quiet := c.channel(1, "U1"), c.inShard(otherPlace, 0, 1)[0]
+		c.history.down.Store(true)
+		var err error
+		for err == nil {
+			_, err = c.Servers.Post(c.ctx(), channel.Post{Channel: busy, Author: "U1", Text: "x"})
+		}
+		wantKind(t, err, problem.Exhausted)
+		for range 20 {
+			c.post(quiet, "U1", "x", "")
+		}
+		c.history.down.Store(false)
+	})
+}
+
 func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCell(t)

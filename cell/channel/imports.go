@@ -135,11 +135,13 @@ func (s *Server) measureImport(im Import) (changes, bytes int, err error) {
 	return changes, bytes, s.checkLevel(im.level())
 }
 
-// waitForHistory blocks while the history store's lag is over the limit.
-func (s *Server) waitForHistory(ctx context.Context) error { return s.waitForLagBelow(ctx, 1) }
+// waitForHistory blocks while the history store's lag is over the limit for bulk work.
+func (s *Server) waitForHistory(ctx context.Context) error {
+	return s.waitForLagBelow(ctx, bulkLagShare)
+}
 
 // waitForLagBelow blocks while the history store's lag is over a multiple of the limit.
-func (s *Server) waitForLagBelow(ctx context.Context, multiple int64) error {
+func (s *Server) waitForLagBelow(ctx context.Context, multiple float64) error {
 	if s.checkLagBelow(multiple) == nil {
 		return nil
 	}

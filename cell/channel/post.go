@@ -49,7 +49,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	if err != nil {
 		return change.Change{}, err
 	}
-	if err := s.checkLag(); err != nil {
+	if err := s.checkLag(p.Channel.Workspace, len(p.Text)+len(p.Rich)); err != nil {
 		return change.Change{}, err
 	}
 	mentions, err := s.resolveMentions(ctx, p)
@@ -153,13 +153,30 @@ func checkKey(key string) error {
 // Config.CacheBytes (256 MiB by default).
 const lagMemoryFactor = 4
 
-// checkLag returns Unavailable if too many changes are waiting to be applied to the history store.
-// This backpressure bounds memory usage.
-func (s *Server) checkLag() error { return s.checkLagBelow(1) }
+// The last part of the lag limit is kept for workspaces that write little, so that neither a flood of
+// posts nor bulk work makes their posts fail. Bulk work waits at bulkLagShare of the limit. Above
+// busyLagShare, each workspace may make reserveWritesPerS writes, of reserveWriteBytes each.
+const (
+	bulkLagShare, busyLagShare = 0.5, 0.75
+	reserveWritesPerS          = 100
+	reserveWriteBytes          = 16 << 10
+)
 
-// checkLagBelow is checkLag with a multiple of the limit.
-func (s *Server) checkLagBelow(multiple int64) error {
-	if n, bytes := s.lag(); n < multiple*int64(s.cfg.LagMax) && bytes < multiple*lagMemoryFactor*s.cfg.CacheBytes {
+// checkLag refuses a write of the given size if too many changes are waiting to be applied to the
+// history store. This backpressure bounds memory usage.
+func (s *Server) checkLag(ws topology.WorkspaceID, bytes int) error {
+	if s.checkLagBelow(busyLagShare) == nil {
+		return nil
+	}
+	if err := s.checkLagBelow(1); err != nil {
+		return err
+	}
+	return s.lagReserve.consumeN(ws, time.Now(), 1+bytes/reserveWriteBytes)
+}
+
+// checkLagBelow returns Unavailable if the history store's lag has reached a multiple of the limit.
+func (s *Server) checkLagBelow(multiple float64) error {
+	if n, bytes := s.lag(); float64(n) < multiple*float64(s.cfg.LagMax) && float64(bytes) < multiple*lagMemoryFactor*float64(s.cfg.CacheBytes) {
 		return nil
 	}
 	return &problem.Error{

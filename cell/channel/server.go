@@ -23,18 +23,19 @@ import (
 // membershipCache.mu, parking.mu. No lock is held during a call to a store, the directory, the
 // standby or the bus.
 type Server struct {
-	cfg       Config
-	deps      Deps
-	now       func() time.Time
-	log       *slog.Logger
-	admission *admissionCache
-	recent    *recentLog
-	quotas    *quotas[topology.WorkspaceID]
-	amends    *quotas[workspaceUser]
-	metrics   *metrics
-	activity  activityCounter
-	parking   *parking
-	peers     atomic.Pointer[Cluster]
+	cfg        Config
+	deps       Deps
+	now        func() time.Time
+	log        *slog.Logger
+	admission  *admissionCache
+	recent     *recentLog
+	quotas     *quotas[topology.WorkspaceID]
+	amends     *quotas[workspaceUser]
+	lagReserve *quotas[topology.WorkspaceID] // see checkLag
+	metrics    *metrics
+	activity   activityCounter
+	parking    *parking
+	peers      atomic.Pointer[Cluster]
 
 	held             [topology.Shards]atomic.Pointer[shard]
 	wake             chan struct{} // triggers ownership reconciliation
@@ -78,7 +79,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
-		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
+		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst), lagReserve: newLagReserve(),
 		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst), recent: newRecentLog(cfg.CacheBytes),
 		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
