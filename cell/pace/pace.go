@@ -22,6 +22,7 @@ const (
 	Import             // writing imported or copied messages to the log and the history store
 	Old                // indexing of a backlog from an import or a rebuild
 	Hash               // password hashing, which a user waits for but which must not delay posts
+	Copy               // reading a workspace for a move or a standby while the process is overloaded
 	numKinds
 )
 
@@ -33,7 +34,7 @@ func (k Kind) delay(took, busy time.Duration) time.Duration {
 	switch k {
 	case Fresh:
 		return 0
-	case Hash:
+	case Hash, Copy:
 		return took
 	default:
 		return max(took, delayFactor*busy)

@@ -65,7 +65,9 @@ type copier struct {
 	backlogShrankAt   time.Time // when the backlog last decreased
 
 	mu             sync.Mutex
-	lastAwaited    time.Time                           // when a caller last waited for progress
+	lastAwaited    time.Time // when a caller last waited for progress
+	cutoverWanted  bool      // the latest command waited for more than a first copy
+	slowdown       slowdown
 	heads          map[topology.ChannelID]topology.Rev // channel heads in the copy
 	positionHashes map[topology.UserID]uint64          // hash of each user's copied read positions
 	progress       cellapi.CopyProgress
@@ -104,6 +106,15 @@ func (c *copier) run(ctx context.Context) {
 			return
 		}
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var requests sync.WaitGroup
+	requests.Go(func() { c.requestSlowdown(ctx) })
+	defer requests.Wait()
+	defer cancel()
+	c.runPasses(ctx)
+}
+
+func (c *copier) runPasses(ctx context.Context) {
 	retry := backoff.New(2*minPassDelay, maxBackoff)
 	for {
 		began, waited := time.Now(), c.remote.limiter.totalWait()
@@ -122,6 +133,8 @@ func (c *copier) run(ctx context.Context) {
 		} else {
 			retry.Reset()
 			c.dropWakeup(level)
+			now, _ := c.snapshot()
+			c.recordPass(began, now.Changes-p.Changes, took)
 		}
 		c.updateProgress(func(p *cellapi.CopyProgress) {
 			p.Trouble, p.Hopeless = "", problem.Is(err, problem.Unsupported)
@@ -201,6 +214,9 @@ func (c *copier) snapshot() (cellapi.CopyProgress, <-chan struct{}) {
 // permanently, or ctx is done. If passes is 0, await starts the next pass immediately.
 func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int) cellapi.CopyProgress {
 	c.cutover.Store(level == cellapi.CopyWhole)
+	c.mu.Lock()
+	c.cutoverWanted = level > cellapi.CopyOnce
+	c.mu.Unlock()
 	for {
 		p, changed := c.snapshot()
 		if p.Level >= level || p.Hopeless || passes > 0 && p.Passes >= passes {

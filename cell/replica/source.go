@@ -22,6 +22,7 @@ import (
 	"parley/cell/pace"
 	"parley/cell/presence"
 	"parley/cell/readstate"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -58,7 +59,8 @@ type Source struct {
 	Presence  presence.Store
 	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
-	Apart     bool // the log store is remote
+	Admission *admission.Controller // nil means that the process is never overloaded
+	Apart     bool                  // the log store is remote
 	// JournalClaim, if set, returns the checkpoint header of a journal response to a standby's cell.
 	JournalClaim func(context.Context, topology.CellID) (string, error)
 
@@ -75,6 +77,7 @@ func (s *Source) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyTables), s.streamHandler(s.streamTables))
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.startJournal))
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.readJournal))
+	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopySlow), s.slowPosts)
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
 	for part, handler := range map[string]func(ctx context.Context, row grant, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
@@ -129,7 +132,11 @@ func (s *Source) throttle(row grant, r *http.Request) (done func(), err error) {
 	if row.State == directory.StateFenced || isUrgent(r) { // users are waiting for cutover, or the request is small
 		return func() {}, nil
 	}
-	done, err = s.Pacer.Acquire(r.Context(), pace.Import)
+	kind := pace.Import
+	if (row.reader == moveReader || row.reader == standbyReader) && s.Admission.ReserveForCopy() {
+		kind = pace.Copy // the workspaces that overload the process yield instead
+	}
+	done, err = s.Pacer.Acquire(r.Context(), kind)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the cell is busy serving users; try again")
 	}

@@ -55,6 +55,19 @@ func (c Class) cost(held time.Duration, width, bytes int) time.Duration {
 	return held + time.Duration(bytes)*time.Second/bytesPerSecond
 }
 
+// initialLimit returns the slots that a workspace may hold before Run has raised its limit. It keeps a
+// sudden burst of expensive requests from occupying every core.
+func (c Class) initialLimit(cores int) float64 {
+	switch c {
+	case Post, SignIn:
+		return float64(c.config(cores).Slots)
+	case Read:
+		return float64(2 * cores)
+	default:
+		return float64(cores)
+	}
+}
+
 // minLimit returns the fewest slots to which throttling reduces a workspace whose requests take
 // meanHold. Posts keep a minimum rate, so that the distance to a standby does not matter.
 func (c Class) minLimit(cores int, meanHold time.Duration) float64 {

@@ -32,6 +32,8 @@ type Controller struct {
 
 	mu       sync.Mutex
 	accounts map[topology.WorkspaceID]*account
+	// The latest times at which a workspace was throttled, and at which a copy ran.
+	lastThrottled, lastCopy time.Time
 }
 
 // account is the state of a workspace that was recently active. Controller.mu guards it.
@@ -39,9 +41,13 @@ type account struct {
 	weight          int
 	posts, requests *rate.Limiter // nil without a limit
 	lastActive      time.Time
-	inFlight        int // requests that wait or run
+	lastTightened   time.Time
+	shed            bool // a request was refused in the current interval, and not by a rate limit
+	inFlight        int  // requests that wait or run
 	usage           Usage
 	classes         [numClasses]classLoad
+	slowUntil       time.Time // see SlowPosts
+	slowPerS        float64
 }
 
 // New returns a Controller. It calls limits for every request, so that function must not block; nil
@@ -85,10 +91,12 @@ func (c *Controller) Admit(ctx context.Context, class Class, r Request) (Ticket,
 	}
 	if slot.granted != nil {
 		c.metrics.waited[class].Observe(slot.started.Sub(began).Seconds())
-		c.mu.Lock()
-		a.classes[class].queued = true
-		c.mu.Unlock()
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := &a.classes[class]
+	l.queued = l.queued || slot.granted != nil
+	l.addRunning(slot.width, time.Now())
 	return Ticket{c: c, account: a, slot: slot, class: class}, nil
 }
 
@@ -149,7 +157,7 @@ func (c *Controller) recordRefusal(a *account, class Class, err error) {
 		return
 	default:
 		c.metrics.shed[class].Inc()
-		a.classes[class].queued = true
+		a.classes[class].queued, a.shed = true, true
 	}
 	a.usage.Refused++
 }
@@ -166,7 +174,9 @@ func (t Ticket) Done(bytes int) {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
 	t.account.inFlight--
-	t.account.classes[t.class].add(held, t.slot.width, cost)
+	l := &t.account.classes[t.class]
+	l.addRunning(-t.slot.width, time.Now())
+	l.completed, l.held, l.cost = l.completed+1, l.held+held, l.cost+cost
 	u := &t.account.usage
 	u.Requests++
 	u.Bytes += int64(bytes)

@@ -4,6 +4,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -42,7 +43,7 @@ const (
 	// bytesPerSecond converts bytes to cost: about what one core encodes, encrypts and sends.
 	bytesPerSecond = 100 << 20
 	// minPause avoids pauses below the timer's resolution.
-	minPause, maxPause = time.Millisecond, 250 * time.Millisecond
+	minPause, maxPause = time.Millisecond, 500 * time.Millisecond
 )
 
 // Request identifies a piece of work.
@@ -69,6 +70,7 @@ type Queue struct {
 	used, waiting int // slots
 	workspaces    map[topology.WorkspaceID]*workspaceFlow
 	limits        map[topology.WorkspaceID]float64 // see setLimit
+	initialLimit  float64                          // of the workspaces that are not in limits
 }
 
 // workspaceFlow is a workspace that holds or awaits slots.
@@ -107,7 +109,10 @@ type Slot struct {
 
 // NewQueue returns an empty Queue.
 func NewQueue(cfg Config) *Queue {
-	return &Queue{cfg: cfg, workspaces: map[topology.WorkspaceID]*workspaceFlow{}, limits: map[topology.WorkspaceID]float64{}}
+	return &Queue{
+		cfg: cfg, workspaces: map[topology.WorkspaceID]*workspaceFlow{}, limits: map[topology.WorkspaceID]float64{},
+		initialLimit: cmp.Or(float64(cfg.WorkspaceSlots), math.Inf(1)),
+	}
 }
 
 // Acquire waits for the request's turn. The caller must release the slot. A refusal has a retry delay.
@@ -315,18 +320,15 @@ func (q *Queue) pause(w *workspaceFlow, d time.Duration) {
 	w.paused, w.pauseOwed = true, 0
 }
 
-func (q *Queue) limitOf(ws topology.WorkspaceID) float64 {
-	limit := math.Inf(1)
-	if q.cfg.WorkspaceSlots > 0 {
-		limit = float64(q.cfg.WorkspaceSlots)
-	}
-	if l, ok := q.limits[ws]; ok {
-		return min(l, limit)
-	}
-	return limit
+func (q *Queue) limitOf(ws topology.WorkspaceID) float64 { return cmp.Or(q.limits[ws], q.initialLimit) }
+
+func (q *Queue) setInitialLimit(slots float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.initialLimit = slots
 }
 
-// setLimit limits the slots that a workspace holds on average; 0 removes the limit.
+// setLimit limits the slots that a workspace holds on average; 0 restores the initial limit.
 func (q *Queue) setLimit(ws topology.WorkspaceID, slots float64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -340,12 +342,12 @@ func (q *Queue) setLimit(ws topology.WorkspaceID, slots float64) {
 	}
 }
 
-// loadOf returns the number of slots that a workspace holds and awaits.
-func (q *Queue) loadOf(ws topology.WorkspaceID) (used, waiting int) {
+// waitingFor returns the number of slots that a workspace awaits.
+func (q *Queue) waitingFor(ws topology.WorkspaceID) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if w := q.workspaces[ws]; w != nil {
-		return w.used, w.waiting
+		return w.waiting
 	}
-	return 0, 0
+	return 0
 }

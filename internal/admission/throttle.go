@@ -8,8 +8,9 @@ import (
 )
 
 // The queues bound the work in flight, but that much work can still keep every core busy and so delay
-// the requests of other workspaces. Run therefore lowers the limits of the heaviest workspaces while
-// the scheduling delay exceeds a target, and raises them while it does not.
+// the requests of other workspaces. Run therefore gives each workspace a limit per class, much as TCP
+// controls congestion. A limit starts low and doubles while it is reached. It falls for the heaviest
+// workspaces while the scheduling delay exceeds a target, and then rises slowly.
 
 const (
 	adjustInterval = 100 * time.Millisecond
@@ -22,40 +23,42 @@ const (
 	accountTTL = time.Minute
 	// minHeavyLoad is the cost per second and core below which a workspace is never throttled.
 	minHeavyLoad = 0.1
-	// decrease and increase are the factors by which one adjustment changes a limit.
-	decrease, increase = 0.6, 1.1
-	// stalledAfter is the number of intervals without a completed request after which a limit makes
-	// room for one more. The running requests are then waiting for something other than a core.
-	stalledAfter = 3
+	// The factors by which one adjustment changes a limit. slowIncrease applies for cautionFor after a
+	// decrease, unless the process is mostly idle.
+	decrease, slowIncrease, fastIncrease = 0.6, 1.05, 2
+	cautionFor                           = 5 * time.Second
 )
 
 // classLoad is a workspace's recent use of one class.
 type classLoad struct {
+	running int       // slots
+	since   time.Time // when slotTime was last updated
+
 	// Sums over the current interval.
 	completed            int
 	held, slotTime, cost time.Duration
 	queued               bool // a request waited or was refused
 
 	load     float64 // moving average of the cost per second
-	limit    float64 // 0 if the class is not throttled
+	limit    float64 // 0 means the class's initial limit
 	meanHold time.Duration
 	slots    float64 // mean slots held in the last interval
 	backlog  bool    // queued, for the last interval
-	stalled  int     // consecutive intervals with a backlog and no completed request
 }
 
-func (l *classLoad) add(held time.Duration, width int, cost time.Duration) {
-	l.completed++
-	l.held, l.slotTime, l.cost = l.held+held, l.slotTime+held*time.Duration(width), l.cost+cost
+// addRunning changes the number of slots that are held.
+func (l *classLoad) addRunning(slots int, now time.Time) {
+	l.slotTime += time.Duration(l.running) * now.Sub(l.since)
+	l.running, l.since = l.running+slots, now
 }
 
 // endInterval updates the averages and resets the sums.
-func (l *classLoad) endInterval(elapsed time.Duration, waiting bool) {
+func (l *classLoad) endInterval(class Class, now time.Time, elapsed time.Duration, waiting bool) {
+	if l.addRunning(0, now); class != Post && class != SignIn { // a long request counts while it runs
+		l.cost = l.slotTime
+	}
 	l.load += (l.cost.Seconds()/elapsed.Seconds() - l.load) / 3
 	l.slots, l.backlog = l.slotTime.Seconds()/elapsed.Seconds(), l.queued || waiting
-	if l.stalled++; l.completed > 0 || !l.backlog {
-		l.stalled = 0
-	}
 	if l.completed > 0 {
 		l.meanHold = l.held / time.Duration(l.completed)
 	}
@@ -69,8 +72,8 @@ func (a *account) load() (sum float64) {
 	return sum
 }
 
-// heldBack reports whether the workspace had more work in the last interval than it could start.
-func (a *account) heldBack() bool {
+// hasBacklog reports whether the workspace had more work in the last interval than it could start.
+func (a *account) hasBacklog() bool {
 	for i := range a.classes {
 		if a.classes[i].backlog {
 			return true
@@ -85,38 +88,55 @@ type Sensor func(ctx context.Context, period time.Duration) time.Duration
 
 // Run throttles the heaviest workspaces while the process is overloaded, until ctx is done.
 func (c *Controller) Run(ctx context.Context, sensor Sensor) {
+	for class, q := range c.queues {
+		q.setInitialLimit(Class(class).initialLimit(c.cores))
+	}
 	for last := time.Now(); ctx.Err() == nil; {
 		delay := sensor(ctx, adjustInterval)
-		now := time.Now()
-		c.adjust(now, max(now.Sub(last), time.Millisecond), delay)
-		last = now
+		last = c.adjust(last, delay)
 	}
 }
 
-func (c *Controller) adjust(now time.Time, elapsed, delay time.Duration) {
+// adjust ends the interval that began at last, and returns the current time.
+func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	heaviest := c.endInterval(now, elapsed, delay > 0)
-	isHeavy := func(a *account) bool {
-		load := a.load()
-		return load/float64(a.weight) >= heaviest/2 && load >= minHeavyLoad*float64(c.cores)
-	}
+	now := time.Now()
+	heaviest := c.endInterval(now, max(now.Sub(last), time.Millisecond), delay > 0)
 	target := soloTarget
-	for _, a := range c.accounts {
-		if now.Sub(a.lastActive) < activeFor && !isHeavy(a) && !a.heldBack() {
-			target = sharedTarget
-		}
+	if c.shared(now, heaviest) {
+		target = sharedTarget
 	}
 	for ws, a := range c.accounts {
 		switch {
-		case delay > target && isHeavy(a):
+		case delay > target && c.isHeavy(a, heaviest):
 			c.tighten(ws, a)
-		case delay <= target || !a.heldBack() || a.load()/float64(a.weight) < heaviest/2:
-			c.relax(ws, a)
+			a.lastTightened = now
+		case delay > 0 && now.Sub(a.lastTightened) < cautionFor:
+			c.relax(ws, a, slowIncrease)
+		default:
+			c.relax(ws, a, fastIncrease)
 		}
-		c.unstall(ws, a)
+		c.applySlowdown(ws, a, now)
 	}
 	c.metrics.delay.Set(delay.Seconds())
+	return now
+}
+
+// isHeavy reports whether a workspace is among the heaviest, given the highest load per weight.
+func (c *Controller) isHeavy(a *account, heaviest float64) bool {
+	load := a.load()
+	return load/float64(a.weight) >= heaviest/2 && load >= minHeavyLoad*float64(c.cores)
+}
+
+// shared reports whether a copy or a light workspace needs the process.
+func (c *Controller) shared(now time.Time, heaviest float64) bool {
+	for _, a := range c.accounts {
+		if now.Sub(a.lastActive) < activeFor && !c.isHeavy(a, heaviest) && !a.hasBacklog() {
+			return true
+		}
+	}
+	return now.Sub(c.lastCopy) < overloadedFor
 }
 
 // endInterval updates every account, and returns the highest load per weight.
@@ -124,33 +144,23 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 	throttled := 0
 	for ws, a := range c.accounts {
 		if a.inFlight == 0 && now.Sub(a.lastActive) > accountTTL {
-			delete(c.accounts, ws) // relax has long since removed its limits
+			delete(c.accounts, ws) // relax has long since reset its limits
 			continue
 		}
 		for class := range numClasses {
-			waiting := 0
-			if a.inFlight > 0 {
-				_, waiting = c.queues[class].loadOf(ws)
-			}
-			a.classes[class].endInterval(elapsed, waiting > 0)
+			waiting := a.inFlight > 0 && c.queues[class].waitingFor(ws) > 0
+			a.classes[class].endInterval(class, now, elapsed, waiting)
 		}
-		if a.heldBack() && (busy || a.limited()) {
+		if a.hasBacklog() && (now.Sub(a.lastTightened) < cautionFor || busy && a.shed) {
 			a.usage.Throttled += elapsed
 			throttled++
+			c.lastThrottled = now
 		}
+		a.shed = false
 		heaviest = max(heaviest, a.load()/float64(a.weight))
 	}
 	c.metrics.throttled.Set(float64(throttled))
 	return heaviest
-}
-
-func (a *account) limited() bool {
-	for i := range a.classes {
-		if a.classes[i].limit > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // tighten lowers the limit of the lowest class that causes a significant part of a workspace's load
@@ -171,33 +181,35 @@ func (c *Controller) tighten(ws topology.WorkspaceID, a *account) {
 	}
 }
 
-// relax raises the limit of the highest class that has a backlog, and those of the classes without one.
-// It removes a limit that is no longer reached.
-func (c *Controller) relax(ws topology.WorkspaceID, a *account) {
+// relax raises the limits that are reached; after a decrease, only that of the highest class. It moves the
+// other limits back toward their initial values.
+func (c *Controller) relax(ws topology.WorkspaceID, a *account, factor float64) {
 	raised := false
 	for class := range numClasses {
-		switch l := &a.classes[class]; {
-		case l.limit == 0 || l.backlog && raised:
-		case l.limit >= float64(c.queues[class].cfg.Slots):
-			c.setLimit(ws, a, class, 0)
-		default:
-			c.setLimit(ws, a, class, l.limit*increase)
-			raised = raised || l.backlog
+		l, initial := &a.classes[class], class.initialLimit(c.cores)
+		limit := l.limit
+		if limit == 0 {
+			limit = initial
 		}
-	}
-}
-
-func (c *Controller) unstall(ws topology.WorkspaceID, a *account) {
-	for class := range numClasses {
-		if l := &a.classes[class]; l.limit > 0 && l.stalled >= stalledAfter {
-			used, _ := c.queues[class].loadOf(ws)
-			c.setLimit(ws, a, class, max(l.limit, float64(used+1)))
-			l.stalled = 0
+		switch {
+		case l.backlog && raised && factor == slowIncrease:
+		case l.backlog:
+			limit, raised = min(limit*factor, float64(c.queues[class].cfg.Slots)), true
+		case limit < initial:
+			limit = min(limit*factor, initial)
+		case limit > 4*l.slots:
+			limit = max(limit/slowIncrease, initial)
 		}
+		if limit == initial {
+			limit = 0
+		}
+		c.setLimit(ws, a, class, limit)
 	}
 }
 
 func (c *Controller) setLimit(ws topology.WorkspaceID, a *account, class Class, slots float64) {
-	a.classes[class].limit = slots
-	c.queues[class].setLimit(ws, slots)
+	if l := &a.classes[class]; l.limit != slots {
+		l.limit = slots
+		c.queues[class].setLimit(ws, slots)
+	}
 }

@@ -36,6 +36,10 @@ const (
 	CopyDigests     = "digests"      // POST CopySpans to get a CopySum for each
 	CopyBlob        = "blob"         // returns a chunk of a file; takes ?file=, ?start= and ?name=
 
+	// CopySlow slows the workspace's posts in one process to ?per_s= for a few seconds. Without ?required,
+	// it affects only a workspace that the process is throttling. It takes a POST from a move's target.
+	CopySlow = "slow"
+
 	CopyTables  = "tables"  // streams arrays of pages of CopySource.JournalTables; takes ?table= and ?after= (JSON) to resume
 	CopyJournal = "journal" // POST starts the directory journal for ?keep= and returns its position; GET returns the changes ?after= one (JSON)
 )
