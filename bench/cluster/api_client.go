@@ -15,13 +15,20 @@ func (c *Cluster) ClientWithToken(token string) (*client.Client, error) {
 
 // DemoAdmin returns a client with an admin service token for the first workspace.
 func (c *Cluster) DemoAdmin(ctx context.Context) (*client.Client, error) {
+	token, err := c.AdminToken(ctx, c.FirstWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	return c.ClientWithToken(token)
+}
+
+// AdminToken returns an admin service token for a workspace.
+func (c *Cluster) AdminToken(ctx context.Context, slug string) (string, error) {
 	var out struct {
 		Token string `json:"token"`
 	}
-	if err := c.command(ctx, callTimeout, &out, "workspace", "token", c.info.Workspaces[0].Slug, "--role", "admin"); err != nil {
-		return nil, err
-	}
-	return c.ClientWithToken(out.Token)
+	err := c.command(ctx, callTimeout, &out, "workspace", "token", slug, "--role", "admin")
+	return out.Token, err
 }
 
 // RegisterDevice registers a device for the user with the given token. It resets its connection

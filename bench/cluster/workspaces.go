@@ -17,12 +17,9 @@ func (c *Cluster) SeedWorkspaces(ctx context.Context, n int, s Seed) (all People
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(workspaceConcurrency)
 	for i := range seeded {
-		g.Go(func() error {
-			slug := fmt.Sprintf("%s-%d", s.Prefix, i+1)
-			if err := c.command(ctx, seedTimeout, &struct{}{}, "workspace", "create", "--slug", slug, "--region", "eu"); err != nil {
-				return err
-			}
-			return c.command(ctx, seedTimeout, &seeded[i], append([]string{"seed", "--workspace", slug}, s.Args()...)...)
+		g.Go(func() (err error) {
+			seeded[i], err = c.SeedWorkspace(ctx, fmt.Sprintf("%s-%d", s.Prefix, i+1), s)
+			return err
 		})
 	}
 	err := g.Wait()
@@ -31,3 +28,15 @@ func (c *Cluster) SeedWorkspaces(ctx context.Context, n int, s Seed) (all People
 	}
 	return all, err
 }
+
+// SeedWorkspace creates a workspace in the first region and seeds it.
+func (c *Cluster) SeedWorkspace(ctx context.Context, slug string, s Seed) (p People, err error) {
+	if err := c.command(ctx, seedTimeout, &struct{}{}, "workspace", "create", "--slug", slug, "--region", "eu"); err != nil {
+		return p, err
+	}
+	err = c.command(ctx, seedTimeout, &p, append([]string{"seed", "--workspace", slug}, s.Args()...)...)
+	return p, err
+}
+
+// FirstWorkspace returns the slug of the workspace that Seed fills.
+func (c *Cluster) FirstWorkspace() string { return c.info.Workspaces[0].Slug }

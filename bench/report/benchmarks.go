@@ -55,6 +55,8 @@ type sizes struct {
 	bytes                workload.Bytes
 	routes               workload.Routes
 	spreading            workload.Spreading
+	neighbour            workload.Neighbour
+	overload             workload.Overload
 }
 
 func publishedSizes() *sizes {
@@ -66,6 +68,7 @@ func publishedSizes() *sizes {
 		signIns: workload.SignInsSize(), push: workload.PushSize(), broadcast: workload.BroadcastSize(), transfer: workload.TransferSize(),
 		upload: workload.UploadMemorySize(), standby: workload.StandbySize(), restore: workload.RestoreSize(),
 		bytes: workload.BytesSize(), routes: workload.RoutesSize(), spreading: workload.SpreadingSize(), channels: workload.ChannelsSize(),
+		neighbour: workload.NeighbourSize(), overload: workload.OverloadSize(),
 	}
 }
 
@@ -87,6 +90,8 @@ func quickSizes() *sizes {
 	s.spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	s.push.Channels, s.broadcast.Members, s.broadcast.Connected = 20, 4000, 500
 	s.channels.Channels = 50
+	s.neighbour.Typical, s.neighbour.Clients, s.neighbour.Duration = typical, 32, 2*time.Second
+	s.overload = workload.Overload{Typical: typical, Duration: 3 * time.Second, Messages: 5000}
 	s.transfer.Bytes, s.upload.Bytes = 16_000_000, 50_000_000
 	return s
 }
@@ -108,6 +113,10 @@ func embeddedSections(s *sizes) []section {
 			{"single fan-out", 0, workload.Fanout{Sockets: s.sockets, InFlight: 1}.Run},
 			{"idle", few, s.idle.Run},
 			{"idle cluster", few, s.quiet.Run},
+		}},
+		{title: "Overload", notes: overloadNotes, benchmarks: []benchmark{
+			{"neighbour", few, s.neighbour.Run},
+			{"overload", few, s.overload.Run},
 		}},
 		{title: "Moves", notes: moveNotes, benchmarks: []benchmark{
 			{"moves", 0, s.moving.Run},

@@ -22,6 +22,11 @@ const backgroundTimeout = 10 * time.Minute
 
 // measureWhile posts at a constant rate until work returns.
 func (s *subject) measureWhile(ctx context.Context, perS int, work func(context.Context) error) (runResult, error) {
+	return s.measureUntil(ctx, load.Plan{PerS: perS}, work)
+}
+
+// measureUntil runs a plan until work returns.
+func (s *subject) measureUntil(ctx context.Context, p load.Plan, work func(context.Context) error) (runResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
 	done := make(chan struct{})
@@ -30,7 +35,8 @@ func (s *subject) measureWhile(ctx context.Context, perS int, work func(context.
 		defer close(done)
 		failed = work(ctx)
 	}()
-	m, err := s.measure(ctx, load.Plan{PerS: perS, For: backgroundTimeout, Until: done}, nil)
+	p.For, p.Until = backgroundTimeout, done
+	m, err := s.measure(ctx, p, nil)
 	cancel()
 	<-done
 	return m, errors.Join(failed, err)

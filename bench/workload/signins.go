@@ -50,7 +50,8 @@ func (w SignIns) Run(ctx context.Context, e *Env) ([]Row, error) {
 	defer s.close()
 	e.Say(fmt.Sprintf("parley: creating %d accounts", w.Users))
 	stop := keepAlive(ctx, []*subject{s})
-	workspace, err := w.join(ctx, s.parley)
+	workspace := s.parley.FirstWorkspace()
+	err = createAccounts(ctx, s.parley, workspace, w.Users)
 	if stop(); err != nil {
 		return nil, err
 	}
@@ -77,31 +78,30 @@ func (w SignIns) Run(ctx context.Context, e *Env) ([]Row, error) {
 
 func benchmarkEmail(user int) string { return fmt.Sprintf("employee-%d@example.com", user) }
 
-// join creates the accounts with one reusable invitation, and returns the workspace's slug.
-func (w SignIns) join(ctx context.Context, c *cluster.Cluster) (string, error) {
-	admin, err := c.DemoAdmin(ctx)
+// createAccounts creates accounts with passwords through one reusable invitation.
+func createAccounts(ctx context.Context, c *cluster.Cluster, workspace string, users int) error {
+	token, err := c.AdminToken(ctx, workspace)
 	if err != nil {
-		return "", err
+		return err
+	}
+	admin, err := c.ClientWithToken(token)
+	if err != nil {
+		return err
 	}
 	defer admin.Close()
 	created, err := admin.CreateInvitations(ctx, chat.InvitationRequest{Reusable: true})
 	if err != nil {
-		return "", err
-	}
-	token := created.Invitations[0].Token
-	preview, err := admin.PreviewInvitation(ctx, token)
-	if err != nil {
-		return "", err
+		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(joinConcurrency)
-	for user := range w.Users {
+	for user := range users {
 		g.Go(func() error {
-			_, err := admin.AcceptInvitation(ctx, chat.AcceptInvitation{Token: token, Email: benchmarkEmail(user), Password: benchmarkPassword})
+			_, err := admin.AcceptInvitation(ctx, chat.AcceptInvitation{Token: created.Invitations[0].Token, Email: benchmarkEmail(user), Password: benchmarkPassword})
 			return err
 		})
 	}
-	return preview.Workspace.Slug, g.Wait()
+	return g.Wait()
 }
 
 // burst signs all users in at the same time.
