@@ -115,7 +115,11 @@ func (w *cluster) startSpares(ctx context.Context) error {
 // createWorkspaces creates the swarm's workspace and its noisy neighbour in the first region, and
 // the control group's workspace in the last.
 func (w *cluster) createWorkspaces(ctx context.Context) error {
-	for slug, r := range map[string]region{swarmWorkspace: w.regions[0], controlWorkspace: w.controlRegion(), noisyWorkspace: w.regions[0]} {
+	home := w.regions[0]
+	if w.overload {
+		home = w.regions[1]
+	}
+	for slug, r := range map[string]region{swarmWorkspace: home, controlWorkspace: w.controlRegion(), noisyWorkspace: w.regions[0]} {
 		if slug == noisyWorkspace && len(w.regions) == siteCount { // it would be lost with the first cell
 			continue
 		}

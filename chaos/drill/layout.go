@@ -19,9 +19,10 @@ import (
 // engines through TCP proxies.
 type layout struct {
 	*testcluster.Cluster
-	regions []region
-	mail    mailbox
-	backup  *roles.Backup // of the first cell; set only in a cluster with three sites
+	regions  []region
+	mail     mailbox
+	overload bool          // see siteOptions
+	backup   *roles.Backup // of the first cell; set only in a cluster with three sites
 }
 
 type region struct {
@@ -175,6 +176,9 @@ func (l *layout) cellSettings(cfg Config, c cell, u cellProcess) testcluster.Set
 		gateways = append(gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}
 	s := testcluster.Settings{"process_id": u.name, "servers": u.servers, "gateways": gateways, "workspace_posts_per_s": cfg.quota()}
+	if l.overload {
+		s["workspace_posts_per_s"] = 0
+	}
 	if u.dedicated() {
 		if s["workers"] = []string{}; len(u.servers) > 0 {
 			s["server_addr"] = l.FreeAddr()

@@ -19,6 +19,7 @@ type siteOptions struct {
 	spare     bool // eu-2 can be started
 	relay     bool // the third site's edge relays
 	backup    bool // eu-1 runs continuous backup
+	overload  bool // the swarm's workspace starts in us-1, us-2 can be started, and no cell has a rate limit
 	losesEdge bool // the drill kills the target edge, whose sockets therefore close
 }
 
@@ -49,6 +50,9 @@ func (l *layout) layOutSites(ctx context.Context, cfg Config, o siteOptions) (er
 	l.regions[0].etcd[0].Proxy = l.FreeAddr()
 	if o.spare {
 		l.regions[0].spare = []cell{l.newCell("eu", 2)}
+	}
+	if l.overload = o.overload; o.overload {
+		l.regions[1].spare = []cell{l.newCell("us", 2)}
 	}
 	if o.relay {
 		l.regions[2].edge.node.Config["relay_addr"] = l.FreeAddr()
@@ -98,6 +102,9 @@ func siteDrills() []Drill {
 		}, {
 			Name: "failover-1000", Title: "a cell with 1,000 workspaces (50 in short mode) is killed and its data deleted", Embedded: true,
 			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby,
+		}, {
+			Name: "overload", Title: "a workspace overloads the swarm's cell under a memory limit, until the rebalancer has moved it",
+			P99: time.Second, Max: 3 * time.Second, Speed: 0.4, Do: overloadAndRebalance, sites: &siteOptions{overload: true},
 		}, {
 			Name: "backup-restore", Title: "a busy workspace is backed up continuously and restored into another cell", Short: true,
 			P99: 2 * time.Second, Max: 2 * time.Second, Speed: 0.4, Do: backUpAndRestore, sites: &siteOptions{backup: true},

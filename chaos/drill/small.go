@@ -234,14 +234,22 @@ func (w *cluster) verifySmallWorkspaces(ctx context.Context, all smallWorkspaces
 	if p := all.Progress(""); p.Failed+p.Unknown > 0 { // either count can include timeouts
 		w.reportViolation(smallCheck, true, "of %d posts, %d were rejected and %d got no response", p.OK+p.Failed+p.Unknown, p.Failed, p.Unknown)
 	}
-	run, err := check.Load(all.File)
+	if err := w.checkSideHistory(smallCheck, all.File); err != nil {
+		return err
+	}
+	return w.checkPlacement(ctx)
+}
+
+// checkSideHistory reports the violations in the history of an additional workload.
+func (w *cluster) checkSideHistory(name, file string) error {
+	run, err := check.Load(file)
 	if err != nil {
 		return err
 	}
 	for _, c := range run.Check(check.Options{Key: history.DefaultKey, Only: []string{"kept", "order", "stream", "published", "retry", "readstate", "leak"}}).Checks {
 		if c.Verdict == check.Violated {
-			w.reportViolation(smallCheck+", "+c.Name, c.Late, "%s", c.First)
+			w.reportViolation(name+", "+c.Name, c.Late, "%s", c.First)
 		}
 	}
-	return w.checkPlacement(ctx)
+	return nil
 }
