@@ -19,7 +19,7 @@ func requiredScopes() map[string]state.Scope {
 			"PlanRebalance", "GetPlacementPolicy",
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
-			"GetHealth", "GetCellContents", "ListEtcdMembers", "GetBackupStatus",
+			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
@@ -46,7 +46,7 @@ func alsoAllowed(call string) []state.Scope {
 	switch call {
 	case "GetWorkspace":
 		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
-	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
+	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "GetCellUsage", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
 		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings":
 		return []state.Scope{state.ScopePlace, state.ScopeMove}
 	case "ListEtcdMembers":

@@ -14,6 +14,7 @@ import (
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/placement"
 	"parley/regions"
 )
@@ -82,27 +83,51 @@ func (a *api) PlanRebalance(ctx context.Context, r *connect.Request[controlv1.Pl
 	return connect.NewResponse(out), nil
 }
 
-func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
-	trends := &a.n.lead.trends
-	fleet := a.n.lead.placementState(func(l regions.Load) placement.Load { return trends.cell(l.Cell) })
-	var tenants []placement.Tenant
-	slugs := map[string]string{}
+// tenants returns the busiest workspaces of the reporting cells, and their slugs by ID. A cell's trend
+// still includes the workspaces that have just left it, so corrections holds the load to add to each.
+func (a *api) tenants(now time.Time) (tenants []placement.Tenant, slugs map[string]string, corrections map[topology.CellID]placement.Load) {
+	trends, cells := &a.n.lead.trends, slices.Sorted(maps.Keys(a.n.lead.loads()))
+	slugs, corrections = map[string]string{}, map[topology.CellID]placement.Load{}
+	moved := map[topology.WorkspaceID]placement.Load{}
+	outdated := map[topology.CellID]bool{} // a throttled workspace has left since the cell's latest report
 	a.n.fsm.read(func(s *state.State) {
-		for _, c := range fleet.Cells {
-			busy := trends.busiest(c.ID)
+		for _, cell := range cells {
+			busy := trends.busiest(cell)
 			for _, id := range slices.Sorted(maps.Keys(busy)) {
-				w, ok := s.Workspaces[string(id)]
-				if !ok || w.State != state.WorkspaceActive || w.Cell != string(c.ID) { // the workspace has just left the cell
-					continue
+				w, load := s.Workspaces[string(id)], busy[id]
+				if to := topology.CellID(w.Cell); to != cell {
+					outdated[cell] = outdated[cell] || trends.throttling(cell, id).Ongoing
+					load.BytesStored = 0 // each cell measures what it stores
+					corrections[cell], corrections[to], moved[id] = corrections[cell].Less(load), corrections[to].Plus(load), moved[id].Plus(load)
+				} else if w.State == state.WorkspaceActive {
+					t := tenantOf(s, w, now)
+					t.Expected, t.Throttling = load, trends.throttling(cell, id)
+					tenants, slugs[w.ID] = append(tenants, t), w.Slug
 				}
-				m, moved := s.MoveOf(w.ID)
-				t := placement.Tenant{Request: placementRequest(w, s.Replication[w.ID]), Cell: c.ID}
-				t.Expected, t.Stays = busy[id], moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
-				tenants = append(tenants, t)
-				slugs[w.ID] = w.Slug
 			}
 		}
 	})
+	for i := range tenants {
+		t := &tenants[i]
+		t.Expected, t.Throttling.Ongoing = t.Expected.Plus(moved[t.Workspace]), t.Throttling.Ongoing && !outdated[t.Cell]
+	}
+	return tenants, slugs, corrections
+}
+
+// tenantOf returns w as input for rebalancing, without its load.
+func tenantOf(s *state.State, w state.Workspace, now time.Time) placement.Tenant {
+	t := placement.Tenant{Request: placementRequest(w, s.Replication[w.ID]), Cell: topology.CellID(w.Cell)}
+	m, moved := s.MoveOf(w.ID)
+	t.Stays = moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
+	if moved && m.Undecided() {
+		t.MovingTo = topology.CellID(m.To)
+	}
+	return t
+}
+
+func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
+	tenants, slugs, corrections := a.tenants(now)
+	fleet := a.n.lead.placementState(func(l regions.Load) placement.Load { return a.n.lead.trends.cell(l.Cell).Plus(corrections[l.Cell]) })
 	p := placement.Balance(fleet, tenants, limit)
 	out := &controlv1.PlanRebalanceResponse{MadeUs: now.UnixMicro()}
 	id := sha256.New()
@@ -116,6 +141,9 @@ func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
 	}
 	if len(p.Steps) > 0 {
 		out.Id = hex.EncodeToString(id.Sum(nil))[:12]
+	}
+	for _, w := range p.Skipped {
+		out.Skipped = append(out.Skipped, &controlv1.SkippedMove{Workspace: string(w.Workspace), Slug: slugs[string(w.Workspace)], Cell: string(w.Cell), Why: w.Why})
 	}
 	for _, c := range p.Cells {
 		out.Cells = append(out.Cells, &controlv1.CellHeat{Cell: string(c.Cell), Before: c.Before, After: c.After})

@@ -102,15 +102,7 @@ func (a *api) standbyWarnings(primary, standby string) []string {
 // updateWithStandby serves an UpdateWorkspace request that sets a standby field. update holds the
 // request's other fields.
 func (a *api) updateWithStandby(ctx context.Context, in *controlv1.UpdateWorkspaceRequest, w state.Workspace, update state.UpdateWorkspaceBody) (*controlv1.UpdateWorkspaceResponse, error) {
-	policy := a.replication(w.ID).Policy
-	if in.AllowQuorumLoss != nil {
-		policy.AllowQuorumLoss = in.GetAllowQuorumLoss()
-	}
-	name := policyName(policy)
-	if in.StandbyPolicy != nil {
-		name = in.GetStandbyPolicy()
-	}
-	policy = withPolicyName(policy, name)
+	policy := updatedPolicy(a.replication(w.ID).Policy, in)
 	if update.Residency != nil {
 		w.Residency = update.Residency
 	}
@@ -125,8 +117,11 @@ func (a *api) updateWithStandby(ctx context.Context, in *controlv1.UpdateWorkspa
 		plan.change.Expected = expected
 		return state.SetStandbyBody{Changes: []state.StandbyChange{plan.change}}
 	}}}
-	if update.Residency != nil || cmp.Or(update.Name, update.Pin, update.AntiAffinity) != nil || update.Protected != nil {
-		steps = append(steps, versionedEntry{state.UpdateWorkspace, func(expected uint64) any { update.Expected = expected; return update }})
+	if update.Residency != nil || cmp.Or(update.Name, update.Pin, update.AntiAffinity) != nil || update.Protected != nil || update.Type() == state.UpdateLimits {
+		if err := a.n.checkEntrySupport(ctx, update.Type()); err != nil {
+			return nil, err
+		}
+		steps = append(steps, versionedEntry{update.Type(), func(expected uint64) any { update.Expected = expected; return update }})
 	}
 	out := &controlv1.UpdateWorkspaceResponse{Done: &controlv1.Done{}, StandbyVerdicts: verdicts(plan.decision), Warnings: plan.warnings}
 	m := in.GetMutation()
@@ -153,6 +148,18 @@ func (a *api) updateWithStandby(ctx context.Context, in *controlv1.UpdateWorkspa
 	}
 	out.Workspace = a.describeWorkspace(w)
 	return out, nil
+}
+
+// updatedPolicy returns policy with the standby fields that a request sets.
+func updatedPolicy(policy state.StandbyPolicy, in *controlv1.UpdateWorkspaceRequest) state.StandbyPolicy {
+	if in.AllowQuorumLoss != nil {
+		policy.AllowQuorumLoss = in.GetAllowQuorumLoss()
+	}
+	name := policyName(policy)
+	if in.StandbyPolicy != nil {
+		name = in.GetStandbyPolicy()
+	}
+	return withPolicyName(policy, name)
 }
 
 // versionedEntry is one of several entries that change a workspace in turn.

@@ -76,6 +76,10 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	m := r.Msg.GetMutation()
 	body := state.UpdateWorkspaceBody{
 		ID: row.ID, Name: r.Msg.Name, Pin: r.Msg.Pin, AntiAffinity: r.Msg.AntiAffinity, Protected: r.Msg.Protected, Expected: m.GetExpectedVersion(),
+		Limits: state.LimitsUpdate{Weight: r.Msg.Weight, PostsPerS: r.Msg.MaxPostsPerS, RequestsPerS: r.Msg.MaxRequestsPerS},
+	}
+	if row.Limits, err = body.Limits.Apply(row.Limits); err != nil { // before encoding the entry, because JSON has no NaN
+		return nil, err
 	}
 	if l := r.Msg.GetResidency(); l != nil {
 		body.Residency = append([]string{}, l.GetIds()...)
@@ -84,11 +88,11 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		out, err := a.updateWithStandby(ctx, r.Msg, row, body)
 		return connect.NewResponse(out), err
 	}
-	done, err := a.update(ctx, m, state.UpdateWorkspace, body)
+	done, err := a.update(ctx, m, body.Type(), body)
 	if err != nil {
 		return nil, err
 	}
-	if stored, err := a.workspace(row.ID); err == nil {
+	if stored, err := a.workspace(row.ID); err == nil && !m.GetDryRun() {
 		row = stored
 	}
 	return connect.NewResponse(&controlv1.UpdateWorkspaceResponse{Workspace: a.describeWorkspace(row), Done: done}), nil

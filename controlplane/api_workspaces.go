@@ -72,6 +72,7 @@ func workspaceProto(w state.Workspace) *controlv1.Workspace {
 		Id: w.ID, Slug: w.Slug, Name: w.Name, HomeRegion: w.HomeRegion, Residency: w.Residency, Pin: w.Pin,
 		AntiAffinity: w.AntiAffinity, State: w.State, Cell: w.Cell, Epoch: w.Epoch, Generation: w.Generation,
 		Version: w.Version, CreatedUs: w.Created, Protected: w.Protected,
+		Weight: int32(max(w.Limits.Weight, 1)), MaxPostsPerS: w.Limits.PostsPerS, MaxRequestsPerS: w.Limits.RequestsPerS, //nolint:gosec // a weight is at most 100
 	}
 }
 
@@ -102,17 +103,9 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		return nil, err
 	}
 	in, m := r.Msg.GetWorkspace(), r.Msg.GetMutation()
-	row := state.Workspace{
-		ID: ids.New(ids.Workspace), Slug: in.GetSlug(), Name: cmp.Or(in.GetName(), in.GetSlug()), HomeRegion: in.GetHomeRegion(),
-		Residency: in.GetResidency(), Pin: in.GetPin(), AntiAffinity: in.GetAntiAffinity(),
-		Protected: in.GetProtected(),
-	}
-	entryType := state.CreateWorkspace
-	if row.Protected {
-		entryType = state.GuardWorkspace
-		if err := a.n.checkEntrySupport(ctx, entryType); err != nil {
-			return nil, err
-		}
+	row, entryType, err := a.newWorkspace(ctx, in)
+	if err != nil {
+		return nil, err
 	}
 	if _, err := a.region(row.HomeRegion); err != nil {
 		return nil, problem.Field("workspace.home_region", "region %q not found", row.HomeRegion)
@@ -146,6 +139,28 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		a.addReplication(out.GetWorkspace(), state.Replication{Policy: policy, Standby: state.Standby{Cell: standby.cell, Status: cellapi.StandbyDegraded}}, nil)
 	}
 	return connect.NewResponse(out), nil
+}
+
+// newWorkspace returns the record for a new workspace, without its cell, and the oldest entry type
+// that can create it.
+func (a *api) newWorkspace(ctx context.Context, in *controlv1.Workspace) (row state.Workspace, t state.Type, err error) {
+	row = state.Workspace{
+		ID: ids.New(ids.Workspace), Slug: in.GetSlug(), Name: cmp.Or(in.GetName(), in.GetSlug()), HomeRegion: in.GetHomeRegion(),
+		Residency: in.GetResidency(), Pin: in.GetPin(), AntiAffinity: in.GetAntiAffinity(),
+		Protected: in.GetProtected(),
+	}
+	limits := state.LimitsUpdate{Weight: new(cmp.Or(in.GetWeight(), 1)), PostsPerS: new(in.GetMaxPostsPerS()), RequestsPerS: new(in.GetMaxRequestsPerS())}
+	switch row.Limits, err = limits.Apply(state.Limits{}); {
+	case err != nil:
+		return row, t, err
+	case row.Limits != state.Limits{}:
+		t = state.CreateLimited
+	case row.Protected:
+		t = state.GuardWorkspace
+	default:
+		return row, state.CreateWorkspace, nil
+	}
+	return row, t, a.n.checkEntrySupport(ctx, t)
 }
 
 // placeNew chooses the cell of a new workspace, and checks that it can have the standby that policy
@@ -204,6 +219,7 @@ func (l *leader) placementState(cellLoad func(regions.Load) placement.Load) (in 
 			load, reported := loads[p.ID]
 			partial[p.Region] = partial[p.Region] || reported && !load.Whole
 			p.Load, p.Silent, p.Unseen = cellLoad(load), !reported, started[c.Region] && len(gateways[p.ID]) == 0
+			p.Cores = load.Cores
 			p.Workspaces, p.Groups = s.PlacedIn(c.ID)
 			in.Cells = append(in.Cells, p)
 		}

@@ -203,6 +203,8 @@ func TestDeleteWorkspaceAmongOldBuilds(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "node "+away.Config.ID) {
 		t.Errorf("error does not name the node: %v", err)
 	}
+	_, err = do.UpdateWorkspace(t.Context(), connect.NewRequest(&controlv1.UpdateWorkspaceRequest{Workspace: "acme", Weight: new(int32(4))}))
+	refused(t, err, problem.Precond, "")
 	_ = old.Close()
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		t.Error(err)

@@ -319,7 +319,21 @@ func (l *leader) snapshot() (regions.Snapshot, uint64) {
 	edges, gateways, n, _ := l.liveEndpoints()
 	var s *state.State
 	l.n.fsm.read(func(now *state.State) { s = now.Clone() })
-	return regions.Snapshot{Cluster: s.ClusterID(), Index: s.Index, Routes: routes(s), Cells: publishedCells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
+	return regions.Snapshot{
+		Cluster: s.ClusterID(), Index: s.Index, Routes: routes(s), Limits: publishedLimits(s), Cells: publishedCells(s, gateways), Keys: l.publicKeys(s), Edges: edges,
+	}, n
+}
+
+// publishedLimits returns the limits of the workspaces that have any. Every region gets all of them,
+// so that a cell already has a workspace's limits when a move, a failover or a restore brings it there.
+func publishedLimits(s *state.State) map[topology.WorkspaceID]regions.Limits {
+	out := map[topology.WorkspaceID]regions.Limits{}
+	for id, w := range s.Workspaces {
+		if w.Limits != (state.Limits{}) {
+			out[topology.WorkspaceID(id)] = regions.Limits(w.Limits)
+		}
+	}
+	return out
 }
 
 // routes yields the routes of active and deleted workspaces.
@@ -396,7 +410,7 @@ func (l *leader) changesOf(changes []change, at uint64) ([]regions.Change, uint6
 			switch c.kind {
 			case "workspace":
 				if r, ok := lookupRoute(s, c.id); ok {
-					out = append(out, regions.PutRoute(r))
+					out = append(out, regions.PutLimits(r.Workspace, regions.Limits(s.Workspaces[c.id].Limits)), regions.PutRoute(r))
 				}
 			case "cell":
 				if i := slices.IndexFunc(publishedCells(s, gateways), func(x regions.Cell) bool { return string(x.ID) == c.id }); i >= 0 {

@@ -20,9 +20,14 @@ type trends struct {
 
 type cellTrend struct {
 	trend
-	workspaces map[topology.WorkspaceID]trend
+	workspaces map[topology.WorkspaceID]workspaceTrend
 	peaks      [peakHours]peak
 	minutes    []minuteBucket // the last hour, oldest first
+}
+
+type workspaceTrend struct {
+	trend
+	throttling throttleHistory
 }
 
 // minuteBucket holds the sums of a cell's reports in one minute.
@@ -89,6 +94,7 @@ func maxLoad(a, b placement.Load) placement.Load {
 type trend struct {
 	at                                               time.Time // time of the last report
 	connections, posts, searches, deliveries, stored float64
+	requests, cost                                   float64
 }
 
 const trendTimeConstant = 30 * time.Second
@@ -104,25 +110,27 @@ func (t trend) update(at time.Time, l placement.Load) trend {
 	toward := func(was, is float64) float64 { return was + weight*(is-was) }
 	return trend{
 		at, toward(t.connections, float64(l.Connections)), toward(t.posts, l.PostsPerS), toward(t.searches, l.SearchesPerS),
-		toward(t.deliveries, l.DeliveriesPerS), toward(t.stored, float64(l.BytesStored)),
+		toward(t.deliveries, l.DeliveriesPerS), toward(t.stored, float64(l.BytesStored)), toward(t.requests, l.RequestsPerS), toward(t.cost, l.Cost),
 	}
 }
 
 func (t trend) load() placement.Load {
 	return placement.Load{
 		Connections: int(math.Round(t.connections)), PostsPerS: t.posts, SearchesPerS: t.searches, DeliveriesPerS: t.deliveries, BytesStored: int64(t.stored),
+		RequestsPerS: t.requests, Cost: t.cost,
 	}
 }
 
 // negligible reports whether the load is too low to keep tracking.
 func (t trend) negligible() bool {
-	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20
+	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20 && t.requests < 0.001
 }
 
 // loadOf converts a cell's load report to a placement.Load.
 func loadOf(l regions.Load) placement.Load {
 	return placement.Load{
 		Connections: l.Connections, PostsPerS: l.PostsPerS, SearchesPerS: l.SearchesPerS, DeliveriesPerS: l.DeliveriesPerS, BytesStored: l.BytesStored,
+		RequestsPerS: l.Usage.RequestsPerS, Cost: l.Usage.Cost.Total(),
 	}
 }
 
@@ -130,6 +138,7 @@ func loadOf(l regions.Load) placement.Load {
 func loadOfWorkspace(w regions.TopWorkspace) placement.Load {
 	return placement.Load{
 		Connections: w.Connections, PostsPerS: w.PostsPerS, SearchesPerS: w.SearchesPerS, DeliveriesPerS: w.DeliveriesPerS, BytesStored: w.BytesStored,
+		RequestsPerS: w.Usage.RequestsPerS, Cost: w.Usage.Cost.Total(),
 	}
 }
 
@@ -153,13 +162,14 @@ func (t *trends) record(loads []regions.Load) {
 		for _, w := range l.Top {
 			named[w.Workspace] = w
 		}
-		workspaces := make(map[topology.WorkspaceID]trend, len(named))
+		workspaces := make(map[topology.WorkspaceID]workspaceTrend, len(named))
 		for id, w := range named {
 			was, known := c.workspaces[id]
 			if !known {
-				was = trend{at: c.at}
+				was.at = c.at
 			}
-			if now := was.update(l.At, loadOfWorkspace(w)); !now.negligible() {
+			now := workspaceTrend{was.update(l.At, loadOfWorkspace(w)), was.throttling.update(c.at, l, w.Usage.Throttled)}
+			if !now.negligible() || len(now.throttling.samples) > 0 {
 				workspaces[id] = now
 			}
 		}
@@ -188,6 +198,13 @@ func (t *trends) peak(id topology.CellID) (l placement.Load) {
 		}
 	}
 	return l
+}
+
+// throttling returns the recent throttling of a workspace in a cell.
+func (t *trends) throttling(id topology.CellID, ws topology.WorkspaceID) placement.Throttling {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.cells[id].workspaces[ws].throttling.summary(t.cells[id].at)
 }
 
 // busiest returns the smoothed loads of a cell's busiest workspaces.

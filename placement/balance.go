@@ -13,6 +13,9 @@ type Tenant struct {
 	Request
 	Cell  topology.CellID
 	Stays bool // not eligible to move, because it is moving or has just moved
+
+	MovingTo   topology.CellID // target of a move in progress; "" = none
+	Throttling Throttling
 }
 
 // movedTo returns the load that a move to a cell takes along. After a swap with the standby, both
@@ -43,6 +46,8 @@ type Heat struct {
 type Plan struct {
 	Steps []Step
 	Cells []Heat // sorted by cell ID
+	// Skipped explains why the throttled workspaces that are not in Steps stay in their cells.
+	Skipped []Skipped
 }
 
 // Relative load thresholds. Rebalancing starts when a cell exceeds triggerLoad and continues until
@@ -56,21 +61,25 @@ const (
 	maxTargetRatio = 0.8
 )
 
-// Balance plans up to limit moves. Like Decide, it is a pure function.
+// Balance plans up to limit moves: first those of throttled workspaces, and then those that even out the
+// load. Like Decide, it is a pure function.
 func Balance(s State, tenants []Tenant, limit int) Plan {
 	var p Plan
-	for _, r := range groupByRegion(s, tenants) {
-		first := len(p.Cells)
+	regions := groupByRegion(s, tenants)
+	for _, r := range regions {
 		for _, at := range r.cells {
-			p.Cells = append(p.Cells, Heat{Cell: at.ID, Before: r.relativeLoad(at)})
+			at.before = r.relativeLoad(at)
 		}
+		r.relieve(&p, limit)
+	}
+	for _, r := range regions {
 		seen := map[*cellModel]bool{}
 		for at := r.nextOverloaded(seen); at != nil; at = r.nextOverloaded(seen) {
 			seen[at] = true
 			p.Steps = append(p.Steps, r.offload(at, limit-len(p.Steps))...)
 		}
-		for i, at := range r.cells {
-			p.Cells[first+i].After = r.relativeLoad(at)
+		for _, at := range r.cells {
+			p.Cells = append(p.Cells, Heat{Cell: at.ID, Before: at.before, After: r.relativeLoad(at)})
 		}
 	}
 	slices.SortFunc(p.Cells, func(a, b Heat) int { return cmp.Compare(a.Cell, b.Cell) })
@@ -84,7 +93,7 @@ func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel)
 		threshold = targetLoad
 	}
 	for _, at := range r.cells {
-		if !seen[at] && r.relativeLoad(at) > threshold && (next == nil || r.relativeLoad(at) > r.relativeLoad(next)) {
+		if !seen[at] && !at.held && r.relativeLoad(at) > threshold && (next == nil || r.relativeLoad(at) > r.relativeLoad(next)) {
 			next = at
 		}
 	}
@@ -155,7 +164,7 @@ func (r *regionModel) bestTarget(from *cellModel, t *Tenant, in metric) *cellMod
 	var candidates []candidate
 	for _, at := range r.cells {
 		moved := t.movedTo(at.ID)
-		if at == from || in.of(moved) <= 0 {
+		if at == from || at.throttling || in.of(moved) <= 0 {
 			continue
 		}
 		if h := r.relativeLoadWith(at, at.Load.Plus(moved)); h <= targetLoad || h < maxTargetRatio*r.relativeLoad(from) {

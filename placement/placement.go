@@ -53,6 +53,10 @@ type Load struct {
 	SearchesPerS   float64
 	DeliveriesPerS float64 // posts multiplied by their online recipients
 	BytesStored    int64
+	// RequestsPerS and Cost cover requests of every kind. Only the moves of throttled workspaces
+	// depend on them.
+	RequestsPerS float64
+	Cost         float64 // estimated processor and store time, in seconds per second
 }
 
 // Plus returns l + o.
@@ -60,6 +64,7 @@ func (l Load) Plus(o Load) Load {
 	return Load{
 		Connections: l.Connections + o.Connections, PostsPerS: l.PostsPerS + o.PostsPerS, SearchesPerS: l.SearchesPerS + o.SearchesPerS,
 		DeliveriesPerS: l.DeliveriesPerS + o.DeliveriesPerS, BytesStored: l.BytesStored + o.BytesStored,
+		RequestsPerS: l.RequestsPerS + o.RequestsPerS, Cost: l.Cost + o.Cost,
 	}
 }
 
@@ -67,6 +72,7 @@ func (l Load) Plus(o Load) Load {
 func (l Load) Less(o Load) Load {
 	return l.Plus(Load{
 		Connections: -o.Connections, PostsPerS: -o.PostsPerS, SearchesPerS: -o.SearchesPerS, DeliveriesPerS: -o.DeliveriesPerS, BytesStored: -o.BytesStored,
+		RequestsPerS: -o.RequestsPerS, Cost: -o.Cost,
 	})
 }
 
@@ -87,6 +93,7 @@ type Cell struct {
 	Groups     []string // anti-affinity groups of the workspaces there
 	// Standbys is sorted by primary cell. Load includes their writes and data; see CountStandbys.
 	Standbys []StandbyGroup
+	Cores    int // of the processes that run gateways; 0 if the cell does not report usage
 }
 
 // Request describes a workspace to place.

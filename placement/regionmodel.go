@@ -24,6 +24,12 @@ type regionModel struct {
 type cellModel struct {
 	*Cell
 	tenants []*Tenant // workspaces eligible to move
+	before  float64   // relative load before the plan
+
+	throttled   []*Tenant // workspaces that the cell is throttling, whether or not they can move
+	highestCost float64   // of any of its workspaces
+	throttling  bool      // it throttles a workspace or will receive a throttled one, so it gets no other
+	held        bool      // a throttled workspace is leaving or may soon, so no other one leaves
 }
 
 // metric is one component of load.
@@ -74,12 +80,16 @@ func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 		r.cells = append(r.cells, byID[c.ID])
 	}
 	for i := range tenants {
-		if at := byID[tenants[i].Cell]; at != nil && tenants[i].Stays {
+		t, at := &tenants[i], byID[tenants[i].Cell]
+		if at == nil {
+			continue
+		}
+		if t.Stays {
 			byRegion[at.Region].rebalancing = true
+		} else if t.Pin == "" {
+			at.tenants = append(at.tenants, t)
 		}
-		if at := byID[tenants[i].Cell]; at != nil && !tenants[i].Stays && tenants[i].Pin == "" {
-			at.tenants = append(at.tenants, &tenants[i])
-		}
+		at.countThrottling(t, byID[t.MovingTo])
 	}
 	for _, r := range out {
 		r.computeMeans()

@@ -29,7 +29,7 @@ const (
 	cacheMagic = "parley registry copy 1\n"
 	// Size limits enforced when reading the cache.
 	maxCacheSize = 1 << 30
-	maxHeader    = 64 << 20
+	maxHeader    = 256 << 20 // enough for limits on a million workspaces
 	// saveDelayFactor keeps the time spent saving below 1%.
 	saveDelayFactor = 100
 
@@ -51,6 +51,8 @@ type header struct {
 	Cells    []Cell            `json:"cells"`
 	Loads    []Load            `json:"loads"`
 	Newest   watermark         `json:"watermark,omitzero"` // not written by earlier releases
+
+	Limits map[topology.WorkspaceID]Limits `json:"limits,omitempty"`
 }
 
 func headerOf(region topology.RegionID, c Contents) header {
@@ -116,7 +118,7 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 		if version != saved && r.complete.Load() {
 			began := time.Now()
 			h := headerOf(r.cfg.Region, r.Contents())
-			h.Newest = r.watermark()
+			h.Newest, h.Limits = r.watermark(), r.limits.all()
 			if err := writeCache(r.cachePath(), h, r.routes); err != nil {
 				r.log.Error("failed to write registry disk cache; keeping the previous one", "path", r.cachePath(), "err", err)
 			} else {
@@ -272,6 +274,9 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 			break
 		}
 		t.routes.putPublished(rt, 0, false)
+	}
+	for ws, l := range h.Limits {
+		t.limits.put(ws, l, 0)
 	}
 	t.Fill(c)
 	t.setWatermark(cmp.Or(h.Newest, watermark{Index: h.Index, Generation: h.SavedAt.UnixMicro()}))

@@ -1,7 +1,7 @@
 // Package regions implements the regional registry, which edges and cells use for routing and
-// service discovery. Each region has its own etcd. The control plane leader writes routes, cells,
-// signing keys and the edge list to it with a Publisher. Gateways, channel servers, edges and cells
-// register themselves under leases. Readers watch it with a Registry, which caches everything in
+// service discovery. Each region has its own etcd. The control plane leader writes routes, limits,
+// cells, signing keys and the edge list to it with a Publisher. Gateways, channel servers, edges and
+// cells register themselves under leases. Readers watch it with a Registry, which caches everything in
 // memory and on disk.
 //
 // The data path never waits for etcd. If etcd is unreachable, a Registry keeps serving the last
@@ -21,6 +21,7 @@
 //	routes/{workspace}            "epoch cell"
 //	cells/{cell}                  JSON Cell
 //	keys/{kid}                    JSON public signing key
+//	limits/{workspace}            JSON Limits, only for a workspace that has any
 //	edges-all                     JSON list of the edges of all regions
 //	proof                         JSON signature of the last transaction that changed routes
 //	live/gateways/{cell}/{id}     JSON Gateway, leased

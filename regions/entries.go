@@ -85,6 +85,11 @@ type Load struct {
 	Rollback checkpoint.Rollback `json:"rollback,omitzero"`
 	// Refusing lists the processes that have a store fault, in a cell's summed report.
 	Refusing []string `json:"-"`
+
+	// Older builds report none of the fields below.
+	PeriodS float64 `json:"period_s,omitempty"` // the time that the rates cover, up to At
+	Cores   int     `json:"cores,omitempty"`    // of the processes that run gateways
+	Usage   Usage   `json:"usage,omitzero"`     // of all workspaces
 }
 
 // TopWorkspace is one of the busiest workspaces of a cell.
@@ -97,12 +102,13 @@ type TopWorkspace struct {
 	SearchesPerS   float64 `json:"searches_per_s,omitempty"`
 	DeliveriesPerS float64 `json:"deliveries_per_s,omitempty"`
 	BytesStored    int64   `json:"bytes_stored,omitempty"`
+	Usage          Usage   `json:"usage,omitzero"`
 }
 
-// maxTop bounds Load.Top, so that a report stays a few kilobytes.
+// maxTop bounds Load.Top, so that a report stays below about 30 kB.
 const maxTop = 50
 
-// Contents holds all of a Table's entries except routes, typically a few hundred.
+// Contents holds all of a Table's entries except routes and limits, typically a few hundred.
 type Contents struct {
 	Index    uint64 // the Raft index that the published entries reflect
 	Gateways []Gateway

@@ -24,6 +24,7 @@ const (
 	keyProof        = "proof"
 	cellsPrefix     = "cells/"
 	keysPrefix      = "keys/"
+	limitsPrefix    = "limits/"
 	gatewaysPrefix  = "live/gateways/"
 	serversPrefix   = "live/servers/"
 	liveEdgesPrefix = "live/edges/"

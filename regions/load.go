@@ -40,6 +40,7 @@ func addLoad(sum, p Load) Load {
 	sum.DeliveriesPerS += p.DeliveriesPerS
 	sum.SearchesPerS += p.SearchesPerS
 	sum.BytesPerS += p.BytesPerS
+	sum.Usage, sum.Cores, sum.PeriodS = sum.Usage.Plus(p.Usage), sum.Cores+p.Cores, max(sum.PeriodS, p.PeriodS)
 	sum.Workspaces = max(sum.Workspaces, p.Workspaces)
 	sum.BytesStored = max(sum.BytesStored, p.BytesStored)
 	sum.Whole = sum.Whole && p.Whole
@@ -62,6 +63,7 @@ func addLoad(sum, p Load) Load {
 		o.BytesPerS += t.BytesPerS
 		o.SearchesPerS += t.SearchesPerS
 		o.DeliveriesPerS += t.DeliveriesPerS
+		o.Usage = o.Usage.Plus(t.Usage)
 		o.BytesStored = max(o.BytesStored, t.BytesStored)
 	}
 	sum.Top = Busiest(sum.Top)
@@ -72,11 +74,16 @@ func addLoad(sum, p Load) Load {
 // If there are too many, it keeps the top workspaces for each load metric.
 func Busiest(all []TopWorkspace) []TopWorkspace {
 	byPosts := func(a, b TopWorkspace) int {
-		return cmp.Or(cmp.Compare(b.PostsPerS+b.SearchesPerS, a.PostsPerS+a.SearchesPerS), cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Workspace, b.Workspace))
+		return cmp.Or(cmp.Compare(b.PostsPerS+b.SearchesPerS, a.PostsPerS+a.SearchesPerS), cmp.Compare(b.Usage.Cost.Total(), a.Usage.Cost.Total()),
+			cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Workspace, b.Workspace))
 	}
 	if len(all) > maxTop {
 		all = slices.Clone(all)
 		by := []func(a, b TopWorkspace) int{
+			func(a, b TopWorkspace) int { return cmp.Compare(b.Usage.Cost.Total(), a.Usage.Cost.Total()) },
+			func(a, b TopWorkspace) int {
+				return cmp.Or(cmp.Compare(b.Usage.Throttled, a.Usage.Throttled), cmp.Compare(b.Usage.ShedPerS+b.Usage.LimitedPerS, a.Usage.ShedPerS+a.Usage.LimitedPerS))
+			},
 			byPosts,
 			func(a, b TopWorkspace) int { return cmp.Compare(b.Connections, a.Connections) },
 			func(a, b TopWorkspace) int { return cmp.Compare(b.DeliveriesPerS, a.DeliveriesPerS) },

@@ -18,8 +18,8 @@ func TestSumLoads_SumsACellsProcesses(t *testing.T) {
 	table := NewTable("eu")
 	parts := []Load{
 		{Cell: "eu-2", Connections: 7, At: early},
-		{Cell: "eu-1", Process: "a", Connections: 1, PostsPerS: 2, DeliveriesPerS: 3, BytesPerS: 4, Workspaces: 5, At: late, Top: []TopWorkspace{{"W1", 1, 2, 3, 0, 0, 0}}},
-		{Cell: "eu-1", Process: "b", Connections: 10, PostsPerS: 20, DeliveriesPerS: 30, BytesPerS: 40, Workspaces: 5, At: early, Top: []TopWorkspace{{"W2", 1, 9, 1, 0, 0, 0}, {"W1", 1, 1, 1, 0, 0, 0}}},
+		{Cell: "eu-1", Process: "a", Connections: 1, PostsPerS: 2, DeliveriesPerS: 3, BytesPerS: 4, Workspaces: 5, At: late, Top: []TopWorkspace{{"W1", 1, 2, 3, 0, 0, 0, Usage{}}}},
+		{Cell: "eu-1", Process: "b", Connections: 10, PostsPerS: 20, DeliveriesPerS: 30, BytesPerS: 40, Workspaces: 5, At: early, Top: []TopWorkspace{{"W2", 1, 9, 1, 0, 0, 0, Usage{}}, {"W1", 1, 1, 1, 0, 0, 0, Usage{}}}},
 	}
 	for _, p := range parts {
 		b, err := json.Marshal(p)
@@ -27,7 +27,7 @@ func TestSumLoads_SumsACellsProcesses(t *testing.T) {
 		table.apply([]update{{key: loadKey(p), value: b}})
 	}
 	want := []Load{
-		{Cell: "eu-1", Connections: 11, PostsPerS: 22, DeliveriesPerS: 33, BytesPerS: 44, Workspaces: 5, At: late, Top: []TopWorkspace{{"W2", 1, 9, 1, 0, 0, 0}, {"W1", 2, 3, 4, 0, 0, 0}}},
+		{Cell: "eu-1", Connections: 11, PostsPerS: 22, DeliveriesPerS: 33, BytesPerS: 44, Workspaces: 5, At: late, Top: []TopWorkspace{{"W2", 1, 9, 1, 0, 0, 0, Usage{}}, {"W1", 2, 3, 4, 0, 0, 0, Usage{}}}},
 		{Cell: "eu-2", Connections: 7, At: early},
 	}
 	if d := cmp.Diff(want, table.Loads()); d != "" {
@@ -59,6 +59,18 @@ func TestSumLoads_CountsStoredBytesOnce(t *testing.T) {
 	}
 }
 
+func TestSumLoads_AddsUsageAndKeepsTheHighestThrottling(t *testing.T) {
+	part := func(cores int, u Usage) Load {
+		return Load{Cell: "eu-1", Cores: cores, Usage: u, Top: []TopWorkspace{{Workspace: "W1", Usage: u}}}
+	}
+	got := sumLoads([]Load{
+		part(2, Usage{RequestsPerS: 1, Cost: Cost{Read: 1}, Throttled: 0.5}), part(4, Usage{RequestsPerS: 2, Cost: Cost{Read: 1, Bulk: 3}, Throttled: 0.75}),
+	})
+	if d := cmp.Diff([]Load{part(6, Usage{RequestsPerS: 3, Cost: Cost{Read: 2, Bulk: 3}, Throttled: 0.75})}, got); d != "" {
+		t.Error(d)
+	}
+}
+
 // TestBusiest_IncludesIdleWorkspacesWithMuchData checks that an idle workspace with a lot of stored
 // data is listed among a thousand active ones.
 func TestBusiest_IncludesIdleWorkspacesWithMuchData(t *testing.T) {
@@ -66,12 +78,13 @@ func TestBusiest_IncludesIdleWorkspacesWithMuchData(t *testing.T) {
 	for i := range 1000 {
 		all = append(all, TopWorkspace{Workspace: topology.WorkspaceID(fmt.Sprintf("W%03d", i)), Connections: i, PostsPerS: float64(1000 - i)})
 	}
-	all = append(all, TopWorkspace{Workspace: "archive", BytesStored: 1 << 40}, TopWorkspace{Workspace: "crowd", DeliveriesPerS: 1e6})
+	all = append(all, TopWorkspace{Workspace: "archive", BytesStored: 1 << 40}, TopWorkspace{Workspace: "crowd", DeliveriesPerS: 1e6},
+		TopWorkspace{Workspace: "reader", Usage: Usage{Cost: Cost{Read: 1}}}, TopWorkspace{Workspace: "refused", Usage: Usage{LimitedPerS: 9}})
 	got := Busiest(all)
 	if len(got) != maxTop {
 		t.Fatalf("Busiest returned %d workspaces", len(got))
 	}
-	for _, want := range []topology.WorkspaceID{"archive", "crowd", "W999", "W000"} {
+	for _, want := range []topology.WorkspaceID{"archive", "crowd", "reader", "refused", "W999", "W000"} {
 		if !slices.ContainsFunc(got, func(w TopWorkspace) bool { return w.Workspace == want }) {
 			t.Errorf("%s is missing from the result", want)
 		}

@@ -45,7 +45,8 @@ type PublisherConfig struct {
 type Snapshot struct {
 	Cluster string // must be empty or equal to the Publisher's cluster ID
 	Index   uint64
-	Routes  iter.Seq[topology.Route] // in any order, each workspace once; nil = none
+	Routes  iter.Seq[topology.Route]        // in any order, each workspace once; nil = none
+	Limits  map[topology.WorkspaceID]Limits // without zero values
 	Cells   []Cell
 	Keys    []token.Key
 	Edges   []Edge // of all regions

@@ -35,6 +35,9 @@ func newDesiredState(s Snapshot) (*desiredState, error) {
 	for _, k := range s.Keys {
 		changes = append(changes, PutKey(k))
 	}
+	for ws, l := range s.Limits {
+		changes = append(changes, PutLimits(ws, l))
+	}
 	for _, c := range changes {
 		if c.err != nil {
 			return nil, c.err

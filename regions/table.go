@@ -17,6 +17,7 @@ import (
 type Table struct {
 	region topology.RegionID
 	routes *routes
+	limits limitsTable
 	view   atomic.Pointer[view]
 
 	mu      sync.Mutex // guards the fields below
@@ -128,7 +129,7 @@ func (t *Table) notify(durable bool) {
 	t.changed = make(chan struct{})
 }
 
-// Fill replaces all entries except routes.
+// Fill replaces all entries except routes and limits.
 func (t *Table) Fill(c Contents) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +164,7 @@ func (t *Table) Fill(c Contents) {
 	t.notify(true)
 }
 
-// Contents returns all entries except routes.
+// Contents returns all entries except routes and limits.
 func (t *Table) Contents() Contents { return t.view.Load().all }
 
 // update is a put or delete of one etcd key. The key omits the registry prefix.
@@ -188,18 +189,12 @@ func (t *Table) apply(us []update) (bad []string) {
 	defer t.mu.Unlock()
 	changed, recordsChanged, durable := false, false, false
 	for _, u := range us {
-		ws, isRoute := strings.CutPrefix(u.key, routesPrefix)
 		switch {
-		case isRoute && u.deleted:
-			changed = t.routes.remove(topology.WorkspaceID(ws)) || changed
-		case isRoute:
-			r, err := parseRoute(ws, u.value)
-			if err != nil {
+		case strings.HasPrefix(u.key, routesPrefix), strings.HasPrefix(u.key, limitsPrefix):
+			updated, err := t.applyToWorkspace(u)
+			if changed = changed || updated; err != nil {
 				bad = append(bad, u.key)
-				t.markSeen(u.key)
-				continue
 			}
-			changed = t.routes.putPublished(r, t.round, u.signed) || changed
 		case u.deleted:
 			t.expire(u.key)
 			recordsChanged, durable = true, true
@@ -229,6 +224,23 @@ func (t *Table) apply(us []update) (bad []string) {
 		t.notify(durable || changed)
 	}
 	return bad
+}
+
+// applyToWorkspace applies an update of a workspace's route or limits. The caller must hold t.mu.
+func (t *Table) applyToWorkspace(u update) (changed bool, err error) {
+	if ws, ok := strings.CutPrefix(u.key, limitsPrefix); ok {
+		return t.limits.apply(topology.WorkspaceID(ws), u, t.round)
+	}
+	ws := strings.TrimPrefix(u.key, routesPrefix)
+	if u.deleted {
+		return t.routes.remove(topology.WorkspaceID(ws)), nil
+	}
+	r, err := parseRoute(ws, u.value)
+	if err != nil {
+		t.markSeen(u.key)
+		return false, err
+	}
+	return t.routes.putPublished(r, t.round, u.signed), nil
 }
 
 // putRecord stores a decoded value. The caller must hold t.mu.
@@ -264,7 +276,7 @@ func (t *Table) sweepPublished(withRoutes bool) bool {
 	if !ok || m.round != t.round || !m.value.(meta).Complete {
 		return false
 	}
-	n := t.sweep(func(key string) bool { return !strings.HasPrefix(key, livePrefix) })
+	n := t.sweep(func(key string) bool { return !strings.HasPrefix(key, livePrefix) }) + t.limits.sweep(t.round)
 	if withRoutes {
 		n += t.routes.sweep(t.round)
 	}

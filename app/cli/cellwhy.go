@@ -26,7 +26,7 @@ func cellWhy() *cobra.Command {
 			"workspaces with the most connections, the workspaces that `parley rebalance` would move out, and\n" +
 			"whether a new workspace could be placed in the cell now.\n\n" +
 			"Rebalancing skips workspaces that are pinned, moved within the last hour, or would make the target\n" +
-			"cell equally busy.",
+			"cell equally busy. For each throttled workspace that would not move, the output gives the reason.",
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 			l, err := loadCellReport(cmd.Context(), c, args[0])
 			if err != nil {
@@ -53,6 +53,7 @@ type cellReport struct {
 	heat           []*controlv1.CellHeat // relative load of each cell in the region
 	busiest        []*controlv1.Workspace
 	moves          []*controlv1.PlannedMove // planned moves out of the cell
+	skipped        []*controlv1.SkippedMove // throttled workspaces that stay in the cell
 	verdicts       []*controlv1.Verdict     // placement result for a new workspace, per cell in the region
 	placementError string                   // why verdicts could not be fetched
 }
@@ -76,6 +77,7 @@ func loadCellReport(ctx context.Context, c controlv1connect.ControlServiceClient
 	}
 	l.heat = slices.DeleteFunc(plan.Msg.GetCells(), func(h *controlv1.CellHeat) bool { return !sameRegion(h.GetCell()) })
 	l.moves = slices.DeleteFunc(plan.Msg.GetMoves(), func(m *controlv1.PlannedMove) bool { return m.GetFrom() != id })
+	l.skipped = slices.DeleteFunc(plan.Msg.GetSkipped(), func(m *controlv1.SkippedMove) bool { return m.GetCell() != id })
 	rows, err := listing.Workspaces(ctx, c)
 	if err != nil {
 		return nil, err
@@ -143,6 +145,7 @@ func (l *cellReport) asJSON() any {
 	}
 	return map[string]any{
 		"cell": message{l.cell}, "full": full, "cells": messages(l.heat), "busiest": messages(l.busiest), "moves": messages(l.moves), "verdicts": messages(l.verdicts),
+		"skipped": messages(l.skipped),
 	}
 }
 
@@ -172,6 +175,9 @@ func (l *cellReport) tables() []table {
 	}
 	if len(l.moves) > 0 {
 		out = append(out, planTable(&controlv1.PlanRebalanceResponse{Moves: l.moves}))
+	}
+	if len(l.skipped) > 0 {
+		out = append(out, skippedMoveTable(l.skipped))
 	}
 	if len(l.verdicts) > 0 {
 		t := verdictTable("", l.verdicts)

@@ -104,6 +104,11 @@ var examples = map[string]string{
 
 	"cell show": `  parley cell show eu-1 -o json`,
 
+	"cell top": `  parley cell top eu-1
+
+  # Refresh the table every 3 seconds
+  watch -n 3 parley cell top eu-1`,
+
 	"cell why": `  parley cell why eu-1`,
 
 	"cell create": `  parley cell create eu-3 --region eu --max-workspaces 500 --label rack=b`,
@@ -139,6 +144,9 @@ var examples = map[string]string{
 
 	"workspace update": `  # Rename a workspace
   parley workspace update acme --name 'Acme Inc.'
+
+  # Give it four times the share of a busy cell, and limit its request rates
+  parley workspace update acme --weight 4 --max-posts-per-s 200 --max-requests-per-s 500
 
   # Keep a standby in the best other cell
   parley workspace update acme --standby auto

@@ -21,7 +21,9 @@ func rebalanceCommand() *cobra.Command {
 			"you pass the plan's ID to --apply, which runs exactly that plan. Plans expire after one hour.\n\n" +
 			"Cells are compared by stored bytes, and by connections, posts, searches and deliveries over about\n" +
 			"the last minute. A relative load of 1 is the region's mean, weighted by capacity if every cell\n" +
-			"declares one.",
+			"declares one.\n\n" +
+			"A workspace that its cell has throttled for 20 of the last 30 seconds moves first, if it competes\n" +
+			"with other workspaces and another cell of the region is clearly less busy.",
 	}
 	batch := &batchFlags{}
 	f := cmd.Flags()
@@ -42,9 +44,9 @@ func rebalanceCommand() *cobra.Command {
 		}
 		if len(r.Msg.GetMoves()) == 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no moves planned: load is balanced, or the busiest workspaces cannot be moved")
-			return show(cmd, r.Msg, relativeLoadTable(r.Msg.GetCells()))
+			return show(cmd, r.Msg, append([]table{relativeLoadTable(r.Msg.GetCells())}, nonEmpty(skippedMoveTable(r.Msg.GetSkipped()))...)...)
 		}
-		err = show(cmd, r.Msg, planTable(r.Msg), relativeLoadTable(r.Msg.GetCells()))
+		err = show(cmd, r.Msg, nonEmpty(planTable(r.Msg), relativeLoadTable(r.Msg.GetCells()), skippedMoveTable(r.Msg.GetSkipped()))...)
 		fmt.Fprintf(cmd.ErrOrStderr(), "to apply this plan, run: %s rebalance --apply %s\n", programName(cmd), r.Msg.GetId())
 		return err
 	})
@@ -75,6 +77,14 @@ func planTable(p *controlv1.PlanRebalanceResponse) table {
 			}
 		}
 		t.add(m.GetSlug(), m.GetFrom(), m.GetTo(), strconv.FormatInt(m.GetConnections(), 10), fmt.Sprintf("%.1f", m.GetPostsPerS()), fmt.Sprintf("%.1f", m.GetSearchesPerS()), fmt.Sprintf("%.1f", m.GetDeliveriesPerS()), size, pause, m.GetWhy())
+	}
+	return t
+}
+
+func skippedMoveTable(all []*controlv1.SkippedMove) table {
+	t := table{head: []string{"THROTTLED WORKSPACE", "CELL", "WHY IT IS NOT MOVED"}}
+	for _, m := range all {
+		t.add(m.GetSlug(), m.GetCell(), m.GetWhy())
 	}
 	return t
 }

@@ -152,7 +152,7 @@ func cellCommands() []*cobra.Command {
 		return show(cmd, r.Msg, cellTable(r.Msg.GetCell()))
 	})
 	return []*cobra.Command{
-		list, get, cellWhy(), create, cellUpdate(),
+		list, get, cellTop(), cellWhy(), create, cellUpdate(),
 		cellState("cordon CELL", "Stop placing new workspaces in a cell", "cordoned"),
 		cellState("uncordon CELL", "Resume placing new workspaces in a cell", "active"),
 		cellDrain(), cellUndrain(), cellFailover(), cellDelete(), cellRemoveLost(),
@@ -222,7 +222,7 @@ func workspaceCommand() *cobra.Command {
 			return err
 		}
 		w := r.Msg.GetWorkspace()
-		return show(cmd, w, append([]table{workspaceTable(w)}, standbyTables(w)...)...)
+		return show(cmd, w, append([]table{workspaceTable(w), limitsTable(w)}, standbyTables(w)...)...)
 	})}
 	why := &cobra.Command{Use: "why WORKSPACE", Short: "Explain which cells are eligible to host a workspace", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.ExplainPlacement(cmd.Context(), connect.NewRequest(&controlv1.ExplainPlacementRequest{Workspace: args[0]}))

@@ -15,6 +15,7 @@ import (
 	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/problem"
 )
 
 // ifChanged returns value if the named flag was set. Otherwise it returns nil, which leaves the
@@ -111,9 +112,11 @@ func mergeCapacity(f *pflag.FlagSet, current, to *controlv1.Capacity) *controlv1
 
 func workspaceUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update WORKSPACE", Short: "Update the name, placement constraints or standby of a workspace", Args: exactArgs("WORKSPACE"),
+		Use: "update WORKSPACE", Short: "Update the name, placement constraints, limits or standby of a workspace", Args: exactArgs("WORKSPACE"),
 		Long: "Update only the fields whose flags are set. The workspace's current cell must satisfy the new\n" +
 			"constraints; if it does not, run `parley workspace move` first.\n\n" +
+			"The weight sets the workspace's share of a busy cell. Each process of the cell applies the rate\n" +
+			"limits separately, with bursts of twice the rate, and refuses requests above them with 429.\n\n" +
 			"With --standby, a second cell keeps a synchronous copy of the workspace and takes over automatically\n" +
 			"if the primary fails. `auto` prefers a cell in another region, and leaves an existing standby where it\n" +
 			"is. The command waits until the standby is ready; Ctrl-C stops the wait, not the seeding.",
@@ -124,18 +127,22 @@ func workspaceUpdate() *cobra.Command {
 	pin := f.String("pin", "", "pin the workspace to this cell (\"\" = unpin)")
 	group := f.String("anti-affinity", "", "anti-affinity group; workspaces in the same group never share a cell (\"\" = none)")
 	protected := f.Bool("protected", false, "protect the workspace from deletion")
+	weight := f.Int32("weight", 0, "share of a busy cell relative to other workspaces, 1 to 100; a new workspace has 1")
+	maxPosts := f.Float64("max-posts-per-s", 0, "rate limit for posts, edits, deletions, reactions and pins (0 = no limit)")
+	maxRequests := f.Float64("max-requests-per-s", 0, "rate limit for all other requests (0 = no limit)")
 	standby := f.String("standby", "", standbyUsage)
 	allowQuorumLoss := f.Bool("allow-quorum-loss", false, allowQuorumLossUsage)
 	wait := f.Duration("wait", defaultStandbyWait, "with --standby, time to wait for the standby to become ready (0 = do not wait)")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected", "standby", "allow-quorum-loss"); err != nil {
+		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected", "weight", "max-posts-per-s", "max-requests-per-s", "standby", "allow-quorum-loss"); err != nil {
 			return err
 		}
 		r := &controlv1.UpdateWorkspaceRequest{
 			Workspace: args[0], Name: ifChanged(f, "name", name), Pin: ifChanged(f, "pin", pin), AntiAffinity: ifChanged(f, "anti-affinity", group),
 			Protected: ifChanged(f, "protected", protected), Mutation: m,
 			StandbyPolicy: ifChanged(f, "standby", standby), AllowQuorumLoss: ifChanged(f, "allow-quorum-loss", allowQuorumLoss),
+			Weight: ifChanged(f, "weight", weight), MaxPostsPerS: ifChanged(f, "max-posts-per-s", maxPosts), MaxRequestsPerS: ifChanged(f, "max-requests-per-s", maxRequests),
 		}
 		if f.Changed("residency") {
 			r.Residency = &controlv1.Regions{Ids: *residency}
@@ -155,20 +162,27 @@ func updateWorkspace(cmd *cobra.Command, c controlv1connect.ControlServiceClient
 		return err
 	}
 	done := res.Msg
+	var limits table
+	if r.Weight != nil || r.MaxPostsPerS != nil || r.MaxRequestsPerS != nil {
+		if done.GetWorkspace().GetWeight() == 0 {
+			return problem.New(problem.Unsupported, "the weight and rate limits were not set, because the control plane leader's version does not support them; upgrade it first")
+		}
+		limits = limitsTable(done.GetWorkspace())
+	}
 	printChange(cmd, done.GetDone(), "workspace "+r.GetWorkspace()+" updated")
 	printWarnings(cmd, done.GetWarnings())
 	if err := checkStandbyApplied(done.GetWorkspace()); err != nil && r.StandbyPolicy != nil {
 		return err
 	}
 	if r.GetMutation().GetDryRun() {
-		return show(cmd, done, nonEmpty(workspaceTable(done.GetWorkspace()), standbyVerdictTable("", done.GetStandbyVerdicts()))...)
+		return show(cmd, done, nonEmpty(workspaceTable(done.GetWorkspace()), limits, standbyVerdictTable("", done.GetStandbyVerdicts()))...)
 	}
 	if r.StandbyPolicy != nil {
 		if done.Workspace, err = waitStandby(cmd, c, done.GetWorkspace(), wait); err != nil {
 			return err
 		}
 	}
-	return show(cmd, done, workspaceTable(done.GetWorkspace()))
+	return show(cmd, done, nonEmpty(workspaceTable(done.GetWorkspace()), limits)...)
 }
 
 func policyCommand() *cobra.Command {
@@ -186,8 +200,8 @@ func policySet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set", Short: "Update the placement policy", Args: exactArgs(),
 		Long: "Update only the fields whose flags are set. With --automatic, the control plane moves workspaces out\n" +
-			"of cells that are much busier than the rest of their region, using the same plans as\n" +
-			"`parley rebalance`.\n\n" +
+			"of cells that are much busier than the rest of their region or that keep throttling them, using\n" +
+			"the same plans as `parley rebalance`.\n\n" +
 			"If a move fails or exceeds --max-pause, automatic rebalancing halts until you run\n" +
 			"`parley policy set --automatic` again.",
 	}

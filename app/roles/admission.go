@@ -2,9 +2,11 @@ package roles
 
 import (
 	"context"
+	"runtime"
 
 	"parley/internal/admission"
 	"parley/internal/lifecycle"
+	"parley/internal/topology"
 )
 
 // wireAdmission sets up the admission control that the process's gateways share.
@@ -12,8 +14,13 @@ func (w *cell) wireAdmission() error {
 	if len(w.Gateways) == 0 {
 		return nil
 	}
-	w.admission = admission.New(nil)
-	w.metrics.newRegistry("admission control").MustRegister(w.admission.Collectors()...)
+	w.admission = admission.New(func(ws topology.WorkspaceID) admission.Limits {
+		l := w.registry.Limits(ws)
+		return admission.Limits{Weight: l.Weight, PostsPerS: l.PostsPerS, RequestsPerS: l.RequestsPerS}
+	})
+	metrics := w.metrics.newRegistry("admission control")
+	metrics.MustRegister(w.admission.Collectors()...)
+	w.usageMetrics, w.cores = newUsageMetrics(metrics), runtime.GOMAXPROCS(0)
 	w.add(lifecycle.Part{Name: "admission control", Run: func(ctx context.Context, ready func()) error {
 		sensor, err := admission.NewProcessSensor()
 		if err != nil {

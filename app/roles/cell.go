@@ -155,7 +155,9 @@ type cell struct {
 	checkpoints *checkpoint.Writer // nil while a rollback is pending
 	rollback    checkpoint.Rollback
 
-	admission *admission.Controller // nil without gateways
+	admission    *admission.Controller // nil without gateways
+	usageMetrics *usageMetrics         // nil without gateways
+	cores        int                   // GOMAXPROCS at startup, because the pacer raises it during bulk work
 
 	*stores
 	cached    *directory.Cache

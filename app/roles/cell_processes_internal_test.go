@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,6 +38,8 @@ type cellOfProcesses struct {
 	etcd   string
 	stores *stores
 	edge   *link.Requests
+
+	stopEtcd func()
 }
 
 func newCellOfProcesses(t *testing.T) *cellOfProcesses {
@@ -46,7 +49,8 @@ func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 		Dir: filepath.Join(c.dir, "etcd"), ClientAddr: c.etcd, PeerAddr: testutil.FreeAddr(t), TLSDir: c.certs(pki.RoleEtcd, "", "etcd"),
 	})
 	testutil.Must(t, err)
-	t.Cleanup(e.Close)
+	c.stopEtcd = sync.OnceFunc(e.Close)
+	t.Cleanup(c.stopEtcd)
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
 	testutil.Must(t, err)
 	testutil.CloseAtEnd(t, index)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/internal/admission"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -31,7 +32,11 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 	for beat := 0; ; beat++ {
 		conns, posts, queries, deliveries := w.connections(), w.collectPosts(), w.searches.collect(), w.collectDeliveries()
 		took := max(time.Since(at), time.Millisecond).Seconds()
-		next := load{connections: conns}
+		at = time.Now()
+		next, usage := load{connections: conns}, w.collectUsage(took)
+		for _, t := range usage {
+			next.usage, next.bytes = next.usage.Plus(t.Usage), next.bytes+t.BytesPerS
+		}
 		for _, n := range deliveries {
 			next.deliveries += float64(n) / took
 		}
@@ -41,10 +46,9 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 		for _, n := range queries {
 			next.searches += float64(n) / took
 		}
-		at = time.Now()
 		if next != last || beat%loadHeartbeatTicks == 0 {
 			last = next
-			w.report(ctx, next, w.busiest(posts, queries, deliveries, took))
+			w.report(ctx, next, at, took, w.busiest(usage, posts, queries, deliveries, took))
 		}
 		select {
 		case <-ctx.Done():
@@ -56,16 +60,21 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 
 // load holds the fast-changing fields of a load report.
 type load struct {
-	posts, deliveries, searches float64 // per second
-	connections                 int
+	posts, deliveries, searches, bytes float64 // per second
+	usage                              regions.Usage
+	connections                        int
 }
 
-func (w *cell) report(ctx context.Context, l load, top []regions.TopWorkspace) {
-	r := regions.Load{Cell: w.ID, At: time.Now(), PostsPerS: l.posts, DeliveriesPerS: l.deliveries, SearchesPerS: l.searches, Connections: l.connections, Top: top}
-	r.Store = w.storeID
+// report publishes the load of the period that lasted the given seconds and ended at the given time.
+func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64, top []regions.TopWorkspace) {
+	r := regions.Load{
+		Cell: w.ID, At: at, PeriodS: seconds, PostsPerS: l.posts, DeliveriesPerS: l.deliveries, SearchesPerS: l.searches, BytesPerS: l.bytes,
+		Connections: l.connections, Usage: l.usage, Top: top, Store: w.storeID,
+	}
 	if len(w.Gateways) > 0 { // these totals are cell-wide, so not every process needs to count them
 		r.Workspaces = w.countWorkspaces(ctx)
 		r.BytesStored, r.Whole = w.sizes.sum()
+		r.Cores = w.cores
 	} else {
 		r.Whole = true
 	}
@@ -98,11 +107,35 @@ func (w *cell) collectPosts() map[topology.WorkspaceID]int {
 	return sum
 }
 
-// busiest returns the workspaces that put the most load on this process.
-func (w *cell) busiest(posts, queries map[topology.WorkspaceID]int, deliveries map[topology.WorkspaceID]int64, seconds float64) []regions.TopWorkspace {
-	sum := map[topology.WorkspaceID]regions.TopWorkspace{}
+// collectUsage returns what admission control has measured per workspace since the last call, which was
+// the given seconds ago. It also adds that to the metrics.
+func (w *cell) collectUsage(seconds float64) map[topology.WorkspaceID]regions.TopWorkspace {
+	out := map[topology.WorkspaceID]regions.TopWorkspace{}
+	if w.admission == nil {
+		return out
+	}
+	usage := w.admission.TakeUsage()
+	w.usageMetrics.record(usage)
+	for ws, u := range usage {
+		cost := func(c admission.Class) float64 { return u.Cost[c].Seconds() / seconds }
+		out[ws] = regions.TopWorkspace{Workspace: ws, BytesPerS: float64(u.Bytes) / seconds, Usage: regions.Usage{
+			RequestsPerS: float64(u.Requests) / seconds, ShedPerS: float64(u.Refused-u.Limited) / seconds, LimitedPerS: float64(u.Limited) / seconds,
+			Cost: regions.Cost{
+				Post: cost(admission.Post), Read: cost(admission.Read), SignIn: cost(admission.SignIn), Search: cost(admission.Search), Bulk: cost(admission.Bulk),
+			},
+			Throttled: min(1, u.Throttled.Seconds()/seconds),
+		}}
+	}
+	return out
+}
+
+// busiest adds the other measures of load to sum, and returns the workspaces that put the most load on
+// this process.
+func (w *cell) busiest(sum map[topology.WorkspaceID]regions.TopWorkspace, posts, queries map[topology.WorkspaceID]int, deliveries map[topology.WorkspaceID]int64, seconds float64) []regions.TopWorkspace {
 	for ws, n := range posts {
-		sum[ws] = regions.TopWorkspace{Workspace: ws, PostsPerS: float64(n) / seconds}
+		t := sum[ws]
+		t.Workspace, t.PostsPerS = ws, float64(n)/seconds
+		sum[ws] = t
 	}
 	for ws, n := range queries {
 		t := sum[ws]

@@ -29,7 +29,7 @@ func appliers() map[Type]applier {
 		Initialise: withBody(initialise), CreateRegion: withBody(createRegion), UpdateRegion: withBody(updateRegion), DeleteRegion: withBody(deleteRegion),
 		CreateCell: withBody(createCell), DefineCell: withBody(createCell), UpdateCell: withBody(updateCell), SetCellState: withBody(setCellState), DeleteCell: withBody(deleteCell),
 		CreateWorkspace: withBody(createWorkspace), GuardWorkspace: withBody(createWorkspace), UpdateWorkspace: withBody(updateWorkspace), Activate: withBody(activate),
-		DeleteWorkspace: withBody(deleteWorkspace), WorkspaceGone: withBody(workspaceGone),
+		UpdateLimits: withBody(updateWorkspace), DeleteWorkspace: withBody(deleteWorkspace), WorkspaceGone: withBody(workspaceGone),
 		BeginMove: withBody(beginMove), AheadMove: withBody(beginMove), AdvanceMove: withBody(advanceMove), DropMove: withBody(dropMove), TuneMove: withBody(tuneMove),
 		SetPolicy: withBody(setPolicy), HaltPolicy: withBody(haltPolicy),
 		CreateToken: withBody(createToken), LimitToken: withBody(createToken), TokensUsed: withBody(tokensUsed), RevokeToken: withBody(revokeToken), AddKey: withBody(addKey), DropKey: withBody(dropKey),
@@ -240,6 +240,9 @@ func createWorkspace(s *State, index uint64, at int64, w Workspace) (string, err
 	w.State, w.Epoch, w.Generation, w.Version, w.Created = WorkspaceCreating, 1, 1, index, at
 	s.Workspaces[w.ID] = w
 	s.indexWorkspace(w)
+	if w.Limits != (Limits{}) {
+		return w.ID + " " + w.Limits.auditText(), nil
+	}
 	return w.ID, nil
 }
 

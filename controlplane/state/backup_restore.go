@@ -314,7 +314,7 @@ func (s *State) revive(r WorkspaceRestore, index uint64, at int64) Workspace {
 	}
 	w := Workspace{
 		ID: r.ID, Slug: r.Slug, Name: r.Name, HomeRegion: s.Cells[r.Cell].Region, Residency: r.Residency, AntiAffinity: r.AntiAffinity,
-		State: WorkspaceActive, Cell: r.Cell, Created: at,
+		State: WorkspaceActive, Cell: r.Cell, Created: at, Limits: s.Deleted[r.ID].Limits,
 	}
 	s.Workspaces[w.ID] = w
 	s.indexWorkspace(w)

@@ -51,7 +51,10 @@ func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (s
 		delete(s.creating, w.ID)
 		w.State, w.Epoch, w.Version = WorkspaceDeleting, w.Epoch+1, index
 		s.Workspaces[w.ID] = w
-		s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch, Generation: w.Generation, At: at, Timeline: s.Replication[w.ID].Timeline}
+		s.Deleted[w.ID] = Deleted{
+			ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch, Generation: w.Generation, At: at,
+			Timeline: s.Replication[w.ID].Timeline, Limits: w.Limits,
+		}
 		s.pendingDeletes[w.ID] = w.Cell
 		s.dropCopies(w, index, at)
 	}

@@ -35,8 +35,10 @@ const (
 	DeleteCell      Type = "cell.delete"
 	CreateWorkspace Type = "workspace.create"
 	GuardWorkspace  Type = "workspace.create_protected"
+	CreateLimited   Type = "workspace.create_limited" // creates a workspace with Limits
 	UpdateWorkspace Type = "workspace.update"
-	Activate        Type = "workspace.active" // the cell has opened the workspace or applied its new name
+	UpdateLimits    Type = "workspace.update_limits" // an update that changes Limits
+	Activate        Type = "workspace.active"        // the cell has opened the workspace or applied its new name
 	DeleteWorkspace Type = "workspace.delete"
 	WorkspaceGone   Type = "workspace.gone" // the cell has acknowledged the deletion
 	BeginMove       Type = "workspace.move"

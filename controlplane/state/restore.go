@@ -161,6 +161,7 @@ func restoreAppliers() map[Type]applier {
 		BeginReconcile: withBody(beginReconcile), Reconcile: withBody(reconcile), DeclareLost: withBody(declareLost),
 
 		CreateWorkspace: onceReconciled(withBody(createWorkspace)), GuardWorkspace: onceReconciled(withBody(createWorkspace)),
+		CreateLimited:   onceReconciled(withBody(createWorkspace)),
 		DeleteWorkspace: onceReconciled(withBody(deleteWorkspace)), DeleteCell: onceReconciled(withBody(deleteCell)),
 		BeginMove: onceReconciled(withBody(beginMove)), AheadMove: onceReconciled(withBody(beginMove)),
 		AdvanceMove: onceReconciled(withBody(advanceMove)), DropMove: onceReconciled(withBody(dropMove)),

@@ -82,6 +82,8 @@ type Workspace struct {
 
 	Protected bool `json:"protected,omitempty"` // deletion protection
 	Renamed   bool `json:"renamed,omitempty"`   // the cell has not applied the new name yet
+
+	Limits Limits `json:"limits,omitzero"`
 }
 
 // Deleted is the tombstone of a workspace. It lets the leader deliver the deletion however long the
@@ -97,6 +99,7 @@ type Deleted struct {
 	At         int64  `json:"at"`
 	Told       bool   `json:"told"` // the cell has acknowledged the deletion
 	Timeline   uint64 `json:"timeline,omitempty"`
+	Limits     Limits `json:"limits,omitzero"` // for a restore from a backup
 }
 
 // OperatorToken authenticates an operator. Only a hash of the secret is stored.

@@ -137,7 +137,10 @@ func removeLostCell(s *State, index uint64, at int64, b RemoveLostCellBody) (str
 		slugs[i] = w.Slug
 		if w.State != WorkspaceDeleting {
 			// The deletion stays pending, in case the name is reused for a store with this data.
-			s.Deleted[w.ID] = Deleted{ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch + 1, Generation: w.Generation, At: at, Timeline: s.Replication[w.ID].Timeline}
+			s.Deleted[w.ID] = Deleted{
+				ID: w.ID, Slug: w.Slug, Name: w.Name, Cell: w.Cell, Epoch: w.Epoch + 1, Generation: w.Generation, At: at,
+				Timeline: s.Replication[w.ID].Timeline, Limits: w.Limits,
+			}
 			s.pendingDeletes[w.ID] = w.Cell
 		}
 		s.removeWorkspace(w)

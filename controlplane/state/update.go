@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,7 +26,7 @@ type (
 		Protected *bool             `json:"protected"`
 		Expected  uint64            `json:"expected"`
 	}
-	// UpdateWorkspaceBody is the body of UpdateWorkspace.
+	// UpdateWorkspaceBody is the body of UpdateWorkspace and UpdateLimits.
 	UpdateWorkspaceBody struct {
 		ID           string   `json:"id"`
 		Name         *string  `json:"name"`
@@ -34,8 +35,35 @@ type (
 		AntiAffinity *string  `json:"anti_affinity"`
 		Protected    *bool    `json:"protected"`
 		Expected     uint64   `json:"expected"`
+
+		Limits LimitsUpdate `json:"limits,omitzero"`
 	}
 )
+
+// Type returns the entry type for b. Older builds would ignore the limits in an UpdateWorkspace entry.
+func (b UpdateWorkspaceBody) Type() Type {
+	if b.Limits != (LimitsUpdate{}) {
+		return UpdateLimits
+	}
+	return UpdateWorkspace
+}
+
+// apply returns w with the fields that b sets.
+func (b UpdateWorkspaceBody) apply(w Workspace) (_ Workspace, err error) {
+	if b.Residency != nil {
+		w.Residency = b.Residency
+	}
+	for to, from := range map[*string]*string{&w.Name: b.Name, &w.Pin: b.Pin, &w.AntiAffinity: b.AntiAffinity} {
+		if from != nil {
+			*to = *from
+		}
+	}
+	if b.Protected != nil {
+		w.Protected = *b.Protected
+	}
+	w.Limits, err = b.Limits.Apply(w.Limits)
+	return w, err
+}
 
 func updateRegion(s *State, index uint64, _ int64, b UpdateRegionBody) (string, error) {
 	r, ok := s.Regions[b.ID]
@@ -125,19 +153,8 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	if was.State == WorkspaceDeleting {
 		return "", problem.New(problem.Conflict, "workspace %s is being deleted", was.Slug)
 	}
-	w := was
-	if b.Residency != nil {
-		w.Residency = b.Residency
-	}
-	for to, from := range map[*string]*string{&w.Name: b.Name, &w.Pin: b.Pin, &w.AntiAffinity: b.AntiAffinity} {
-		if from != nil {
-			*to = *from
-		}
-	}
-	if b.Protected != nil {
-		w.Protected = *b.Protected
-	}
-	if err := s.validateWorkspace(w); err != nil {
+	w, err := b.apply(was)
+	if err := cmp.Or(err, s.validateWorkspace(w)); err != nil {
 		return "", err
 	}
 	cells := []string{w.Cell}
@@ -165,6 +182,9 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 		s.creating[w.ID] = w.Cell
 	}
 	s.Workspaces[w.ID] = w
+	if b.Type() == UpdateLimits {
+		return w.ID + " " + w.Limits.auditText(), nil
+	}
 	return w.ID, nil
 }
 

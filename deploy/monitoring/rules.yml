@@ -48,6 +48,17 @@ groups:
         annotations:
           summary: "The p99 commit latency in cell {{ $labels.cell }} is {{ $value | humanizeDuration }}. Message delivery is delayed."
           runbook_url: docs/runbooks/posts-slow.md
+      - alert: ParleyCellOverloaded
+        # The series for workspace="other" adds up the throttled time of many workspaces.
+        expr: |
+          max by (cell) (rate(parley_workspace_throttled_seconds_total{workspace!="other"}[5m])) > 0.5
+          or sum by (cell) (rate(parley_admission_requests_total{outcome="shed"}[5m]))
+            > 0.05 * sum by (cell) (rate(parley_admission_requests_total[5m]))
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cell {{ $labels.cell }} keeps throttling or refusing requests because it is overloaded."
+          runbook_url: docs/runbooks/cell-overloaded.md
       - alert: ParleyCellSilent
         # Ignore cells without workspaces, which may be registered but not yet started.
         expr: max by (cell) (parley_control_cell_silent) == 1 unless max by (cell) (parley_control_cell_workspaces) == 0

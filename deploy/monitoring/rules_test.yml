@@ -382,3 +382,25 @@ tests:
             exp_annotations:
               summary: "Edges in region us cannot reach some gateways directly, and are relaying or trying to relay through another region."
               runbook_url: docs/runbooks/edge-relaying.md
+
+  - name: sustained throttling and shedding alert, but spikes and rate limits do not
+    interval: 1m
+    input_series:
+      - {series: 'parley_workspace_throttled_seconds_total{cell="throttling", workspace="W1"}', values: '0+50x30'}
+      - {series: 'parley_admission_requests_total{cell="shedding", outcome="admitted"}', values: '0+900x30'}
+      - {series: 'parley_admission_requests_total{cell="shedding", outcome="shed"}', values: '0+100x30'}
+      - {series: 'parley_workspace_throttled_seconds_total{cell="spike", workspace="W2"}', values: '0x15 0+60x4 240x10'}
+      - {series: 'parley_admission_requests_total{cell="limited", outcome="shed"}', values: '0x30'}
+      - {series: 'parley_admission_requests_total{cell="limited", outcome="limited"}', values: '0+900x30'}
+    alert_rule_test:
+      - eval_time: 21m
+        alertname: ParleyCellOverloaded
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: shedding}
+            exp_annotations:
+              summary: "Cell shedding keeps throttling or refusing requests because it is overloaded."
+              runbook_url: docs/runbooks/cell-overloaded.md
+          - exp_labels: {severity: ticket, cell: throttling}
+            exp_annotations:
+              summary: "Cell throttling keeps throttling or refusing requests because it is overloaded."
+              runbook_url: docs/runbooks/cell-overloaded.md

@@ -145,6 +145,7 @@ func (c *Controller) recordRefusal(a *account, class Class, err error) {
 	switch {
 	case errors.Is(err, errRateLimit):
 		c.metrics.limited[class].Inc()
+		a.usage.Limited++
 	case errors.Is(err, context.Canceled):
 		return
 	default:
@@ -176,6 +177,7 @@ func (t Ticket) Done(bytes int) {
 // Usage is what a workspace has used of a process during a period.
 type Usage struct {
 	Requests, Refused int64 // completed and refused requests
+	Limited           int64 // the part of Refused that an operator's rate limit caused
 	Bytes             int64
 	Cost              [numClasses]time.Duration // estimated processor and store time, by Class
 	// Throttled is the time for which the workspace's requests were held back because the process was

@@ -50,6 +50,10 @@ type workspaceModel struct {
 	StandbyCell     types.String `tfsdk:"standby_cell"`
 	StandbyStatus   types.String `tfsdk:"standby_status"`
 	Timeline        types.Int64  `tfsdk:"timeline"`
+
+	Weight          types.Int32   `tfsdk:"weight"`
+	MaxPostsPerS    types.Float64 `tfsdk:"max_posts_per_s"`
+	MaxRequestsPerS types.Float64 `tfsdk:"max_requests_per_s"`
 }
 
 // Metadata implements resource.Resource.
@@ -65,6 +69,10 @@ func (s *workspace) Create(ctx context.Context, q resource.CreateRequest, r *res
 	defer cancel()
 	want := workspaceFromModel(ctx, &r.Diagnostics, plan)
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
+		return
+	}
+	if err := s.checkCreateLimits(ctx, want); err != nil {
+		addError(&r.Diagnostics, "Cannot create workspace "+want.GetSlug(), err)
 		return
 	}
 	var created *controlv1.Workspace
@@ -230,6 +238,7 @@ func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceMod
 		Id: m.ID.ValueString(), Slug: m.Slug.ValueString(), Name: m.Name.ValueString(), HomeRegion: m.HomeRegion.ValueString(),
 		Residency: toStrings(ctx, d, m.Residency), Pin: m.Pin.ValueString(), AntiAffinity: m.AntiAffinity.ValueString(), Protected: m.Protected.ValueBool(),
 		StandbyPolicy: m.Standby.ValueString(), AllowQuorumLoss: m.AllowQuorumLoss.ValueBool(),
+		Weight: m.Weight.ValueInt32(), MaxPostsPerS: m.MaxPostsPerS.ValueFloat64(), MaxRequestsPerS: m.MaxRequestsPerS.ValueFloat64(),
 	}
 }
 
@@ -239,12 +248,14 @@ func (*workspace) updateModel(ctx context.Context, d *diag.Diagnostics, m *works
 	m.Residency = toSet(ctx, d, w.GetResidency())
 	m.Pin, m.AntiAffinity, m.Protected = types.StringValue(w.GetPin()), types.StringValue(w.GetAntiAffinity()), types.BoolValue(w.GetProtected())
 	m.Cell, m.State = types.StringValue(w.GetCell()), types.StringValue(w.GetState())
+	m.Weight = types.Int32Value(max(w.GetWeight(), 1))
+	m.MaxPostsPerS, m.MaxRequestsPerS = types.Float64Value(w.GetMaxPostsPerS()), types.Float64Value(w.GetMaxRequestsPerS())
 	m.setStandbyFields(w)
 }
 
-// sameWorkspaceSettings reports whether two workspaces have the same name, placement constraints
-// and deletion protection.
+// sameWorkspaceSettings reports whether two workspaces have the same name, placement constraints,
+// limits and deletion protection.
 func sameWorkspaceSettings(a, b *controlv1.Workspace) bool {
 	return a.GetName() == b.GetName() && sameSet(a.GetResidency(), b.GetResidency()) && a.GetPin() == b.GetPin() &&
-		a.GetAntiAffinity() == b.GetAntiAffinity() && a.GetProtected() == b.GetProtected()
+		a.GetAntiAffinity() == b.GetAntiAffinity() && a.GetProtected() == b.GetProtected() && sameLimits(a, b)
 }

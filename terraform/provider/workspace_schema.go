@@ -63,6 +63,10 @@ func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 				Optional: true, Computed: true, PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()},
 				MarkdownDescription: "Allows a standby in another region even if losing the workspace's region would also lose the control plane's quorum. If omitted, Terraform leaves the setting as it is; it is `false` for a new workspace.",
 			},
+			"weight":             weightAttribute(),
+			"max_posts_per_s":    rateLimitAttribute("number of posts, edits, deletions, reactions and pins"),
+			"max_requests_per_s": rateLimitAttribute("number of requests other than posts"),
+
 			"region":         schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the cell that hosts the workspace. It differs from `home_region` after a failover to another region."},
 			"standby_cell":   schema.StringAttribute{Computed: true, MarkdownDescription: standbyCellDescription},
 			"standby_status": schema.StringAttribute{Computed: true, MarkdownDescription: standbyStatusDescription},

@@ -20,8 +20,11 @@ func (s *workspace) reconcile(ctx context.Context, current, before, want *contro
 	if !sameWorkspaceSettings(current, want) && !sameWorkspaceSettings(current, before) {
 		return nil, stalePlanError("", formatWorkspaceSettings(before), formatWorkspaceSettings(current), formatWorkspaceSettings(want))
 	}
+	err := checkLimitsSupported(current, want)
+	if err != nil {
+		return nil, err
+	}
 	var cell, region string
-	var err error
 	if mayMove {
 		if cell, region, err = s.destination(ctx, current, want); err != nil {
 			return nil, err
@@ -83,7 +86,7 @@ func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell
 	}, idempotent)
 }
 
-// updateSettings updates a workspace's name, placement constraints, deletion protection and standby.
+// updateSettings updates a workspace's name, placement constraints, limits, deletion protection and standby.
 // It sends the standby settings only if they differ from before, because a failover may have changed
 // the policy.
 func (s *workspace) updateSettings(ctx context.Context, before, want *controlv1.Workspace) (current *controlv1.Workspace, err error) {
@@ -115,6 +118,7 @@ func (s *workspace) updateSettings(ctx context.Context, before, want *controlv1.
 		if current.GetProtected() != want.GetProtected() {
 			change.Protected = new(want.GetProtected())
 		}
+		setLimitsChange(change, current, want)
 		if !keepStandby {
 			setStandbyChange(change, before, want)
 		}
@@ -142,5 +146,6 @@ func union(a, b []string, c string) []string {
 
 // formatWorkspaceSettings formats a workspace's settings for a diagnostic.
 func formatWorkspaceSettings(w *controlv1.Workspace) string {
-	return fmt.Sprintf("{name %q, residency %v, pin %q, anti_affinity %q, protected %v}", w.GetName(), w.GetResidency(), w.GetPin(), w.GetAntiAffinity(), w.GetProtected())
+	return fmt.Sprintf("{name %q, residency %v, pin %q, anti_affinity %q, protected %v, weight %d, max_posts_per_s %v, max_requests_per_s %v}",
+		w.GetName(), w.GetResidency(), w.GetPin(), w.GetAntiAffinity(), w.GetProtected(), max(w.GetWeight(), 1), w.GetMaxPostsPerS(), w.GetMaxRequestsPerS())
 }

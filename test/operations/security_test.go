@@ -169,7 +169,7 @@ func TestScopes(t *testing.T) {
 		o.cannot("workspace move acme --to eu-2", "workspace token acme --role admin", "audit", "key list")
 	})
 	c.withScope("read", func(o *scopedOperator) {
-		o.can("status", "backup status", "region list", "region show eu", "region etcd list eu", "cell list", "cell show eu-1", "cell why eu-1", "workspace list", "workspace show acme", "workspace why acme")
+		o.can("status", "backup status", "region list", "region show eu", "region etcd list eu", "cell list", "cell show eu-1", "cell top eu-1", "cell why eu-1", "workspace list", "workspace show acme", "workspace why acme")
 		o.can("migration list", "migration show "+last, "migration watch "+last, "policy show", "raft list-peers", "token list", "key list", "audit", "console")
 		o.cannot("cell cordon eu-1", "user list --workspace acme", "token create more", "raft snapshot save control.snap")
 		c.Parley("backup", "keygen", "backup.key")

@@ -19,6 +19,9 @@ resource "parley_workspace" "acme" {
   depends_on  = [parley_cell.eu_1, parley_cell.us_1]
 
   allow_quorum_loss = true
+
+  weight          = 4
+  max_posts_per_s = 200.1
 }
 
 output "acme" {
@@ -40,6 +43,20 @@ func (m *module) expectOutput(t *testing.T, name, want string) {
 	t.Helper()
 	if got, err := m.run(t, "output", "-raw", name); err != nil || !strings.HasPrefix(got, want) {
 		t.Fatalf("output %s is %q (%v), want %q", name, got, err, want)
+	}
+}
+
+type workspaceLimits struct {
+	Weight   int
+	Posts    float64 `json:"max_posts_per_s"`
+	Requests float64 `json:"max_requests_per_s"`
+}
+
+func expectLimits(t *testing.T, c *cluster, want workspaceLimits) {
+	t.Helper()
+	var got workspaceLimits
+	if c.parley(t, &got, "workspace", "show", "acme"); got != want {
+		t.Errorf("the limits are %+v, want %+v", got, want)
 	}
 }
 
@@ -68,6 +85,8 @@ func TestStandby(t *testing.T) {
 		t.Errorf("the apply after a failover must warn and change only the name:\n%s", out)
 	}
 	m.expectOutput(t, "acme", "us-1 us ")
+	expectLimits(t, c, workspaceLimits{Weight: 4, Posts: 200.1})
+	m.edit(t, "acme", "max_posts_per_s = 200.1", "max_requests_per_s = 500") // applied with the next change
 
 	// Accept the new place. The apply waits for the standby in the restarted cell.
 	c.startCell(t, "eu", "eu-1")
@@ -81,6 +100,7 @@ func TestStandby(t *testing.T) {
 		t.Errorf("accepting a failover must neither move nor warn:\n%s", out)
 	}
 	m.expectOutput(t, "acme", "us-1 us eu-1 ready 0")
+	expectLimits(t, c, workspaceLimits{Weight: 4, Requests: 500})
 
 	if out := reverse("us", "eu"); !strings.Contains(out, "acme will move from cell us-1 to cell eu-1") {
 		t.Errorf("the plan does not mention the failback:\n%s", out)

@@ -141,6 +141,8 @@ function fixtures(scenario: Control) {
       version: '2',
       createdUs: ago(60 * 24 * (n + 1)),
       connections: String((n * 37) % 900),
+      weight: n === 0 ? 4 : 1,
+      maxPostsPerS: n === 0 ? 200 : undefined,
       ...standbys[n % standbys.length],
     }
   })
@@ -236,6 +238,45 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
       return { sightings: some(all.sightings) }
     case 'ListTrends':
       return { trends: some(all.trends) }
+    case 'GetCellUsage':
+      if (scenario.outage) return {}
+      return {
+        reportedUs: us(all.now - 1400),
+        ageUs: '1400000',
+        cores: 8,
+        total: {
+          cost: 6.4,
+          costByClass: { search: 5.2, read: 1.2 },
+          requestsPerS: 2410,
+          bytesPerS: 9e6,
+          shedPerS: 38,
+          limitedPerS: 12.3,
+          throttled: 0.93,
+        },
+        workspaces: [
+          {
+            cost: 5.2,
+            costByClass: { search: 5.1, read: 0.1 },
+            requestsPerS: 310,
+            bytesPerS: 2.1e6,
+            shedPerS: 38,
+            throttled: 0.93,
+          },
+          {
+            cost: 0.64,
+            costByClass: { post: 0.5, read: 0.14 },
+            requestsPerS: 1290.4,
+            bytesPerS: 740e3,
+            limitedPerS: 12.3,
+          },
+          { cost: 0.08, costByClass: { bulk: 0.08 }, requestsPerS: 21, bytesPerS: 5.5e6 },
+        ].map((usage, n) => ({
+          workspace: all.workspaces[n]?.id,
+          slug: all.workspaces[n]?.slug,
+          weight: 1 + n,
+          usage,
+        })),
+      }
     case 'ListMigrations':
       return { migrations: some(all.moves).filter((m) => !body.workspace || m.workspace === body.workspace) }
     case 'ListConvoys':
@@ -319,6 +360,14 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
         id: 'P1',
         cells: some(all.cells).map((c, n) => ({ cell: c.id, before: 0.5 + n / 3, after: 1 })),
         moves: [{ workspace: 'W2', slug: 'team-3', from: 'eu-3', to: 'eu-1', why: 'eu-3 has the highest load' }],
+        skipped: [
+          {
+            workspace: 'W1',
+            slug: 'team-1',
+            cell: 'eu-3',
+            why: 'throttled for 28 of the last 30 s; it is pinned to eu-3',
+          },
+        ],
       }
     case 'StartConvoy':
       return {

@@ -1,4 +1,4 @@
-import { call } from '../api/client'
+import { ApiError, call } from '../api/client'
 import type { MoveForecast, Workspace } from '../api/types'
 import { parseList } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
@@ -78,6 +78,42 @@ export const updateWorkspace = (w: Workspace): Action => ({
     return { lines: [i18n.t.results.changed(workspaceLabel(w))] }
   },
 })
+
+export const limitWorkspace = (w: Workspace): Action => {
+  const { t } = i18n
+  return {
+    title: t.actions.limitWorkspace,
+    scope: 'place',
+    fields: [
+      { key: 'weight', label: t.workspace.weight, hint: t.fields.weightHint, kind: 'number', api: 'weight' },
+      { key: 'posts', label: t.fields.maxPosts, hint: t.fields.zero, kind: 'number', api: 'max_posts_per_s' },
+      { key: 'requests', label: t.fields.maxRequests, hint: t.fields.zero, kind: 'number', api: 'max_requests_per_s' },
+    ],
+    values: {
+      weight: String(w.weight ?? 1),
+      posts: String(w.maxPostsPerS ?? ''),
+      requests: String(w.maxRequestsPerS ?? ''),
+    },
+    async run(v, mutation) {
+      const weight = text(v, 'weight') || '1'
+      if (!/^\d{1,3}$/.test(weight)) throw new ApiError(t.fields.weightHint, 'invalid', 'weight')
+      // JSON would turn NaN into null, which leaves the limit unchanged. A comma may be a thousands separator.
+      const perSecond = (key: string, api: string) => {
+        const n = Number(text(v, key))
+        if (!Number.isFinite(n)) throw new ApiError(t.fields.notANumber, 'invalid', api)
+        return n
+      }
+      await call('UpdateWorkspace', {
+        workspace: w.id,
+        weight: Number(weight),
+        maxPostsPerS: perSecond('posts', 'max_posts_per_s'),
+        maxRequestsPerS: perSecond('requests', 'max_requests_per_s'),
+        mutation: { ...mutation, expectedVersion: w.version },
+      })
+      return { lines: [t.results.changed(workspaceLabel(w)), t.results.limitsPerProcess] }
+    },
+  }
+}
 
 export const protectWorkspace = (w: Workspace): Action => ({
   title: w.protected ? i18n.t.actions.unprotect : i18n.t.actions.protect,

@@ -245,6 +245,7 @@ export interface ControlService {
   DeleteCell: [DeleteCellRequest, DeleteCellResponse]
   RemoveLostCell: [RemoveLostCellRequest, RemoveLostCellResponse]
   GetCellContents: [GetCellContentsRequest, GetCellContentsResponse]
+  GetCellUsage: [GetCellUsageRequest, GetCellUsageResponse]
   ListWorkspaces: [ListWorkspacesRequest, ListWorkspacesResponse]
   GetWorkspace: [GetWorkspaceRequest, GetWorkspaceResponse]
   CreateWorkspace: [CreateWorkspaceRequest, CreateWorkspaceResponse]
@@ -368,6 +369,9 @@ export interface Workspace {
   retainedCopies?: RetainedCopy[]
   promoting?: boolean
   unplacedReason?: string
+  weight?: number
+  maxPostsPerS?: number
+  maxRequestsPerS?: number
 }
 
 export interface PlacementPolicy {
@@ -509,6 +513,14 @@ export interface PlanRebalanceResponse {
   madeUs?: Digits
   moves?: PlannedMove[]
   cells?: CellHeat[]
+  skipped?: SkippedMove[]
+}
+
+export interface SkippedMove {
+  workspace?: string
+  slug?: string
+  cell?: string
+  why?: string
 }
 
 export interface PlannedMove {
@@ -837,6 +849,9 @@ export interface UpdateWorkspaceRequest {
   mutation?: Mutation
   standbyPolicy?: string
   allowQuorumLoss?: boolean
+  weight?: number
+  maxPostsPerS?: number
+  maxRequestsPerS?: number
 }
 
 export interface UpdateWorkspaceResponse {
@@ -1366,4 +1381,44 @@ export interface DiscardCopyRequest {
 export interface DiscardCopyResponse {
   done?: Done
   copy?: RetainedCopy
+}
+
+export interface GetCellUsageRequest {
+  cell?: string
+}
+
+export interface GetCellUsageResponse {
+  reportedUs?: Digits
+  ageUs?: Digits
+  periodUs?: Digits
+  cores?: number
+  total?: Usage
+  workspaces?: WorkspaceUsage[]
+}
+
+export interface WorkspaceUsage {
+  workspace?: string
+  slug?: string
+  usage?: Usage
+  weight?: number
+  maxPostsPerS?: number
+  maxRequestsPerS?: number
+}
+
+export interface Usage {
+  cost?: number
+  costByClass?: CostByClass
+  requestsPerS?: number
+  shedPerS?: number
+  limitedPerS?: number
+  bytesPerS?: number
+  throttled?: number
+}
+
+export interface CostByClass {
+  post?: number
+  read?: number
+  signIn?: number
+  search?: number
+  bulk?: number
 }

@@ -3,7 +3,7 @@
   import { failover } from '../actions/standby'
   import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/topology'
   import { listAll } from '../api/client'
-  import type { CellHeat, Workspace } from '../api/types'
+  import type { CellHeat, SkippedMove, Workspace } from '../api/types'
   import { drainOf, trends, type Fleet } from '../model/fleet.svelte'
   import { formatLabels } from '../model/format'
   import { Poller } from '../model/poller.svelte'
@@ -14,6 +14,7 @@
   import Actions from '../parts/Actions.svelte'
   import Partners from '../parts/Partners.svelte'
   import Scroll from '../parts/Scroll.svelte'
+  import Usage from '../parts/Usage.svelte'
 
   /** The cell details page: utilization, load history and busiest workspaces. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
@@ -48,7 +49,7 @@
 
   const details = $derived.by(() => {
     const of = id
-    return new Poller<{ heat: CellHeat[]; busiest: Workspace[] }>(async (rpc) => {
+    return new Poller<{ heat: CellHeat[]; skipped: SkippedMove[]; busiest: Workspace[] }>(async (rpc) => {
       const [plan, list] = await Promise.all([
         rpc('PlanRebalance', {}),
         listAll(async (token) => {
@@ -59,6 +60,7 @@
       const online = (w: Workspace) => Number(w.connections ?? 0)
       return {
         heat: plan.cells ?? [],
+        skipped: (plan.skipped ?? []).filter((s) => s.cell === of),
         busiest: list
           .filter((w) => online(w) > 0)
           .sort((a, b) => online(b) - online(a))
@@ -169,6 +171,8 @@
     </Scroll>
     {#if Object.keys(cell.labels ?? {}).length}<p class="quiet">{t.cell.labels}: {formatLabels(cell.labels)}</p>{/if}
   </section>
+
+  <Usage cell={id} skipped={details.value?.skipped ?? []} />
 
   <Partners {cell} />
 

@@ -1,7 +1,13 @@
 <script lang="ts">
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { deleteWorkspace, moveWorkspace, protectWorkspace, updateWorkspace } from '../actions/workspaces'
+  import {
+    deleteWorkspace,
+    limitWorkspace,
+    moveWorkspace,
+    protectWorkspace,
+    updateWorkspace,
+  } from '../actions/workspaces'
   import type { Migration, Verdict, Workspace } from '../api/types'
   import type { Fleet } from '../model/fleet.svelte'
   import { Poller } from '../model/poller.svelte'
@@ -53,7 +59,13 @@
       <Actions
         main
         of={w.slug ?? ''}
-        actions={[moveWorkspace(w, cells), updateWorkspace(w), protectWorkspace(w), deleteWorkspace(w)]}
+        actions={[
+          moveWorkspace(w, cells),
+          updateWorkspace(w),
+          limitWorkspace(w),
+          protectWorkspace(w),
+          deleteWorkspace(w),
+        ]}
         done={poller.refresh}
       />
     </div>
@@ -88,6 +100,18 @@
       <div>
         <dt>{t.workspace.residency}</dt>
         <dd>{(w.residency ?? []).join(', ') || t.workspace.anyRegion}</dd>
+      </div>
+      <div>
+        <dt>{t.workspace.weight}</dt>
+        <dd>{f.count(w.weight ?? 1)}</dd>
+      </div>
+      <div>
+        <dt>{t.fields.maxPosts}</dt>
+        <dd>{w.maxPostsPerS ? f.rate(w.maxPostsPerS) : t.noLimit}</dd>
+      </div>
+      <div>
+        <dt>{t.fields.maxRequests}</dt>
+        <dd>{w.maxRequestsPerS ? f.rate(w.maxRequestsPerS) : t.noLimit}</dd>
       </div>
       {#if w.pin}<div>
           <dt>{t.workspace.pin}</dt>

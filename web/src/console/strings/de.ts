@@ -116,6 +116,31 @@ export const de: Strings = {
     gone: (id) => `Zelle ${id} nicht gefunden`,
   },
 
+  usage: {
+    title: 'Workspaces mit dem höchsten Aufwand',
+    cost: 'Aufwand/s',
+    share: 'Anteil',
+    topClass: 'Überwiegend',
+    classes: {
+      post: 'Nachrichten',
+      read: 'Lesezugriffe',
+      signIn: 'Anmeldungen',
+      search: 'Suchen',
+      bulk: 'Übertragungen',
+    },
+    requests: 'Anfragen/s',
+    bytes: 'Daten/s',
+    shed: 'Abgewiesen/s',
+    limited: 'Über Limit/s',
+    throttled: 'Gedrosselt',
+    all: 'Alle Workspaces',
+    explanation: (age: string) =>
+      `Der Aufwand ist die geschätzte Prozessor- und Datenbankzeit. Bei Überlast warten Anfragen (gedrosselt) oder werden abgewiesen. Der Bericht ist ${age} alt.`,
+    noReport: 'Die Zelle hat ihre Nutzung zuletzt nicht gemeldet.',
+    noRequests: 'Keine Anfragen in den letzten Sekunden.',
+    skipped: (slug: string, why: string) => `Der Lastausgleich migriert ${slug} nicht: ${why}.`,
+  },
+
   workspace: {
     title: 'Workspace',
     search: 'Nach Name oder ID suchen',
@@ -136,6 +161,7 @@ export const de: Strings = {
     anyRegion: 'Jede Region',
     pin: 'An Zelle gebunden',
     group: 'Anti-Affinitätsgruppe',
+    weight: 'Gewicht',
     none: 'Noch keine Workspaces.',
     noHit: 'Keine Workspaces entsprechen den Filtern.',
     why: 'Details zur Platzierung',
@@ -342,6 +368,9 @@ export const de: Strings = {
     maxWorkspaces: 'Max. Workspaces',
     maxConnections: 'Max. Verbindungen',
     maxPosts: 'Max. Nachrichten pro Sekunde',
+    maxRequests: 'Max. sonstige Anfragen pro Sekunde',
+    weightHint: 'Anteil an einer ausgelasteten Zelle im Verhältnis zu anderen Workspaces, von 1 bis 100',
+    notANumber: 'Erwartet wird eine Zahl wie 200 oder 0.5.',
     zero: 'Leer lassen für unbegrenzt',
     labels: 'Labels',
     labelsHint: 'Beispiel: rack=b, disk=ssd',
@@ -391,6 +420,7 @@ export const de: Strings = {
     deleteCell: 'Zelle löschen',
     createWorkspace: 'Workspace anlegen',
     updateWorkspace: 'Workspace bearbeiten',
+    limitWorkspace: 'Gewicht und Limits bearbeiten',
     moveWorkspace: 'Workspace migrieren',
     setStandby: 'Standby festlegen',
     failoverWorkspace: 'Failover des Workspace',
@@ -417,6 +447,7 @@ export const de: Strings = {
     region: (id) => `Region ${id} wird angelegt.`,
     cell: (id, region) => `Zelle ${id} wird in Region ${region} angelegt und nimmt neue Workspaces an.`,
     changed: (what) => `${what} wird geändert.`,
+    limitsPerProcess: 'Jeder Prozess der Zelle wendet die Limits innerhalb von Sekunden für sich an.',
     gone: (what) => `${what} wird gelöscht.`,
     cordoned: (cell) =>
       `Zelle ${cell} nimmt keine neuen Workspaces mehr an. Bestehende Workspaces sind nicht betroffen.`,
@@ -445,7 +476,7 @@ export const de: Strings = {
     balanced:
       'Kein Lastausgleich möglich: Die Last ist bereits gleichmäßig verteilt, oder die aktivsten Workspaces können nicht migriert werden.',
     automatic:
-      'Die Control Plane migriert Workspaces automatisch, wenn eine Zelle deutlich stärker ausgelastet ist als die anderen ihrer Region.',
+      'Die Control Plane migriert Workspaces automatisch, wenn eine Zelle deutlich stärker ausgelastet ist als die anderen ihrer Region oder einen Workspace anhaltend drosselt.',
     manual: 'Workspaces werden nicht automatisch migriert.',
     leads: (node) =>
       `${node} wird Leader. Änderungen verzögern sich um etwa eine Sekunde. Der Chat ist nicht betroffen.`,

@@ -114,6 +114,25 @@ export const en = {
     gone: (id: string) => `Cell ${id} not found`,
   },
 
+  usage: {
+    title: 'Top workspaces by cost',
+    cost: 'Cost/s',
+    share: 'Share',
+    topClass: 'Mostly',
+    classes: { post: 'posts', read: 'reads', signIn: 'sign-ins', search: 'searches', bulk: 'transfers' },
+    requests: 'Requests/s',
+    bytes: 'Data/s',
+    shed: 'Shed/s',
+    limited: 'Rate-limited/s',
+    throttled: 'Throttled',
+    all: 'All workspaces',
+    explanation: (age: string) =>
+      `Cost is estimated processor and store time. During overload, requests wait (throttled) or are refused (shed). The report is ${age} old.`,
+    noReport: 'The cell has not reported its usage recently.',
+    noRequests: 'No requests in the last few seconds.',
+    skipped: (slug: string, why: string) => `Rebalancing does not move ${slug}: ${why}.`,
+  },
+
   workspace: {
     title: 'Workspace',
     search: 'Search by name or ID',
@@ -134,6 +153,7 @@ export const en = {
     anyRegion: 'Any region',
     pin: 'Pinned to cell',
     group: 'Anti-affinity group',
+    weight: 'Weight',
     none: 'No workspaces yet.',
     noHit: 'No workspaces match your filters.',
     why: 'Placement details',
@@ -340,6 +360,9 @@ export const en = {
     maxWorkspaces: 'Max workspaces',
     maxConnections: 'Max connections',
     maxPosts: 'Max messages per second',
+    maxRequests: 'Max other requests per second',
+    weightHint: 'Share of a busy cell relative to other workspaces, from 1 to 100',
+    notANumber: 'Enter a number such as 200 or 0.5.',
     zero: 'Leave empty for no limit',
     labels: 'Labels',
     labelsHint: 'Example: rack=b, disk=ssd',
@@ -389,6 +412,7 @@ export const en = {
     deleteCell: 'Delete cell',
     createWorkspace: 'Create workspace',
     updateWorkspace: 'Edit workspace',
+    limitWorkspace: 'Edit weight and limits',
     moveWorkspace: 'Move workspace',
     setStandby: 'Set standby',
     failoverWorkspace: 'Fail over workspace',
@@ -416,6 +440,7 @@ export const en = {
     cell: (id: string, region: string) =>
       `Cell ${id} will be created in region ${region} and will accept new workspaces.`,
     changed: (what: string) => `${what} will be updated.`,
+    limitsPerProcess: 'Each process of its cell applies the limits separately, within seconds.',
     gone: (what: string) => `${what} will be deleted.`,
     cordoned: (cell: string) =>
       `Cell ${cell} will stop accepting new workspaces. Existing workspaces are not affected.`,
@@ -442,7 +467,7 @@ export const en = {
       `Workspace ${slug} and its data will be permanently deleted. All its users will lose access.`,
     balanced: 'Nothing to rebalance. Load is already even, or the busiest workspaces cannot be moved.',
     automatic:
-      'The control plane will move workspaces automatically when a cell has much more load than the others in its region.',
+      'The control plane will move workspaces automatically when a cell has much more load than the others in its region, or keeps throttling a workspace.',
     manual: 'Workspaces will not be moved automatically.',
     leads: (node: string) =>
       `${node} will become the leader. Control plane changes pause for about a second. Chat is not affected.`,

@@ -616,8 +616,15 @@ type Workspace struct {
 	Promoting bool `protobuf:"varint,23,opt,name=promoting,proto3" json:"promoting,omitempty"`
 	// Why a workspace that should have a standby has none.
 	UnplacedReason string `protobuf:"bytes,24,opt,name=unplaced_reason,json=unplacedReason,proto3" json:"unplaced_reason,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The workspace's share of a busy cell relative to other workspaces: 1 to 100. In a request, 0
+	// means 1. In a response, 0 means that the node's build does not support weights and limits.
+	Weight int32 `protobuf:"varint,25,opt,name=weight,proto3" json:"weight,omitempty"`
+	// Rate limits for posts and for all other requests, in each process of the cell: 0.1 to
+	// 1,000,000; 0 = no limit.
+	MaxPostsPerS    float64 `protobuf:"fixed64,26,opt,name=max_posts_per_s,json=maxPostsPerS,proto3" json:"max_posts_per_s,omitempty"`
+	MaxRequestsPerS float64 `protobuf:"fixed64,27,opt,name=max_requests_per_s,json=maxRequestsPerS,proto3" json:"max_requests_per_s,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -818,9 +825,31 @@ func (x *Workspace) GetUnplacedReason() string {
 	return ""
 }
 
+func (x *Workspace) GetWeight() int32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Workspace) GetMaxPostsPerS() float64 {
+	if x != nil {
+		return x.MaxPostsPerS
+	}
+	return 0
+}
+
+func (x *Workspace) GetMaxRequestsPerS() float64 {
+	if x != nil {
+		return x.MaxRequestsPerS
+	}
+	return 0
+}
+
 type PlacementPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Move workspaces automatically when a cell is much busier than the others in its region.
+	// Move workspaces automatically when a cell is much busier than the others in its region, or
+	// keeps throttling a workspace.
 	Automatic bool `protobuf:"varint,1,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Maximum number of automatic moves in any hour: 1 to 10,000; 0 = 20.
 	MovesPerHour int32 `protobuf:"varint,2,opt,name=moves_per_hour,json=movesPerHour,proto3" json:"moves_per_hour,omitempty"`
@@ -2132,10 +2161,12 @@ func (x *PlanRebalanceRequest) GetMovesMax() int32 {
 type PlanRebalanceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Derived from the moves, so identical plans have the same ID. Empty if there is nothing to move.
-	Id            string         `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	MadeUs        int64          `protobuf:"varint,2,opt,name=made_us,json=madeUs,proto3" json:"made_us,omitempty"`
-	Moves         []*PlannedMove `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`
-	Cells         []*CellHeat    `protobuf:"bytes,4,rep,name=cells,proto3" json:"cells,omitempty"`
+	Id     string         `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	MadeUs int64          `protobuf:"varint,2,opt,name=made_us,json=madeUs,proto3" json:"made_us,omitempty"`
+	Moves  []*PlannedMove `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`
+	Cells  []*CellHeat    `protobuf:"bytes,4,rep,name=cells,proto3" json:"cells,omitempty"`
+	// The throttled workspaces that the plan does not move.
+	Skipped       []*SkippedMove `protobuf:"bytes,5,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2198,6 +2229,81 @@ func (x *PlanRebalanceResponse) GetCells() []*CellHeat {
 	return nil
 }
 
+func (x *PlanRebalanceResponse) GetSkipped() []*SkippedMove {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+type SkippedMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Slug          string                 `protobuf:"bytes,2,opt,name=slug,proto3" json:"slug,omitempty"`
+	Cell          string                 `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Why           string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkippedMove) Reset() {
+	*x = SkippedMove{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkippedMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkippedMove) ProtoMessage() {}
+
+func (x *SkippedMove) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkippedMove.ProtoReflect.Descriptor instead.
+func (*SkippedMove) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *SkippedMove) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *SkippedMove) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *SkippedMove) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *SkippedMove) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
 type PlannedMove struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -2219,7 +2325,7 @@ type PlannedMove struct {
 
 func (x *PlannedMove) Reset() {
 	*x = PlannedMove{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2337,7 @@ func (x *PlannedMove) String() string {
 func (*PlannedMove) ProtoMessage() {}
 
 func (x *PlannedMove) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2350,7 @@ func (x *PlannedMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedMove.ProtoReflect.Descriptor instead.
 func (*PlannedMove) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PlannedMove) GetWorkspace() string {
@@ -2337,7 +2443,7 @@ type CellHeat struct {
 
 func (x *CellHeat) Reset() {
 	*x = CellHeat{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2455,7 @@ func (x *CellHeat) String() string {
 func (*CellHeat) ProtoMessage() {}
 
 func (x *CellHeat) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2468,7 @@ func (x *CellHeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellHeat.ProtoReflect.Descriptor instead.
 func (*CellHeat) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CellHeat) GetCell() string {
@@ -2418,7 +2524,7 @@ type Convoy struct {
 
 func (x *Convoy) Reset() {
 	*x = Convoy{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2536,7 @@ func (x *Convoy) String() string {
 func (*Convoy) ProtoMessage() {}
 
 func (x *Convoy) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2549,7 @@ func (x *Convoy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convoy.ProtoReflect.Descriptor instead.
 func (*Convoy) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Convoy) GetId() string {
@@ -2555,7 +2661,7 @@ type StartConvoyRequest struct {
 
 func (x *StartConvoyRequest) Reset() {
 	*x = StartConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2673,7 @@ func (x *StartConvoyRequest) String() string {
 func (*StartConvoyRequest) ProtoMessage() {}
 
 func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2686,7 @@ func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StartConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartConvoyRequest) GetConvoy() *Convoy {
@@ -2608,7 +2714,7 @@ type StartConvoyResponse struct {
 
 func (x *StartConvoyResponse) Reset() {
 	*x = StartConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2726,7 @@ func (x *StartConvoyResponse) String() string {
 func (*StartConvoyResponse) ProtoMessage() {}
 
 func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2739,7 @@ func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StartConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StartConvoyResponse) GetConvoy() *Convoy {
@@ -2658,7 +2764,7 @@ type ListConvoysRequest struct {
 
 func (x *ListConvoysRequest) Reset() {
 	*x = ListConvoysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +2776,7 @@ func (x *ListConvoysRequest) String() string {
 func (*ListConvoysRequest) ProtoMessage() {}
 
 func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +2789,7 @@ func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysRequest.ProtoReflect.Descriptor instead.
 func (*ListConvoysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
 }
 
 type ListConvoysResponse struct {
@@ -2695,7 +2801,7 @@ type ListConvoysResponse struct {
 
 func (x *ListConvoysResponse) Reset() {
 	*x = ListConvoysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2813,7 @@ func (x *ListConvoysResponse) String() string {
 func (*ListConvoysResponse) ProtoMessage() {}
 
 func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2826,7 @@ func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysResponse.ProtoReflect.Descriptor instead.
 func (*ListConvoysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListConvoysResponse) GetConvoys() []*Convoy {
@@ -2740,7 +2846,7 @@ type StopConvoyRequest struct {
 
 func (x *StopConvoyRequest) Reset() {
 	*x = StopConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2858,7 @@ func (x *StopConvoyRequest) String() string {
 func (*StopConvoyRequest) ProtoMessage() {}
 
 func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2871,7 @@ func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StopConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StopConvoyRequest) GetId() string {
@@ -2791,7 +2897,7 @@ type StopConvoyResponse struct {
 
 func (x *StopConvoyResponse) Reset() {
 	*x = StopConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +2909,7 @@ func (x *StopConvoyResponse) String() string {
 func (*StopConvoyResponse) ProtoMessage() {}
 
 func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +2922,7 @@ func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StopConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StopConvoyResponse) GetConvoy() *Convoy {
@@ -2838,7 +2944,7 @@ type UndrainRequest struct {
 
 func (x *UndrainRequest) Reset() {
 	*x = UndrainRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2956,7 @@ func (x *UndrainRequest) String() string {
 func (*UndrainRequest) ProtoMessage() {}
 
 func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2969,7 @@ func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainRequest.ProtoReflect.Descriptor instead.
 func (*UndrainRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UndrainRequest) GetCell() string {
@@ -2897,7 +3003,7 @@ type UndrainResponse struct {
 
 func (x *UndrainResponse) Reset() {
 	*x = UndrainResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3015,7 @@ func (x *UndrainResponse) String() string {
 func (*UndrainResponse) ProtoMessage() {}
 
 func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3028,7 @@ func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainResponse.ProtoReflect.Descriptor instead.
 func (*UndrainResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UndrainResponse) GetMigrations() []*Migration {
@@ -2942,7 +3048,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3060,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3073,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Edge) GetId() string {
@@ -2999,7 +3105,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3117,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3130,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Sighting) GetRegion() string {
@@ -3063,7 +3169,7 @@ type ListSightingsRequest struct {
 
 func (x *ListSightingsRequest) Reset() {
 	*x = ListSightingsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3181,7 @@ func (x *ListSightingsRequest) String() string {
 func (*ListSightingsRequest) ProtoMessage() {}
 
 func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3194,7 @@ func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSightingsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
 }
 
 type ListSightingsResponse struct {
@@ -3100,7 +3206,7 @@ type ListSightingsResponse struct {
 
 func (x *ListSightingsResponse) Reset() {
 	*x = ListSightingsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3218,7 @@ func (x *ListSightingsResponse) String() string {
 func (*ListSightingsResponse) ProtoMessage() {}
 
 func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3231,7 @@ func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsResponse.ProtoReflect.Descriptor instead.
 func (*ListSightingsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListSightingsResponse) GetSightings() []*Sighting {
@@ -3150,7 +3256,7 @@ type Trend struct {
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3268,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3281,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Trend) GetCell() string {
@@ -3221,7 +3327,7 @@ type ListTrendsRequest struct {
 
 func (x *ListTrendsRequest) Reset() {
 	*x = ListTrendsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3339,7 @@ func (x *ListTrendsRequest) String() string {
 func (*ListTrendsRequest) ProtoMessage() {}
 
 func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3352,7 @@ func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
 }
 
 type ListTrendsResponse struct {
@@ -3258,7 +3364,7 @@ type ListTrendsResponse struct {
 
 func (x *ListTrendsResponse) Reset() {
 	*x = ListTrendsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3376,7 @@ func (x *ListTrendsResponse) String() string {
 func (*ListTrendsResponse) ProtoMessage() {}
 
 func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3389,7 @@ func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ListTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListTrendsResponse) GetTrends() []*Trend {
@@ -3303,7 +3409,7 @@ type CreateConsoleLinkRequest struct {
 
 func (x *CreateConsoleLinkRequest) Reset() {
 	*x = CreateConsoleLinkRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3421,7 @@ func (x *CreateConsoleLinkRequest) String() string {
 func (*CreateConsoleLinkRequest) ProtoMessage() {}
 
 func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3434,7 @@ func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateConsoleLinkRequest) GetTtlSeconds() int64 {
@@ -3349,7 +3455,7 @@ type CreateConsoleLinkResponse struct {
 
 func (x *CreateConsoleLinkResponse) Reset() {
 	*x = CreateConsoleLinkResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3467,7 @@ func (x *CreateConsoleLinkResponse) String() string {
 func (*CreateConsoleLinkResponse) ProtoMessage() {}
 
 func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3480,7 @@ func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateConsoleLinkResponse) GetSecret() string {
@@ -3409,7 +3515,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3527,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3540,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListMigrationsRequest) GetPage() *Page {
@@ -3461,7 +3567,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3579,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3592,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*Migration {
@@ -3512,7 +3618,7 @@ type GetMigrationRequest struct {
 
 func (x *GetMigrationRequest) Reset() {
 	*x = GetMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3630,7 @@ func (x *GetMigrationRequest) String() string {
 func (*GetMigrationRequest) ProtoMessage() {}
 
 func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3643,7 @@ func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationRequest.ProtoReflect.Descriptor instead.
 func (*GetMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetMigrationRequest) GetNumber() uint64 {
@@ -3556,7 +3662,7 @@ type GetMigrationResponse struct {
 
 func (x *GetMigrationResponse) Reset() {
 	*x = GetMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3674,7 @@ func (x *GetMigrationResponse) String() string {
 func (*GetMigrationResponse) ProtoMessage() {}
 
 func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3687,7 @@ func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationResponse.ProtoReflect.Descriptor instead.
 func (*GetMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetMigrationResponse) GetMigration() *Migration {
@@ -3601,7 +3707,7 @@ type CancelMigrationRequest struct {
 
 func (x *CancelMigrationRequest) Reset() {
 	*x = CancelMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +3719,7 @@ func (x *CancelMigrationRequest) String() string {
 func (*CancelMigrationRequest) ProtoMessage() {}
 
 func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +3732,7 @@ func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationRequest.ProtoReflect.Descriptor instead.
 func (*CancelMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelMigrationRequest) GetNumber() uint64 {
@@ -3653,7 +3759,7 @@ type CancelMigrationResponse struct {
 
 func (x *CancelMigrationResponse) Reset() {
 	*x = CancelMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3771,7 @@ func (x *CancelMigrationResponse) String() string {
 func (*CancelMigrationResponse) ProtoMessage() {}
 
 func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3784,7 @@ func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationResponse.ProtoReflect.Descriptor instead.
 func (*CancelMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelMigrationResponse) GetMigration() *Migration {
@@ -3709,7 +3815,7 @@ type TuneMigrationRequest struct {
 
 func (x *TuneMigrationRequest) Reset() {
 	*x = TuneMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3827,7 @@ func (x *TuneMigrationRequest) String() string {
 func (*TuneMigrationRequest) ProtoMessage() {}
 
 func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3840,7 @@ func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationRequest.ProtoReflect.Descriptor instead.
 func (*TuneMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TuneMigrationRequest) GetNumber() uint64 {
@@ -3782,7 +3888,7 @@ type TuneMigrationResponse struct {
 
 func (x *TuneMigrationResponse) Reset() {
 	*x = TuneMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3900,7 @@ func (x *TuneMigrationResponse) String() string {
 func (*TuneMigrationResponse) ProtoMessage() {}
 
 func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3913,7 @@ func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationResponse.ProtoReflect.Descriptor instead.
 func (*TuneMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TuneMigrationResponse) GetMigration() *Migration {
@@ -3834,7 +3940,7 @@ type FinalizeMigrationRequest struct {
 
 func (x *FinalizeMigrationRequest) Reset() {
 	*x = FinalizeMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3952,7 @@ func (x *FinalizeMigrationRequest) String() string {
 func (*FinalizeMigrationRequest) ProtoMessage() {}
 
 func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3965,7 @@ func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FinalizeMigrationRequest) GetNumber() uint64 {
@@ -3886,7 +3992,7 @@ type FinalizeMigrationResponse struct {
 
 func (x *FinalizeMigrationResponse) Reset() {
 	*x = FinalizeMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3898,7 +4004,7 @@ func (x *FinalizeMigrationResponse) String() string {
 func (*FinalizeMigrationResponse) ProtoMessage() {}
 
 func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3911,7 +4017,7 @@ func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FinalizeMigrationResponse) GetMigration() *Migration {
@@ -3936,7 +4042,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4054,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4067,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
 }
 
 type GetStatusResponse struct {
@@ -3981,7 +4087,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3993,7 +4099,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4006,7 +4112,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetStatusResponse) GetNode() string {
@@ -4060,7 +4166,7 @@ type ListRegionsRequest struct {
 
 func (x *ListRegionsRequest) Reset() {
 	*x = ListRegionsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4178,7 @@ func (x *ListRegionsRequest) String() string {
 func (*ListRegionsRequest) ProtoMessage() {}
 
 func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4191,7 @@ func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsRequest.ProtoReflect.Descriptor instead.
 func (*ListRegionsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListRegionsRequest) GetPage() *Page {
@@ -4105,7 +4211,7 @@ type ListRegionsResponse struct {
 
 func (x *ListRegionsResponse) Reset() {
 	*x = ListRegionsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4117,7 +4223,7 @@ func (x *ListRegionsResponse) String() string {
 func (*ListRegionsResponse) ProtoMessage() {}
 
 func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4130,7 +4236,7 @@ func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsResponse.ProtoReflect.Descriptor instead.
 func (*ListRegionsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListRegionsResponse) GetRegions() []*Region {
@@ -4156,7 +4262,7 @@ type GetRegionRequest struct {
 
 func (x *GetRegionRequest) Reset() {
 	*x = GetRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4274,7 @@ func (x *GetRegionRequest) String() string {
 func (*GetRegionRequest) ProtoMessage() {}
 
 func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4287,7 @@ func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionRequest.ProtoReflect.Descriptor instead.
 func (*GetRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetRegionRequest) GetId() string {
@@ -4200,7 +4306,7 @@ type GetRegionResponse struct {
 
 func (x *GetRegionResponse) Reset() {
 	*x = GetRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4212,7 +4318,7 @@ func (x *GetRegionResponse) String() string {
 func (*GetRegionResponse) ProtoMessage() {}
 
 func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4225,7 +4331,7 @@ func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionResponse.ProtoReflect.Descriptor instead.
 func (*GetRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetRegionResponse) GetRegion() *Region {
@@ -4245,7 +4351,7 @@ type CreateRegionRequest struct {
 
 func (x *CreateRegionRequest) Reset() {
 	*x = CreateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4363,7 @@ func (x *CreateRegionRequest) String() string {
 func (*CreateRegionRequest) ProtoMessage() {}
 
 func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4376,7 @@ func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionRequest.ProtoReflect.Descriptor instead.
 func (*CreateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateRegionRequest) GetRegion() *Region {
@@ -4297,7 +4403,7 @@ type CreateRegionResponse struct {
 
 func (x *CreateRegionResponse) Reset() {
 	*x = CreateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4415,7 @@ func (x *CreateRegionResponse) String() string {
 func (*CreateRegionResponse) ProtoMessage() {}
 
 func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4428,7 @@ func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionResponse.ProtoReflect.Descriptor instead.
 func (*CreateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateRegionResponse) GetRegion() *Region {
@@ -4351,7 +4457,7 @@ type UpdateRegionRequest struct {
 
 func (x *UpdateRegionRequest) Reset() {
 	*x = UpdateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4363,7 +4469,7 @@ func (x *UpdateRegionRequest) String() string {
 func (*UpdateRegionRequest) ProtoMessage() {}
 
 func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4376,7 +4482,7 @@ func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UpdateRegionRequest) GetId() string {
@@ -4410,7 +4516,7 @@ type UpdateRegionResponse struct {
 
 func (x *UpdateRegionResponse) Reset() {
 	*x = UpdateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4528,7 @@ func (x *UpdateRegionResponse) String() string {
 func (*UpdateRegionResponse) ProtoMessage() {}
 
 func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4541,7 @@ func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UpdateRegionResponse) GetRegion() *Region {
@@ -4462,7 +4568,7 @@ type DeleteRegionRequest struct {
 
 func (x *DeleteRegionRequest) Reset() {
 	*x = DeleteRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4474,7 +4580,7 @@ func (x *DeleteRegionRequest) String() string {
 func (*DeleteRegionRequest) ProtoMessage() {}
 
 func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4487,7 +4593,7 @@ func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteRegionRequest) GetId() string {
@@ -4513,7 +4619,7 @@ type DeleteRegionResponse struct {
 
 func (x *DeleteRegionResponse) Reset() {
 	*x = DeleteRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4631,7 @@ func (x *DeleteRegionResponse) String() string {
 func (*DeleteRegionResponse) ProtoMessage() {}
 
 func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4644,7 @@ func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteRegionResponse) GetDone() *Done {
@@ -4557,7 +4663,7 @@ type ListCellsRequest struct {
 
 func (x *ListCellsRequest) Reset() {
 	*x = ListCellsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4569,7 +4675,7 @@ func (x *ListCellsRequest) String() string {
 func (*ListCellsRequest) ProtoMessage() {}
 
 func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4582,7 +4688,7 @@ func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsRequest.ProtoReflect.Descriptor instead.
 func (*ListCellsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListCellsRequest) GetPage() *Page {
@@ -4602,7 +4708,7 @@ type ListCellsResponse struct {
 
 func (x *ListCellsResponse) Reset() {
 	*x = ListCellsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4720,7 @@ func (x *ListCellsResponse) String() string {
 func (*ListCellsResponse) ProtoMessage() {}
 
 func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4733,7 @@ func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsResponse.ProtoReflect.Descriptor instead.
 func (*ListCellsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListCellsResponse) GetCells() []*Cell {
@@ -4653,7 +4759,7 @@ type GetCellRequest struct {
 
 func (x *GetCellRequest) Reset() {
 	*x = GetCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4665,7 +4771,7 @@ func (x *GetCellRequest) String() string {
 func (*GetCellRequest) ProtoMessage() {}
 
 func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4678,7 +4784,7 @@ func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellRequest.ProtoReflect.Descriptor instead.
 func (*GetCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetCellRequest) GetId() string {
@@ -4697,7 +4803,7 @@ type GetCellResponse struct {
 
 func (x *GetCellResponse) Reset() {
 	*x = GetCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4815,7 @@ func (x *GetCellResponse) String() string {
 func (*GetCellResponse) ProtoMessage() {}
 
 func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4828,7 @@ func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellResponse.ProtoReflect.Descriptor instead.
 func (*GetCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetCellResponse) GetCell() *Cell {
@@ -4742,7 +4848,7 @@ type CreateCellRequest struct {
 
 func (x *CreateCellRequest) Reset() {
 	*x = CreateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4860,7 @@ func (x *CreateCellRequest) String() string {
 func (*CreateCellRequest) ProtoMessage() {}
 
 func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4873,7 @@ func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellRequest.ProtoReflect.Descriptor instead.
 func (*CreateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CreateCellRequest) GetCell() *Cell {
@@ -4794,7 +4900,7 @@ type CreateCellResponse struct {
 
 func (x *CreateCellResponse) Reset() {
 	*x = CreateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4912,7 @@ func (x *CreateCellResponse) String() string {
 func (*CreateCellResponse) ProtoMessage() {}
 
 func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4925,7 @@ func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellResponse.ProtoReflect.Descriptor instead.
 func (*CreateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CreateCellResponse) GetCell() *Cell {
@@ -4847,7 +4953,7 @@ type SetCellStateRequest struct {
 
 func (x *SetCellStateRequest) Reset() {
 	*x = SetCellStateRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4859,7 +4965,7 @@ func (x *SetCellStateRequest) String() string {
 func (*SetCellStateRequest) ProtoMessage() {}
 
 func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4872,7 +4978,7 @@ func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateRequest.ProtoReflect.Descriptor instead.
 func (*SetCellStateRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetCellStateRequest) GetId() string {
@@ -4906,7 +5012,7 @@ type SetCellStateResponse struct {
 
 func (x *SetCellStateResponse) Reset() {
 	*x = SetCellStateResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4918,7 +5024,7 @@ func (x *SetCellStateResponse) String() string {
 func (*SetCellStateResponse) ProtoMessage() {}
 
 func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4931,7 +5037,7 @@ func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateResponse.ProtoReflect.Descriptor instead.
 func (*SetCellStateResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetCellStateResponse) GetCell() *Cell {
@@ -4963,7 +5069,7 @@ type UpdateCellRequest struct {
 
 func (x *UpdateCellRequest) Reset() {
 	*x = UpdateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5081,7 @@ func (x *UpdateCellRequest) String() string {
 func (*UpdateCellRequest) ProtoMessage() {}
 
 func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5094,7 @@ func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UpdateCellRequest) GetId() string {
@@ -5036,7 +5142,7 @@ type UpdateCellResponse struct {
 
 func (x *UpdateCellResponse) Reset() {
 	*x = UpdateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5154,7 @@ func (x *UpdateCellResponse) String() string {
 func (*UpdateCellResponse) ProtoMessage() {}
 
 func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5167,7 @@ func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *UpdateCellResponse) GetCell() *Cell {
@@ -5088,7 +5194,7 @@ type DeleteCellRequest struct {
 
 func (x *DeleteCellRequest) Reset() {
 	*x = DeleteCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5100,7 +5206,7 @@ func (x *DeleteCellRequest) String() string {
 func (*DeleteCellRequest) ProtoMessage() {}
 
 func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5113,7 +5219,7 @@ func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeleteCellRequest) GetId() string {
@@ -5141,7 +5247,7 @@ type DeleteCellResponse struct {
 
 func (x *DeleteCellResponse) Reset() {
 	*x = DeleteCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5259,7 @@ func (x *DeleteCellResponse) String() string {
 func (*DeleteCellResponse) ProtoMessage() {}
 
 func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5272,7 @@ func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeleteCellResponse) GetDone() *Done {
@@ -5197,7 +5303,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5315,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5328,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListWorkspacesRequest) GetPage() *Page {
@@ -5263,7 +5369,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5275,7 +5381,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5288,7 +5394,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -5315,7 +5421,7 @@ type GetWorkspaceRequest struct {
 
 func (x *GetWorkspaceRequest) Reset() {
 	*x = GetWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5433,7 @@ func (x *GetWorkspaceRequest) String() string {
 func (*GetWorkspaceRequest) ProtoMessage() {}
 
 func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5446,7 @@ func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetWorkspaceRequest) GetWorkspace() string {
@@ -5359,7 +5465,7 @@ type GetWorkspaceResponse struct {
 
 func (x *GetWorkspaceResponse) Reset() {
 	*x = GetWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5371,7 +5477,7 @@ func (x *GetWorkspaceResponse) String() string {
 func (*GetWorkspaceResponse) ProtoMessage() {}
 
 func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5384,7 +5490,7 @@ func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5404,7 +5510,7 @@ type CreateWorkspaceRequest struct {
 
 func (x *CreateWorkspaceRequest) Reset() {
 	*x = CreateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5416,7 +5522,7 @@ func (x *CreateWorkspaceRequest) String() string {
 func (*CreateWorkspaceRequest) ProtoMessage() {}
 
 func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5429,7 +5535,7 @@ func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CreateWorkspaceRequest) GetWorkspace() *Workspace {
@@ -5459,7 +5565,7 @@ type CreateWorkspaceResponse struct {
 
 func (x *CreateWorkspaceResponse) Reset() {
 	*x = CreateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5577,7 @@ func (x *CreateWorkspaceResponse) String() string {
 func (*CreateWorkspaceResponse) ProtoMessage() {}
 
 func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5590,7 @@ func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CreateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5529,13 +5635,17 @@ type UpdateWorkspaceRequest struct {
 	// the standby, and the workspace is unprotected until the new one is ready.
 	StandbyPolicy   *string `protobuf:"bytes,8,opt,name=standby_policy,json=standbyPolicy,proto3,oneof" json:"standby_policy,omitempty"`
 	AllowQuorumLoss *bool   `protobuf:"varint,9,opt,name=allow_quorum_loss,json=allowQuorumLoss,proto3,oneof" json:"allow_quorum_loss,omitempty"`
+	// As in Workspace, except that the weight must not be 0.
+	Weight          *int32   `protobuf:"varint,10,opt,name=weight,proto3,oneof" json:"weight,omitempty"`
+	MaxPostsPerS    *float64 `protobuf:"fixed64,11,opt,name=max_posts_per_s,json=maxPostsPerS,proto3,oneof" json:"max_posts_per_s,omitempty"`
+	MaxRequestsPerS *float64 `protobuf:"fixed64,12,opt,name=max_requests_per_s,json=maxRequestsPerS,proto3,oneof" json:"max_requests_per_s,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *UpdateWorkspaceRequest) Reset() {
 	*x = UpdateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5657,7 @@ func (x *UpdateWorkspaceRequest) String() string {
 func (*UpdateWorkspaceRequest) ProtoMessage() {}
 
 func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5560,7 +5670,7 @@ func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *UpdateWorkspaceRequest) GetWorkspace() string {
@@ -5626,9 +5736,30 @@ func (x *UpdateWorkspaceRequest) GetAllowQuorumLoss() bool {
 	return false
 }
 
+func (x *UpdateWorkspaceRequest) GetWeight() int32 {
+	if x != nil && x.Weight != nil {
+		return *x.Weight
+	}
+	return 0
+}
+
+func (x *UpdateWorkspaceRequest) GetMaxPostsPerS() float64 {
+	if x != nil && x.MaxPostsPerS != nil {
+		return *x.MaxPostsPerS
+	}
+	return 0
+}
+
+func (x *UpdateWorkspaceRequest) GetMaxRequestsPerS() float64 {
+	if x != nil && x.MaxRequestsPerS != nil {
+		return *x.MaxRequestsPerS
+	}
+	return 0
+}
+
 type UpdateWorkspaceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In a dry run, only the standby fields show the change.
+	// In a dry run, only the standby fields, the weight and the limits show the change.
 	Workspace *Workspace `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Done      *Done      `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
 	// Set if placement chose a cell for the standby.
@@ -5641,7 +5772,7 @@ type UpdateWorkspaceResponse struct {
 
 func (x *UpdateWorkspaceResponse) Reset() {
 	*x = UpdateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +5784,7 @@ func (x *UpdateWorkspaceResponse) String() string {
 func (*UpdateWorkspaceResponse) ProtoMessage() {}
 
 func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +5797,7 @@ func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UpdateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5712,7 +5843,7 @@ type DeleteWorkspaceRequest struct {
 
 func (x *DeleteWorkspaceRequest) Reset() {
 	*x = DeleteWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +5855,7 @@ func (x *DeleteWorkspaceRequest) String() string {
 func (*DeleteWorkspaceRequest) ProtoMessage() {}
 
 func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +5868,7 @@ func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeleteWorkspaceRequest) GetWorkspace() string {
@@ -5772,7 +5903,7 @@ type DeleteWorkspaceResponse struct {
 
 func (x *DeleteWorkspaceResponse) Reset() {
 	*x = DeleteWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +5915,7 @@ func (x *DeleteWorkspaceResponse) String() string {
 func (*DeleteWorkspaceResponse) ProtoMessage() {}
 
 func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +5928,7 @@ func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeleteWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5822,7 +5953,7 @@ type GetPlacementPolicyRequest struct {
 
 func (x *GetPlacementPolicyRequest) Reset() {
 	*x = GetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5834,7 +5965,7 @@ func (x *GetPlacementPolicyRequest) String() string {
 func (*GetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5847,7 +5978,7 @@ func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
 }
 
 type GetPlacementPolicyResponse struct {
@@ -5859,7 +5990,7 @@ type GetPlacementPolicyResponse struct {
 
 func (x *GetPlacementPolicyResponse) Reset() {
 	*x = GetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5871,7 +6002,7 @@ func (x *GetPlacementPolicyResponse) String() string {
 func (*GetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5884,7 +6015,7 @@ func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -5904,7 +6035,7 @@ type SetPlacementPolicyRequest struct {
 
 func (x *SetPlacementPolicyRequest) Reset() {
 	*x = SetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5916,7 +6047,7 @@ func (x *SetPlacementPolicyRequest) String() string {
 func (*SetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5929,7 +6060,7 @@ func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetPlacementPolicyRequest) GetPolicy() *PlacementPolicy {
@@ -5956,7 +6087,7 @@ type SetPlacementPolicyResponse struct {
 
 func (x *SetPlacementPolicyResponse) Reset() {
 	*x = SetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5968,7 +6099,7 @@ func (x *SetPlacementPolicyResponse) String() string {
 func (*SetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5981,7 +6112,7 @@ func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -6008,7 +6139,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6151,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6164,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExplainPlacementRequest) GetWorkspace() string {
@@ -6055,7 +6186,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6067,7 +6198,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6080,7 +6211,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExplainPlacementResponse) GetWorkspace() *Workspace {
@@ -6122,7 +6253,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6134,7 +6265,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6147,7 +6278,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *IssueTokenRequest) GetWorkspace() string {
@@ -6196,7 +6327,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6208,7 +6339,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6221,7 +6352,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -6254,7 +6385,7 @@ type ListOperatorTokensRequest struct {
 
 func (x *ListOperatorTokensRequest) Reset() {
 	*x = ListOperatorTokensRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6266,7 +6397,7 @@ func (x *ListOperatorTokensRequest) String() string {
 func (*ListOperatorTokensRequest) ProtoMessage() {}
 
 func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6279,7 +6410,7 @@ func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListOperatorTokensRequest) GetPage() *Page {
@@ -6299,7 +6430,7 @@ type ListOperatorTokensResponse struct {
 
 func (x *ListOperatorTokensResponse) Reset() {
 	*x = ListOperatorTokensResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6311,7 +6442,7 @@ func (x *ListOperatorTokensResponse) String() string {
 func (*ListOperatorTokensResponse) ProtoMessage() {}
 
 func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6324,7 +6455,7 @@ func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListOperatorTokensResponse) GetTokens() []*OperatorToken {
@@ -6354,7 +6485,7 @@ type CreateOperatorTokenRequest struct {
 
 func (x *CreateOperatorTokenRequest) Reset() {
 	*x = CreateOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6366,7 +6497,7 @@ func (x *CreateOperatorTokenRequest) String() string {
 func (*CreateOperatorTokenRequest) ProtoMessage() {}
 
 func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6379,7 +6510,7 @@ func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CreateOperatorTokenRequest) GetName() string {
@@ -6422,7 +6553,7 @@ type CreateOperatorTokenResponse struct {
 
 func (x *CreateOperatorTokenResponse) Reset() {
 	*x = CreateOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6434,7 +6565,7 @@ func (x *CreateOperatorTokenResponse) String() string {
 func (*CreateOperatorTokenResponse) ProtoMessage() {}
 
 func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6447,7 +6578,7 @@ func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CreateOperatorTokenResponse) GetOperatorToken() *OperatorToken {
@@ -6481,7 +6612,7 @@ type RevokeOperatorTokenRequest struct {
 
 func (x *RevokeOperatorTokenRequest) Reset() {
 	*x = RevokeOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6493,7 +6624,7 @@ func (x *RevokeOperatorTokenRequest) String() string {
 func (*RevokeOperatorTokenRequest) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6506,7 +6637,7 @@ func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RevokeOperatorTokenRequest) GetId() string {
@@ -6532,7 +6663,7 @@ type RevokeOperatorTokenResponse struct {
 
 func (x *RevokeOperatorTokenResponse) Reset() {
 	*x = RevokeOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6544,7 +6675,7 @@ func (x *RevokeOperatorTokenResponse) String() string {
 func (*RevokeOperatorTokenResponse) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6557,7 +6688,7 @@ func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RevokeOperatorTokenResponse) GetDone() *Done {
@@ -6575,7 +6706,7 @@ type ListPeersRequest struct {
 
 func (x *ListPeersRequest) Reset() {
 	*x = ListPeersRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6587,7 +6718,7 @@ func (x *ListPeersRequest) String() string {
 func (*ListPeersRequest) ProtoMessage() {}
 
 func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6600,7 +6731,7 @@ func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListPeersRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
 }
 
 type ListPeersResponse struct {
@@ -6617,7 +6748,7 @@ type ListPeersResponse struct {
 
 func (x *ListPeersResponse) Reset() {
 	*x = ListPeersResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6629,7 +6760,7 @@ func (x *ListPeersResponse) String() string {
 func (*ListPeersResponse) ProtoMessage() {}
 
 func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6642,7 +6773,7 @@ func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListPeersResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListPeersResponse) GetPeers() []*Peer {
@@ -6687,7 +6818,7 @@ type AddPeerRequest struct {
 
 func (x *AddPeerRequest) Reset() {
 	*x = AddPeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6830,7 @@ func (x *AddPeerRequest) String() string {
 func (*AddPeerRequest) ProtoMessage() {}
 
 func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6843,7 @@ func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerRequest.ProtoReflect.Descriptor instead.
 func (*AddPeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AddPeerRequest) GetId() string {
@@ -6756,7 +6887,7 @@ type AddPeerResponse struct {
 
 func (x *AddPeerResponse) Reset() {
 	*x = AddPeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6768,7 +6899,7 @@ func (x *AddPeerResponse) String() string {
 func (*AddPeerResponse) ProtoMessage() {}
 
 func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6781,7 +6912,7 @@ func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerResponse.ProtoReflect.Descriptor instead.
 func (*AddPeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AddPeerResponse) GetDone() *Done {
@@ -6816,7 +6947,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +6959,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +6972,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -6869,7 +7000,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +7012,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +7025,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RemovePeerResponse) GetDone() *Done {
@@ -6921,7 +7052,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6933,7 +7064,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6946,7 +7077,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -6965,7 +7096,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6977,7 +7108,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6990,7 +7121,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -7008,7 +7139,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7020,7 +7151,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7033,7 +7164,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 type SaveSnapshotResponse struct {
@@ -7045,7 +7176,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7057,7 +7188,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7070,7 +7201,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -7089,7 +7220,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7232,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7245,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -7134,7 +7265,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7146,7 +7277,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7159,7 +7290,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RestoreSnapshotResponse) GetDone() *Done {
@@ -7185,7 +7316,7 @@ type CompareSnapshotRequest struct {
 
 func (x *CompareSnapshotRequest) Reset() {
 	*x = CompareSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7197,7 +7328,7 @@ func (x *CompareSnapshotRequest) String() string {
 func (*CompareSnapshotRequest) ProtoMessage() {}
 
 func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7210,7 +7341,7 @@ func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CompareSnapshotRequest) GetData() []byte {
@@ -7234,7 +7365,7 @@ type CompareSnapshotResponse struct {
 
 func (x *CompareSnapshotResponse) Reset() {
 	*x = CompareSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7377,7 @@ func (x *CompareSnapshotResponse) String() string {
 func (*CompareSnapshotResponse) ProtoMessage() {}
 
 func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7390,7 @@ func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CompareSnapshotResponse) GetIndex() uint64 {
@@ -7313,7 +7444,7 @@ type SnapshotDifference struct {
 
 func (x *SnapshotDifference) Reset() {
 	*x = SnapshotDifference{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7325,7 +7456,7 @@ func (x *SnapshotDifference) String() string {
 func (*SnapshotDifference) ProtoMessage() {}
 
 func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7338,7 +7469,7 @@ func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDifference.ProtoReflect.Descriptor instead.
 func (*SnapshotDifference) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SnapshotDifference) GetKind() string {
@@ -7425,7 +7556,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7437,7 +7568,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7450,7 +7581,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListAuditRequest) GetPage() *Page {
@@ -7512,7 +7643,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7524,7 +7655,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7537,7 +7668,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -7563,7 +7694,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7575,7 +7706,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7588,7 +7719,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WatchRequest) GetAfterIndex() uint64 {
@@ -7611,7 +7742,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7623,7 +7754,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7636,7 +7767,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -7671,7 +7802,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -7728,7 +7859,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1b\n" +
 	"\aRegions\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x95\x06\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x81\a\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -7758,7 +7889,10 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\btimeline\x18\x15 \x01(\x04R\btimeline\x12H\n" +
 	"\x0fretained_copies\x18\x16 \x03(\v2\x1f.parley.control.v1.RetainedCopyR\x0eretainedCopies\x12\x1c\n" +
 	"\tpromoting\x18\x17 \x01(\bR\tpromoting\x12'\n" +
-	"\x0funplaced_reason\x18\x18 \x01(\tR\x0eunplacedReason\"\xf1\x01\n" +
+	"\x0funplaced_reason\x18\x18 \x01(\tR\x0eunplacedReason\x12\x16\n" +
+	"\x06weight\x18\x19 \x01(\x05R\x06weight\x12%\n" +
+	"\x0fmax_posts_per_s\x18\x1a \x01(\x01R\fmaxPostsPerS\x12+\n" +
+	"\x12max_requests_per_s\x18\x1b \x01(\x01R\x0fmaxRequestsPerS\"\xf1\x01\n" +
 	"\x0fPlacementPolicy\x12\x1c\n" +
 	"\tautomatic\x18\x01 \x01(\bR\tautomatic\x12$\n" +
 	"\x0emoves_per_hour\x18\x02 \x01(\x05R\fmovesPerHour\x12\x1f\n" +
@@ -7875,12 +8009,18 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\bpause_us\x18\x05 \x01(\x03R\apauseUs\"C\n" +
 	"\x14PlanRebalanceRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
-	"\tmoves_max\x18\x02 \x01(\x05R\bmovesMax\"\xa9\x01\n" +
+	"\tmoves_max\x18\x02 \x01(\x05R\bmovesMax\"\xe3\x01\n" +
 	"\x15PlanRebalanceResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\amade_us\x18\x02 \x01(\x03R\x06madeUs\x124\n" +
 	"\x05moves\x18\x03 \x03(\v2\x1e.parley.control.v1.PlannedMoveR\x05moves\x121\n" +
-	"\x05cells\x18\x04 \x03(\v2\x1b.parley.control.v1.CellHeatR\x05cells\"\xe7\x02\n" +
+	"\x05cells\x18\x04 \x03(\v2\x1b.parley.control.v1.CellHeatR\x05cells\x128\n" +
+	"\askipped\x18\x05 \x03(\v2\x1e.parley.control.v1.SkippedMoveR\askipped\"e\n" +
+	"\vSkippedMove\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
+	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x10\n" +
+	"\x03why\x18\x04 \x01(\tR\x03why\"\xe7\x02\n" +
 	"\vPlannedMove\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -8105,7 +8245,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x126\n" +
 	"\bverdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\xdd\x03\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x8e\x05\n" +
 	"\x16UpdateWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x17\n" +
 	"\x04name\x18\x02 \x01(\tH\x00R\x04name\x88\x01\x01\x128\n" +
@@ -8115,14 +8255,21 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\tprotected\x18\x06 \x01(\bH\x03R\tprotected\x88\x01\x01\x127\n" +
 	"\bmutation\x18\a \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12*\n" +
 	"\x0estandby_policy\x18\b \x01(\tH\x04R\rstandbyPolicy\x88\x01\x01\x12/\n" +
-	"\x11allow_quorum_loss\x18\t \x01(\bH\x05R\x0fallowQuorumLoss\x88\x01\x01B\a\n" +
+	"\x11allow_quorum_loss\x18\t \x01(\bH\x05R\x0fallowQuorumLoss\x88\x01\x01\x12\x1b\n" +
+	"\x06weight\x18\n" +
+	" \x01(\x05H\x06R\x06weight\x88\x01\x01\x12*\n" +
+	"\x0fmax_posts_per_s\x18\v \x01(\x01H\aR\fmaxPostsPerS\x88\x01\x01\x120\n" +
+	"\x12max_requests_per_s\x18\f \x01(\x01H\bR\x0fmaxRequestsPerS\x88\x01\x01B\a\n" +
 	"\x05_nameB\x06\n" +
 	"\x04_pinB\x10\n" +
 	"\x0e_anti_affinityB\f\n" +
 	"\n" +
 	"_protectedB\x11\n" +
 	"\x0f_standby_policyB\x14\n" +
-	"\x12_allow_quorum_loss\"\xe5\x01\n" +
+	"\x12_allow_quorum_lossB\t\n" +
+	"\a_weightB\x12\n" +
+	"\x10_max_posts_per_sB\x15\n" +
+	"\x13_max_requests_per_s\"\xe5\x01\n" +
 	"\x17UpdateWorkspaceResponse\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.parley.control.v1.WorkspaceR\tworkspace\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12E\n" +
@@ -8254,7 +8401,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\x963\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xf73\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
@@ -8278,7 +8425,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
 	"DeleteCell\x12$.parley.control.v1.DeleteCellRequest\x1a%.parley.control.v1.DeleteCellResponse\x12e\n" +
 	"\x0eRemoveLostCell\x12(.parley.control.v1.RemoveLostCellRequest\x1a).parley.control.v1.RemoveLostCellResponse\x12h\n" +
-	"\x0fGetCellContents\x12).parley.control.v1.GetCellContentsRequest\x1a*.parley.control.v1.GetCellContentsResponse\x12e\n" +
+	"\x0fGetCellContents\x12).parley.control.v1.GetCellContentsRequest\x1a*.parley.control.v1.GetCellContentsResponse\x12_\n" +
+	"\fGetCellUsage\x12&.parley.control.v1.GetCellUsageRequest\x1a'.parley.control.v1.GetCellUsageResponse\x12e\n" +
 	"\x0eListWorkspaces\x12(.parley.control.v1.ListWorkspacesRequest\x1a).parley.control.v1.ListWorkspacesResponse\x12_\n" +
 	"\fGetWorkspace\x12&.parley.control.v1.GetWorkspaceRequest\x1a'.parley.control.v1.GetWorkspaceResponse\x12h\n" +
 	"\x0fCreateWorkspace\x12).parley.control.v1.CreateWorkspaceRequest\x1a*.parley.control.v1.CreateWorkspaceResponse\x12h\n" +
@@ -8343,7 +8491,7 @@ func file_parley_control_v1_control_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_control_proto_rawDescData
 }
 
-var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
+var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_parley_control_v1_control_proto_goTypes = []any{
 	(*Page)(nil),                        // 0: parley.control.v1.Page
 	(*Region)(nil),                      // 1: parley.control.v1.Region
@@ -8369,405 +8517,411 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*MoveForecast)(nil),                // 21: parley.control.v1.MoveForecast
 	(*PlanRebalanceRequest)(nil),        // 22: parley.control.v1.PlanRebalanceRequest
 	(*PlanRebalanceResponse)(nil),       // 23: parley.control.v1.PlanRebalanceResponse
-	(*PlannedMove)(nil),                 // 24: parley.control.v1.PlannedMove
-	(*CellHeat)(nil),                    // 25: parley.control.v1.CellHeat
-	(*Convoy)(nil),                      // 26: parley.control.v1.Convoy
-	(*StartConvoyRequest)(nil),          // 27: parley.control.v1.StartConvoyRequest
-	(*StartConvoyResponse)(nil),         // 28: parley.control.v1.StartConvoyResponse
-	(*ListConvoysRequest)(nil),          // 29: parley.control.v1.ListConvoysRequest
-	(*ListConvoysResponse)(nil),         // 30: parley.control.v1.ListConvoysResponse
-	(*StopConvoyRequest)(nil),           // 31: parley.control.v1.StopConvoyRequest
-	(*StopConvoyResponse)(nil),          // 32: parley.control.v1.StopConvoyResponse
-	(*UndrainRequest)(nil),              // 33: parley.control.v1.UndrainRequest
-	(*UndrainResponse)(nil),             // 34: parley.control.v1.UndrainResponse
-	(*Edge)(nil),                        // 35: parley.control.v1.Edge
-	(*Sighting)(nil),                    // 36: parley.control.v1.Sighting
-	(*ListSightingsRequest)(nil),        // 37: parley.control.v1.ListSightingsRequest
-	(*ListSightingsResponse)(nil),       // 38: parley.control.v1.ListSightingsResponse
-	(*Trend)(nil),                       // 39: parley.control.v1.Trend
-	(*ListTrendsRequest)(nil),           // 40: parley.control.v1.ListTrendsRequest
-	(*ListTrendsResponse)(nil),          // 41: parley.control.v1.ListTrendsResponse
-	(*CreateConsoleLinkRequest)(nil),    // 42: parley.control.v1.CreateConsoleLinkRequest
-	(*CreateConsoleLinkResponse)(nil),   // 43: parley.control.v1.CreateConsoleLinkResponse
-	(*ListMigrationsRequest)(nil),       // 44: parley.control.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),      // 45: parley.control.v1.ListMigrationsResponse
-	(*GetMigrationRequest)(nil),         // 46: parley.control.v1.GetMigrationRequest
-	(*GetMigrationResponse)(nil),        // 47: parley.control.v1.GetMigrationResponse
-	(*CancelMigrationRequest)(nil),      // 48: parley.control.v1.CancelMigrationRequest
-	(*CancelMigrationResponse)(nil),     // 49: parley.control.v1.CancelMigrationResponse
-	(*TuneMigrationRequest)(nil),        // 50: parley.control.v1.TuneMigrationRequest
-	(*TuneMigrationResponse)(nil),       // 51: parley.control.v1.TuneMigrationResponse
-	(*FinalizeMigrationRequest)(nil),    // 52: parley.control.v1.FinalizeMigrationRequest
-	(*FinalizeMigrationResponse)(nil),   // 53: parley.control.v1.FinalizeMigrationResponse
-	(*GetStatusRequest)(nil),            // 54: parley.control.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),           // 55: parley.control.v1.GetStatusResponse
-	(*ListRegionsRequest)(nil),          // 56: parley.control.v1.ListRegionsRequest
-	(*ListRegionsResponse)(nil),         // 57: parley.control.v1.ListRegionsResponse
-	(*GetRegionRequest)(nil),            // 58: parley.control.v1.GetRegionRequest
-	(*GetRegionResponse)(nil),           // 59: parley.control.v1.GetRegionResponse
-	(*CreateRegionRequest)(nil),         // 60: parley.control.v1.CreateRegionRequest
-	(*CreateRegionResponse)(nil),        // 61: parley.control.v1.CreateRegionResponse
-	(*UpdateRegionRequest)(nil),         // 62: parley.control.v1.UpdateRegionRequest
-	(*UpdateRegionResponse)(nil),        // 63: parley.control.v1.UpdateRegionResponse
-	(*DeleteRegionRequest)(nil),         // 64: parley.control.v1.DeleteRegionRequest
-	(*DeleteRegionResponse)(nil),        // 65: parley.control.v1.DeleteRegionResponse
-	(*ListCellsRequest)(nil),            // 66: parley.control.v1.ListCellsRequest
-	(*ListCellsResponse)(nil),           // 67: parley.control.v1.ListCellsResponse
-	(*GetCellRequest)(nil),              // 68: parley.control.v1.GetCellRequest
-	(*GetCellResponse)(nil),             // 69: parley.control.v1.GetCellResponse
-	(*CreateCellRequest)(nil),           // 70: parley.control.v1.CreateCellRequest
-	(*CreateCellResponse)(nil),          // 71: parley.control.v1.CreateCellResponse
-	(*SetCellStateRequest)(nil),         // 72: parley.control.v1.SetCellStateRequest
-	(*SetCellStateResponse)(nil),        // 73: parley.control.v1.SetCellStateResponse
-	(*UpdateCellRequest)(nil),           // 74: parley.control.v1.UpdateCellRequest
-	(*UpdateCellResponse)(nil),          // 75: parley.control.v1.UpdateCellResponse
-	(*DeleteCellRequest)(nil),           // 76: parley.control.v1.DeleteCellRequest
-	(*DeleteCellResponse)(nil),          // 77: parley.control.v1.DeleteCellResponse
-	(*ListWorkspacesRequest)(nil),       // 78: parley.control.v1.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),      // 79: parley.control.v1.ListWorkspacesResponse
-	(*GetWorkspaceRequest)(nil),         // 80: parley.control.v1.GetWorkspaceRequest
-	(*GetWorkspaceResponse)(nil),        // 81: parley.control.v1.GetWorkspaceResponse
-	(*CreateWorkspaceRequest)(nil),      // 82: parley.control.v1.CreateWorkspaceRequest
-	(*CreateWorkspaceResponse)(nil),     // 83: parley.control.v1.CreateWorkspaceResponse
-	(*UpdateWorkspaceRequest)(nil),      // 84: parley.control.v1.UpdateWorkspaceRequest
-	(*UpdateWorkspaceResponse)(nil),     // 85: parley.control.v1.UpdateWorkspaceResponse
-	(*DeleteWorkspaceRequest)(nil),      // 86: parley.control.v1.DeleteWorkspaceRequest
-	(*DeleteWorkspaceResponse)(nil),     // 87: parley.control.v1.DeleteWorkspaceResponse
-	(*GetPlacementPolicyRequest)(nil),   // 88: parley.control.v1.GetPlacementPolicyRequest
-	(*GetPlacementPolicyResponse)(nil),  // 89: parley.control.v1.GetPlacementPolicyResponse
-	(*SetPlacementPolicyRequest)(nil),   // 90: parley.control.v1.SetPlacementPolicyRequest
-	(*SetPlacementPolicyResponse)(nil),  // 91: parley.control.v1.SetPlacementPolicyResponse
-	(*ExplainPlacementRequest)(nil),     // 92: parley.control.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),    // 93: parley.control.v1.ExplainPlacementResponse
-	(*IssueTokenRequest)(nil),           // 94: parley.control.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 95: parley.control.v1.IssueTokenResponse
-	(*ListOperatorTokensRequest)(nil),   // 96: parley.control.v1.ListOperatorTokensRequest
-	(*ListOperatorTokensResponse)(nil),  // 97: parley.control.v1.ListOperatorTokensResponse
-	(*CreateOperatorTokenRequest)(nil),  // 98: parley.control.v1.CreateOperatorTokenRequest
-	(*CreateOperatorTokenResponse)(nil), // 99: parley.control.v1.CreateOperatorTokenResponse
-	(*RevokeOperatorTokenRequest)(nil),  // 100: parley.control.v1.RevokeOperatorTokenRequest
-	(*RevokeOperatorTokenResponse)(nil), // 101: parley.control.v1.RevokeOperatorTokenResponse
-	(*ListPeersRequest)(nil),            // 102: parley.control.v1.ListPeersRequest
-	(*ListPeersResponse)(nil),           // 103: parley.control.v1.ListPeersResponse
-	(*AddPeerRequest)(nil),              // 104: parley.control.v1.AddPeerRequest
-	(*AddPeerResponse)(nil),             // 105: parley.control.v1.AddPeerResponse
-	(*RemovePeerRequest)(nil),           // 106: parley.control.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),          // 107: parley.control.v1.RemovePeerResponse
-	(*TransferLeaderRequest)(nil),       // 108: parley.control.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),      // 109: parley.control.v1.TransferLeaderResponse
-	(*SaveSnapshotRequest)(nil),         // 110: parley.control.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 111: parley.control.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),      // 112: parley.control.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),     // 113: parley.control.v1.RestoreSnapshotResponse
-	(*CompareSnapshotRequest)(nil),      // 114: parley.control.v1.CompareSnapshotRequest
-	(*CompareSnapshotResponse)(nil),     // 115: parley.control.v1.CompareSnapshotResponse
-	(*SnapshotDifference)(nil),          // 116: parley.control.v1.SnapshotDifference
-	(*ListAuditRequest)(nil),            // 117: parley.control.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),           // 118: parley.control.v1.ListAuditResponse
-	(*WatchRequest)(nil),                // 119: parley.control.v1.WatchRequest
-	(*WatchResponse)(nil),               // 120: parley.control.v1.WatchResponse
-	nil,                                 // 121: parley.control.v1.Cell.LabelsEntry
-	nil,                                 // 122: parley.control.v1.Labels.AllEntry
-	nil,                                 // 123: parley.control.v1.GetStatusResponse.PublishedEntry
-	nil,                                 // 124: parley.control.v1.ListPeersResponse.PublishedEntry
-	(*Partner)(nil),                     // 125: parley.control.v1.Partner
-	(*Standby)(nil),                     // 126: parley.control.v1.Standby
-	(*RetainedCopy)(nil),                // 127: parley.control.v1.RetainedCopy
-	(*Mutation)(nil),                    // 128: parley.control.v1.Mutation
-	(*Done)(nil),                        // 129: parley.control.v1.Done
-	(*RestoreReport)(nil),               // 130: parley.control.v1.RestoreReport
-	(*GetHealthRequest)(nil),            // 131: parley.control.v1.GetHealthRequest
-	(*ListEtcdMembersRequest)(nil),      // 132: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 133: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 134: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 135: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 136: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 137: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 138: parley.control.v1.GetCellContentsRequest
-	(*FailoverRequest)(nil),             // 139: parley.control.v1.FailoverRequest
-	(*ReplaceStandbyRequest)(nil),       // 140: parley.control.v1.ReplaceStandbyRequest
-	(*DiscardCopyRequest)(nil),          // 141: parley.control.v1.DiscardCopyRequest
-	(*ExportLostChangesRequest)(nil),    // 142: parley.control.v1.ExportLostChangesRequest
-	(*BeginBackupRequest)(nil),          // 143: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 144: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 145: parley.control.v1.GetBackupStatusRequest
-	(*ReconcileRequest)(nil),            // 146: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 147: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 148: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 149: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 150: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 151: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 152: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 153: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 154: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 155: parley.control.v1.GetCellContentsResponse
-	(*FailoverResponse)(nil),            // 156: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 157: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 158: parley.control.v1.DiscardCopyResponse
-	(*ExportLostChangesResponse)(nil),   // 159: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 160: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 161: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 162: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 163: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 164: parley.control.v1.RecordDrillEventResponse
+	(*SkippedMove)(nil),                 // 24: parley.control.v1.SkippedMove
+	(*PlannedMove)(nil),                 // 25: parley.control.v1.PlannedMove
+	(*CellHeat)(nil),                    // 26: parley.control.v1.CellHeat
+	(*Convoy)(nil),                      // 27: parley.control.v1.Convoy
+	(*StartConvoyRequest)(nil),          // 28: parley.control.v1.StartConvoyRequest
+	(*StartConvoyResponse)(nil),         // 29: parley.control.v1.StartConvoyResponse
+	(*ListConvoysRequest)(nil),          // 30: parley.control.v1.ListConvoysRequest
+	(*ListConvoysResponse)(nil),         // 31: parley.control.v1.ListConvoysResponse
+	(*StopConvoyRequest)(nil),           // 32: parley.control.v1.StopConvoyRequest
+	(*StopConvoyResponse)(nil),          // 33: parley.control.v1.StopConvoyResponse
+	(*UndrainRequest)(nil),              // 34: parley.control.v1.UndrainRequest
+	(*UndrainResponse)(nil),             // 35: parley.control.v1.UndrainResponse
+	(*Edge)(nil),                        // 36: parley.control.v1.Edge
+	(*Sighting)(nil),                    // 37: parley.control.v1.Sighting
+	(*ListSightingsRequest)(nil),        // 38: parley.control.v1.ListSightingsRequest
+	(*ListSightingsResponse)(nil),       // 39: parley.control.v1.ListSightingsResponse
+	(*Trend)(nil),                       // 40: parley.control.v1.Trend
+	(*ListTrendsRequest)(nil),           // 41: parley.control.v1.ListTrendsRequest
+	(*ListTrendsResponse)(nil),          // 42: parley.control.v1.ListTrendsResponse
+	(*CreateConsoleLinkRequest)(nil),    // 43: parley.control.v1.CreateConsoleLinkRequest
+	(*CreateConsoleLinkResponse)(nil),   // 44: parley.control.v1.CreateConsoleLinkResponse
+	(*ListMigrationsRequest)(nil),       // 45: parley.control.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),      // 46: parley.control.v1.ListMigrationsResponse
+	(*GetMigrationRequest)(nil),         // 47: parley.control.v1.GetMigrationRequest
+	(*GetMigrationResponse)(nil),        // 48: parley.control.v1.GetMigrationResponse
+	(*CancelMigrationRequest)(nil),      // 49: parley.control.v1.CancelMigrationRequest
+	(*CancelMigrationResponse)(nil),     // 50: parley.control.v1.CancelMigrationResponse
+	(*TuneMigrationRequest)(nil),        // 51: parley.control.v1.TuneMigrationRequest
+	(*TuneMigrationResponse)(nil),       // 52: parley.control.v1.TuneMigrationResponse
+	(*FinalizeMigrationRequest)(nil),    // 53: parley.control.v1.FinalizeMigrationRequest
+	(*FinalizeMigrationResponse)(nil),   // 54: parley.control.v1.FinalizeMigrationResponse
+	(*GetStatusRequest)(nil),            // 55: parley.control.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),           // 56: parley.control.v1.GetStatusResponse
+	(*ListRegionsRequest)(nil),          // 57: parley.control.v1.ListRegionsRequest
+	(*ListRegionsResponse)(nil),         // 58: parley.control.v1.ListRegionsResponse
+	(*GetRegionRequest)(nil),            // 59: parley.control.v1.GetRegionRequest
+	(*GetRegionResponse)(nil),           // 60: parley.control.v1.GetRegionResponse
+	(*CreateRegionRequest)(nil),         // 61: parley.control.v1.CreateRegionRequest
+	(*CreateRegionResponse)(nil),        // 62: parley.control.v1.CreateRegionResponse
+	(*UpdateRegionRequest)(nil),         // 63: parley.control.v1.UpdateRegionRequest
+	(*UpdateRegionResponse)(nil),        // 64: parley.control.v1.UpdateRegionResponse
+	(*DeleteRegionRequest)(nil),         // 65: parley.control.v1.DeleteRegionRequest
+	(*DeleteRegionResponse)(nil),        // 66: parley.control.v1.DeleteRegionResponse
+	(*ListCellsRequest)(nil),            // 67: parley.control.v1.ListCellsRequest
+	(*ListCellsResponse)(nil),           // 68: parley.control.v1.ListCellsResponse
+	(*GetCellRequest)(nil),              // 69: parley.control.v1.GetCellRequest
+	(*GetCellResponse)(nil),             // 70: parley.control.v1.GetCellResponse
+	(*CreateCellRequest)(nil),           // 71: parley.control.v1.CreateCellRequest
+	(*CreateCellResponse)(nil),          // 72: parley.control.v1.CreateCellResponse
+	(*SetCellStateRequest)(nil),         // 73: parley.control.v1.SetCellStateRequest
+	(*SetCellStateResponse)(nil),        // 74: parley.control.v1.SetCellStateResponse
+	(*UpdateCellRequest)(nil),           // 75: parley.control.v1.UpdateCellRequest
+	(*UpdateCellResponse)(nil),          // 76: parley.control.v1.UpdateCellResponse
+	(*DeleteCellRequest)(nil),           // 77: parley.control.v1.DeleteCellRequest
+	(*DeleteCellResponse)(nil),          // 78: parley.control.v1.DeleteCellResponse
+	(*ListWorkspacesRequest)(nil),       // 79: parley.control.v1.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),      // 80: parley.control.v1.ListWorkspacesResponse
+	(*GetWorkspaceRequest)(nil),         // 81: parley.control.v1.GetWorkspaceRequest
+	(*GetWorkspaceResponse)(nil),        // 82: parley.control.v1.GetWorkspaceResponse
+	(*CreateWorkspaceRequest)(nil),      // 83: parley.control.v1.CreateWorkspaceRequest
+	(*CreateWorkspaceResponse)(nil),     // 84: parley.control.v1.CreateWorkspaceResponse
+	(*UpdateWorkspaceRequest)(nil),      // 85: parley.control.v1.UpdateWorkspaceRequest
+	(*UpdateWorkspaceResponse)(nil),     // 86: parley.control.v1.UpdateWorkspaceResponse
+	(*DeleteWorkspaceRequest)(nil),      // 87: parley.control.v1.DeleteWorkspaceRequest
+	(*DeleteWorkspaceResponse)(nil),     // 88: parley.control.v1.DeleteWorkspaceResponse
+	(*GetPlacementPolicyRequest)(nil),   // 89: parley.control.v1.GetPlacementPolicyRequest
+	(*GetPlacementPolicyResponse)(nil),  // 90: parley.control.v1.GetPlacementPolicyResponse
+	(*SetPlacementPolicyRequest)(nil),   // 91: parley.control.v1.SetPlacementPolicyRequest
+	(*SetPlacementPolicyResponse)(nil),  // 92: parley.control.v1.SetPlacementPolicyResponse
+	(*ExplainPlacementRequest)(nil),     // 93: parley.control.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),    // 94: parley.control.v1.ExplainPlacementResponse
+	(*IssueTokenRequest)(nil),           // 95: parley.control.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 96: parley.control.v1.IssueTokenResponse
+	(*ListOperatorTokensRequest)(nil),   // 97: parley.control.v1.ListOperatorTokensRequest
+	(*ListOperatorTokensResponse)(nil),  // 98: parley.control.v1.ListOperatorTokensResponse
+	(*CreateOperatorTokenRequest)(nil),  // 99: parley.control.v1.CreateOperatorTokenRequest
+	(*CreateOperatorTokenResponse)(nil), // 100: parley.control.v1.CreateOperatorTokenResponse
+	(*RevokeOperatorTokenRequest)(nil),  // 101: parley.control.v1.RevokeOperatorTokenRequest
+	(*RevokeOperatorTokenResponse)(nil), // 102: parley.control.v1.RevokeOperatorTokenResponse
+	(*ListPeersRequest)(nil),            // 103: parley.control.v1.ListPeersRequest
+	(*ListPeersResponse)(nil),           // 104: parley.control.v1.ListPeersResponse
+	(*AddPeerRequest)(nil),              // 105: parley.control.v1.AddPeerRequest
+	(*AddPeerResponse)(nil),             // 106: parley.control.v1.AddPeerResponse
+	(*RemovePeerRequest)(nil),           // 107: parley.control.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),          // 108: parley.control.v1.RemovePeerResponse
+	(*TransferLeaderRequest)(nil),       // 109: parley.control.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),      // 110: parley.control.v1.TransferLeaderResponse
+	(*SaveSnapshotRequest)(nil),         // 111: parley.control.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 112: parley.control.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),      // 113: parley.control.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),     // 114: parley.control.v1.RestoreSnapshotResponse
+	(*CompareSnapshotRequest)(nil),      // 115: parley.control.v1.CompareSnapshotRequest
+	(*CompareSnapshotResponse)(nil),     // 116: parley.control.v1.CompareSnapshotResponse
+	(*SnapshotDifference)(nil),          // 117: parley.control.v1.SnapshotDifference
+	(*ListAuditRequest)(nil),            // 118: parley.control.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),           // 119: parley.control.v1.ListAuditResponse
+	(*WatchRequest)(nil),                // 120: parley.control.v1.WatchRequest
+	(*WatchResponse)(nil),               // 121: parley.control.v1.WatchResponse
+	nil,                                 // 122: parley.control.v1.Cell.LabelsEntry
+	nil,                                 // 123: parley.control.v1.Labels.AllEntry
+	nil,                                 // 124: parley.control.v1.GetStatusResponse.PublishedEntry
+	nil,                                 // 125: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Partner)(nil),                     // 126: parley.control.v1.Partner
+	(*Standby)(nil),                     // 127: parley.control.v1.Standby
+	(*RetainedCopy)(nil),                // 128: parley.control.v1.RetainedCopy
+	(*Mutation)(nil),                    // 129: parley.control.v1.Mutation
+	(*Done)(nil),                        // 130: parley.control.v1.Done
+	(*RestoreReport)(nil),               // 131: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 132: parley.control.v1.GetHealthRequest
+	(*ListEtcdMembersRequest)(nil),      // 133: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 134: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 135: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 136: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 137: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 138: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 139: parley.control.v1.GetCellContentsRequest
+	(*GetCellUsageRequest)(nil),         // 140: parley.control.v1.GetCellUsageRequest
+	(*FailoverRequest)(nil),             // 141: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 142: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 143: parley.control.v1.DiscardCopyRequest
+	(*ExportLostChangesRequest)(nil),    // 144: parley.control.v1.ExportLostChangesRequest
+	(*BeginBackupRequest)(nil),          // 145: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 146: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 147: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 148: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 149: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 150: parley.control.v1.GetHealthResponse
+	(*ListEtcdMembersResponse)(nil),     // 151: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 152: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 153: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 154: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 155: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 156: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 157: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 158: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 159: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 160: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 161: parley.control.v1.DiscardCopyResponse
+	(*ExportLostChangesResponse)(nil),   // 162: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 163: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 164: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 165: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 166: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 167: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
 	3,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
-	121, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
+	122, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
 	3,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
 	3,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	125, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
-	122, // 6: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
-	126, // 7: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
-	127, // 8: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
+	126, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
+	123, // 6: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	127, // 7: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
+	128, // 8: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
 	11,  // 9: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	128, // 10: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 11: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	128, // 12: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	129, // 10: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 11: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	129, // 12: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 13: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	129, // 14: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	130, // 14: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
 	9,   // 15: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
 	21,  // 16: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
-	24,  // 17: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
-	25,  // 18: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
-	21,  // 19: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
-	26,  // 20: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	128, // 21: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	26,  // 22: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	18,  // 23: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	26,  // 24: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	128, // 25: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	26,  // 26: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	128, // 27: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 28: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	35,  // 29: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	36,  // 30: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	39,  // 31: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	129, // 32: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	0,   // 33: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	18,  // 34: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	18,  // 35: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	128, // 36: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 37: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	129, // 38: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	128, // 39: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 40: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	129, // 41: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	128, // 42: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 43: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	129, // 44: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	123, // 45: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	0,   // 46: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	1,   // 47: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	1,   // 48: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	1,   // 49: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	128, // 50: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 51: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	129, // 52: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	128, // 53: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 54: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	129, // 55: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	128, // 56: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 57: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	0,   // 58: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	4,   // 59: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	4,   // 60: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	4,   // 61: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	128, // 62: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 63: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	129, // 64: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	128, // 65: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 66: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	129, // 67: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	2,   // 68: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 69: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	128, // 70: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 71: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	129, // 72: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	128, // 73: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 74: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	0,   // 75: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	7,   // 76: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	7,   // 77: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	7,   // 78: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	128, // 79: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 80: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	129, // 81: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 82: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	6,   // 83: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	128, // 84: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 85: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	129, // 86: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 87: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	128, // 88: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 89: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	129, // 90: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	8,   // 91: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	8,   // 92: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	128, // 93: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 94: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	129, // 95: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	7,   // 96: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 97: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	9,   // 98: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	129, // 99: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	0,   // 100: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	10,  // 101: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	128, // 102: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 103: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	129, // 104: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	128, // 105: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 106: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	16,  // 107: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	124, // 108: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	128, // 109: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 110: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	128, // 111: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	129, // 112: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	129, // 113: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	130, // 114: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	116, // 115: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	130, // 116: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	0,   // 117: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 118: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	54,  // 119: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	131, // 120: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	56,  // 121: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	58,  // 122: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	60,  // 123: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	62,  // 124: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	64,  // 125: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	132, // 126: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	133, // 127: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	134, // 128: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	135, // 129: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	136, // 130: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	66,  // 131: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	68,  // 132: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	70,  // 133: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	72,  // 134: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	74,  // 135: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	76,  // 136: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	137, // 137: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	138, // 138: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	78,  // 139: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	80,  // 140: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	82,  // 141: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	84,  // 142: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	86,  // 143: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 144: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	139, // 145: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	140, // 146: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	141, // 147: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	142, // 148: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 149: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	88,  // 150: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	90,  // 151: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	92,  // 152: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	94,  // 153: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	44,  // 154: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	46,  // 155: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	48,  // 156: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	50,  // 157: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	52,  // 158: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	27,  // 159: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	29,  // 160: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	31,  // 161: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	33,  // 162: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	37,  // 163: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	40,  // 164: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	42,  // 165: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	96,  // 166: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	98,  // 167: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	100, // 168: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 169: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 170: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	102, // 171: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	104, // 172: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	106, // 173: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	108, // 174: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	143, // 175: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	144, // 176: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	145, // 177: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	110, // 178: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	112, // 179: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	114, // 180: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	146, // 181: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	147, // 182: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	117, // 183: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	119, // 184: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	55,  // 185: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	148, // 186: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	57,  // 187: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	59,  // 188: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	61,  // 189: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	63,  // 190: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	65,  // 191: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	149, // 192: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	150, // 193: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	151, // 194: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	152, // 195: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	153, // 196: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	67,  // 197: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	69,  // 198: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	71,  // 199: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	73,  // 200: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	75,  // 201: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	77,  // 202: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	154, // 203: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	155, // 204: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	79,  // 205: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	81,  // 206: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	83,  // 207: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	85,  // 208: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	87,  // 209: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 210: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	156, // 211: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	157, // 212: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	158, // 213: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	159, // 214: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 215: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	89,  // 216: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	91,  // 217: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	93,  // 218: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	95,  // 219: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	45,  // 220: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	47,  // 221: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	49,  // 222: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	51,  // 223: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	53,  // 224: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	28,  // 225: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	30,  // 226: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	32,  // 227: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	34,  // 228: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	38,  // 229: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	41,  // 230: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	43,  // 231: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	97,  // 232: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	99,  // 233: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	101, // 234: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 235: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 236: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	103, // 237: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	105, // 238: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	107, // 239: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	109, // 240: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	160, // 241: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	161, // 242: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	162, // 243: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	111, // 244: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	113, // 245: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	115, // 246: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	163, // 247: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	164, // 248: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	118, // 249: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	120, // 250: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	185, // [185:251] is the sub-list for method output_type
-	119, // [119:185] is the sub-list for method input_type
-	119, // [119:119] is the sub-list for extension type_name
-	119, // [119:119] is the sub-list for extension extendee
-	0,   // [0:119] is the sub-list for field type_name
+	25,  // 17: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
+	26,  // 18: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
+	24,  // 19: parley.control.v1.PlanRebalanceResponse.skipped:type_name -> parley.control.v1.SkippedMove
+	21,  // 20: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
+	27,  // 21: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
+	129, // 22: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 23: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	18,  // 24: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
+	27,  // 25: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	129, // 26: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 27: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	129, // 28: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 29: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	36,  // 30: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	37,  // 31: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	40,  // 32: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	130, // 33: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	0,   // 34: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 35: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 36: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	129, // 37: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 38: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	130, // 39: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	129, // 40: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 41: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	130, // 42: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	129, // 43: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 44: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	130, // 45: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	124, // 46: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	0,   // 47: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	1,   // 48: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	1,   // 49: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	1,   // 50: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	129, // 51: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 52: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	130, // 53: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	129, // 54: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	1,   // 55: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	130, // 56: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	129, // 57: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 58: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	0,   // 59: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	4,   // 60: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	4,   // 61: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	4,   // 62: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	129, // 63: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 64: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	130, // 65: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	129, // 66: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 67: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	130, // 68: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	2,   // 69: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 70: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	129, // 71: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 72: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	130, // 73: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	129, // 74: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 75: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	0,   // 76: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 77: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 78: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 79: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	129, // 80: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 81: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	130, // 82: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 83: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 84: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	129, // 85: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 86: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	130, // 87: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 88: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	129, // 89: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 90: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	130, // 91: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 92: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 93: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	129, // 94: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 95: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	130, // 96: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 97: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 98: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 99: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	130, // 100: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	0,   // 101: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 102: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	129, // 103: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 104: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	130, // 105: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	129, // 106: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 107: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 108: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	125, // 109: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	129, // 110: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 111: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	129, // 112: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	130, // 113: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	130, // 114: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	131, // 115: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	117, // 116: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	131, // 117: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	0,   // 118: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 119: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	55,  // 120: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	132, // 121: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	57,  // 122: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	59,  // 123: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	61,  // 124: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	63,  // 125: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	65,  // 126: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	133, // 127: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	134, // 128: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	135, // 129: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	136, // 130: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	137, // 131: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	67,  // 132: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	69,  // 133: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	71,  // 134: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	73,  // 135: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	75,  // 136: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	77,  // 137: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	138, // 138: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	139, // 139: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	140, // 140: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	79,  // 141: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	81,  // 142: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	83,  // 143: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	85,  // 144: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	87,  // 145: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 146: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	141, // 147: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	142, // 148: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	143, // 149: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	144, // 150: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 151: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 152: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 153: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 154: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 155: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 156: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 157: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 158: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 159: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 160: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	28,  // 161: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 162: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 163: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 164: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 165: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 166: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 167: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 168: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 169: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 170: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 171: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 172: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 173: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 174: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 175: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 176: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	145, // 177: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	146, // 178: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	147, // 179: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	111, // 180: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	113, // 181: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	115, // 182: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	148, // 183: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	149, // 184: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	118, // 185: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	120, // 186: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 187: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	150, // 188: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	58,  // 189: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 190: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 191: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 192: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 193: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	151, // 194: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	152, // 195: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	153, // 196: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	154, // 197: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	155, // 198: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 199: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 200: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 201: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 202: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 203: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 204: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	156, // 205: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	157, // 206: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	158, // 207: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 208: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 209: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 210: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 211: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 212: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 213: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	159, // 214: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	160, // 215: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	161, // 216: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	162, // 217: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 218: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 219: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 220: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 221: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 222: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 223: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 224: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 225: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 226: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 227: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	29,  // 228: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 229: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 230: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 231: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 232: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 233: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 234: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 235: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 236: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 237: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 238: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 239: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 240: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 241: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 242: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 243: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	163, // 244: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	164, // 245: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	165, // 246: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	112, // 247: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	114, // 248: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	116, // 249: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	166, // 250: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	167, // 251: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	119, // 252: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	121, // 253: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	187, // [187:254] is the sub-list for method output_type
+	120, // [120:187] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -8783,17 +8937,18 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_lost_proto_init()
 	file_parley_control_v1_restore_proto_init()
 	file_parley_control_v1_standby_proto_init()
+	file_parley_control_v1_usage_proto_init()
 	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[50].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[74].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[84].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[51].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[75].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[85].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_control_proto_rawDesc), len(file_parley_control_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   125,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -99,6 +99,9 @@ const (
 	// ControlServiceGetCellContentsProcedure is the fully-qualified name of the ControlService's
 	// GetCellContents RPC.
 	ControlServiceGetCellContentsProcedure = "/parley.control.v1.ControlService/GetCellContents"
+	// ControlServiceGetCellUsageProcedure is the fully-qualified name of the ControlService's
+	// GetCellUsage RPC.
+	ControlServiceGetCellUsageProcedure = "/parley.control.v1.ControlService/GetCellUsage"
 	// ControlServiceListWorkspacesProcedure is the fully-qualified name of the ControlService's
 	// ListWorkspaces RPC.
 	ControlServiceListWorkspacesProcedure = "/parley.control.v1.ControlService/ListWorkspaces"
@@ -266,6 +269,8 @@ type ControlServiceClient interface {
 	RemoveLostCell(context.Context, *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error)
 	// GetCellContents asks the cell itself which workspaces it stores.
 	GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error)
+	// GetCellUsage returns what the busiest workspaces of a cell use, from its latest load report.
+	GetCellUsage(context.Context, *connect.Request[v1.GetCellUsageRequest]) (*connect.Response[v1.GetCellUsageResponse], error)
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	GetWorkspace(context.Context, *connect.Request[v1.GetWorkspaceRequest]) (*connect.Response[v1.GetWorkspaceResponse], error)
 	CreateWorkspace(context.Context, *connect.Request[v1.CreateWorkspaceRequest]) (*connect.Response[v1.CreateWorkspaceResponse], error)
@@ -497,6 +502,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceGetCellContentsProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("GetCellContents")),
+			connect.WithClientOptions(opts...),
+		),
+		getCellUsage: connect.NewClient[v1.GetCellUsageRequest, v1.GetCellUsageResponse](
+			httpClient,
+			baseURL+ControlServiceGetCellUsageProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetCellUsage")),
 			connect.WithClientOptions(opts...),
 		),
 		listWorkspaces: connect.NewClient[v1.ListWorkspacesRequest, v1.ListWorkspacesResponse](
@@ -800,6 +811,7 @@ type controlServiceClient struct {
 	deleteCell          *connect.Client[v1.DeleteCellRequest, v1.DeleteCellResponse]
 	removeLostCell      *connect.Client[v1.RemoveLostCellRequest, v1.RemoveLostCellResponse]
 	getCellContents     *connect.Client[v1.GetCellContentsRequest, v1.GetCellContentsResponse]
+	getCellUsage        *connect.Client[v1.GetCellUsageRequest, v1.GetCellUsageResponse]
 	listWorkspaces      *connect.Client[v1.ListWorkspacesRequest, v1.ListWorkspacesResponse]
 	getWorkspace        *connect.Client[v1.GetWorkspaceRequest, v1.GetWorkspaceResponse]
 	createWorkspace     *connect.Client[v1.CreateWorkspaceRequest, v1.CreateWorkspaceResponse]
@@ -946,6 +958,11 @@ func (c *controlServiceClient) RemoveLostCell(ctx context.Context, req *connect.
 // GetCellContents calls parley.control.v1.ControlService.GetCellContents.
 func (c *controlServiceClient) GetCellContents(ctx context.Context, req *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error) {
 	return c.getCellContents.CallUnary(ctx, req)
+}
+
+// GetCellUsage calls parley.control.v1.ControlService.GetCellUsage.
+func (c *controlServiceClient) GetCellUsage(ctx context.Context, req *connect.Request[v1.GetCellUsageRequest]) (*connect.Response[v1.GetCellUsageResponse], error) {
+	return c.getCellUsage.CallUnary(ctx, req)
 }
 
 // ListWorkspaces calls parley.control.v1.ControlService.ListWorkspaces.
@@ -1209,6 +1226,8 @@ type ControlServiceHandler interface {
 	RemoveLostCell(context.Context, *connect.Request[v1.RemoveLostCellRequest]) (*connect.Response[v1.RemoveLostCellResponse], error)
 	// GetCellContents asks the cell itself which workspaces it stores.
 	GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error)
+	// GetCellUsage returns what the busiest workspaces of a cell use, from its latest load report.
+	GetCellUsage(context.Context, *connect.Request[v1.GetCellUsageRequest]) (*connect.Response[v1.GetCellUsageResponse], error)
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	GetWorkspace(context.Context, *connect.Request[v1.GetWorkspaceRequest]) (*connect.Response[v1.GetWorkspaceResponse], error)
 	CreateWorkspace(context.Context, *connect.Request[v1.CreateWorkspaceRequest]) (*connect.Response[v1.CreateWorkspaceResponse], error)
@@ -1436,6 +1455,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceGetCellContentsProcedure,
 		svc.GetCellContents,
 		connect.WithSchema(controlServiceMethods.ByName("GetCellContents")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetCellUsageHandler := connect.NewUnaryHandler(
+		ControlServiceGetCellUsageProcedure,
+		svc.GetCellUsage,
+		connect.WithSchema(controlServiceMethods.ByName("GetCellUsage")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListWorkspacesHandler := connect.NewUnaryHandler(
@@ -1756,6 +1781,8 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceRemoveLostCellHandler.ServeHTTP(w, r)
 		case ControlServiceGetCellContentsProcedure:
 			controlServiceGetCellContentsHandler.ServeHTTP(w, r)
+		case ControlServiceGetCellUsageProcedure:
+			controlServiceGetCellUsageHandler.ServeHTTP(w, r)
 		case ControlServiceListWorkspacesProcedure:
 			controlServiceListWorkspacesHandler.ServeHTTP(w, r)
 		case ControlServiceGetWorkspaceProcedure:
@@ -1935,6 +1962,10 @@ func (UnimplementedControlServiceHandler) RemoveLostCell(context.Context, *conne
 
 func (UnimplementedControlServiceHandler) GetCellContents(context.Context, *connect.Request[v1.GetCellContentsRequest]) (*connect.Response[v1.GetCellContentsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetCellContents is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetCellUsage(context.Context, *connect.Request[v1.GetCellUsageRequest]) (*connect.Response[v1.GetCellUsageResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetCellUsage is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error) {
