@@ -84,8 +84,7 @@ func (w *cluster) prepareOverload(ctx context.Context, site region) error {
 			return fmt.Errorf("limit the memory of %s: %w", name, err)
 		}
 	}
-	_, err := w.cli(ctx, "policy", "set", "--automatic", "--max-pause", "5s")
-	return err
+	return nil
 }
 
 func (w *cluster) overloadedProcesses(site region) []string {
@@ -106,6 +105,9 @@ func (w *cluster) floodUntilMoved(ctx context.Context, site region) error {
 		return err
 	}
 	began, peaks := time.Now(), map[string]int64{}
+	if err := w.retryCLI(ctx, "policy", "set", "--automatic", "--max-pause", "5s"); err != nil {
+		return err
+	}
 	m, err := w.watchOverload(ctx, site, peaks)
 	if err != nil {
 		return err

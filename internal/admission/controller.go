@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"runtime"
 	"sync"
 	"time"
 
@@ -53,7 +52,7 @@ type account struct {
 // New returns a Controller. It calls limits for every request, so that function must not block; nil
 // means the defaults. It throttles workspaces only while Run runs.
 func New(limits func(topology.WorkspaceID) Limits) *Controller {
-	c := &Controller{cores: runtime.GOMAXPROCS(0), limits: limits, accounts: map[topology.WorkspaceID]*account{}}
+	c := &Controller{cores: cores(), limits: limits, accounts: map[topology.WorkspaceID]*account{}}
 	if limits == nil {
 		c.limits = func(topology.WorkspaceID) Limits { return Limits{} }
 	}
