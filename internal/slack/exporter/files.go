@@ -4,8 +4,6 @@ import (
 	"archive/zip"
 	"context"
 	"io"
-	"strings"
-	"unicode"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -53,19 +51,4 @@ func (e *fileEntry) Write(p []byte) (n int, err error) {
 	n, err = e.out.Write(p)
 	e.w.progress.FileBytes.Add(int64(n))
 	return n, err
-}
-
-// safeName returns a name that extracts into the file's own folder on every system, and that the
-// import does not take for an operating system's metadata. The message has the original name.
-func safeName(name string) string {
-	name = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || strings.ContainsRune(`/\:*?"<>|`, r) {
-			return '_'
-		}
-		return r
-	}, name)
-	if lower := strings.ToLower(name); strings.HasPrefix(name, ".") || lower == "" || lower == "thumbs.db" || lower == "desktop.ini" {
-		return "_" + name
-	}
-	return name
 }

@@ -3,7 +3,6 @@ package exporter
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
@@ -96,15 +95,6 @@ func listOf(c *chat.ExportChannel) string {
 		return privateList
 	}
 	return publicList
-}
-
-// folderOf returns the folder of a channel's messages. That is its name, unless the name would
-// leave the archive or clash with one of its other entries.
-func folderOf(c *chat.ExportChannel) string {
-	if c.Kind != "" || strings.ContainsAny(c.Name, `/\`) || strings.HasPrefix(c.Name, ".") || strings.HasPrefix(c.Name, "__") || strings.HasSuffix(c.Name, ".json") {
-		return string(c.ID)
-	}
-	return c.Name
 }
 
 // writeChannels writes the channel lists and returns the channels in them.
