@@ -75,7 +75,7 @@ func showTokens(cmd *cobra.Command, c *client.Client, bot chat.BotTokens) error 
 	t.add("SLACK_API_URL", c.SlackAPIURL())
 	t.add("SLACK_BOT_TOKEN", bot.Token)
 	t.add("SLACK_APP_TOKEN", bot.AppToken)
-	fmt.Fprintf(cmd.ErrOrStderr(), "store the tokens of @%s now; they cannot be shown again\n", bot.Name)
+	printf(cmd.ErrOrStderr(), "store the tokens of @%s now; they cannot be shown again\n", bot.Name)
 	return showJSON(cmd, struct {
 		chat.BotTokens
 		APIURL string `json:"api_url"`
@@ -194,7 +194,7 @@ func botRevoke() *cobra.Command {
 		if err := c.RevokeBot(cmd.Context(), bot.ID); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "revoked @%s\n", bot.Name)
+		printf(cmd.ErrOrStderr(), "revoked @%s\n", bot.Name)
 		bot.Inactive = true
 		return showJSON(cmd, bot)
 	})

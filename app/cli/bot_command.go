@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,7 +58,7 @@ func slashCommandRemove() *cobra.Command {
 		if err := c.DeleteCommand(cmd.Context(), name); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "removed /%s\n", name)
+		printf(cmd.ErrOrStderr(), "removed /%s\n", name)
 		return showJSON(cmd, map[string]string{"name": name})
 	})
 	return cmd

@@ -103,7 +103,7 @@ func channelCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "channel %s created\n", ch.Name)
+		printf(cmd.ErrOrStderr(), "channel %s created\n", ch.Name)
 		return showJSON(cmd, ch, channelTable(ch.Channel))
 	})
 	return cmd
@@ -136,10 +136,10 @@ func channelDelete() *cobra.Command {
 		}
 		out := map[string]any{"channel": ch, "deleted": !*dry}
 		if *dry || !prompt.yes {
-			fmt.Fprintln(cmd.ErrOrStderr(), describeChannel(ch, *workspace))
+			printf(cmd.ErrOrStderr(), "%s\n", describeChannel(ch, *workspace))
 		}
 		if *dry {
-			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: channel %s deleted\n", ch.Name)
+			printf(cmd.ErrOrStderr(), "dry run: channel %s deleted\n", ch.Name)
 			return showJSON(cmd, out, table{})
 		}
 		if err := prompt.confirm(cmd, ch.Name); err != nil {
@@ -148,7 +148,7 @@ func channelDelete() *cobra.Command {
 		if err := c.DeleteChannel(ctx, ch.ID, topology.Rev(*rev)); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "channel %s deleted\n", ch.Name)
+		printf(cmd.ErrOrStderr(), "channel %s deleted\n", ch.Name)
 		return showJSON(cmd, out, table{})
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -191,7 +191,7 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 	c, err := newAdminClient(cmd, t.workspace)
 	switch {
 	case err != nil && t.dry && t.mappingFile == "" && operator.KindOf(err) != problem.NotFound:
-		fmt.Fprintf(cmd.ErrOrStderr(), "cannot access the workspace, validating only the export: %v\n", err)
+		printf(cmd.ErrOrStderr(), "cannot access the workspace, validating only the export: %v\n", err)
 		return t.reportExportOnly(cmd)
 	case err != nil:
 		return err
@@ -230,7 +230,7 @@ func showContents(w io.Writer, e *slack.Export) (direct int) {
 			direct, archived, t.Reactions, t.Pins, t.Edited, t.Broadcasts)
 	}
 	if in, out := e.ArchivedFiles, e.AbsentFiles; in.Files+out.Files > 0 {
-		fmt.Fprintf(w, "export includes %d files in the archive (%s) and links to %d others (%s)\n",
+		printf(w, "export includes %d files in the archive (%s) and links to %d others (%s)\n",
 			in.Files, bytesize.Format(in.Bytes), out.Files, bytesize.Format(out.Bytes))
 	}
 	return direct
@@ -267,7 +267,7 @@ func (t *importJob) importAll(cmd *cobra.Command, im *importer.Importer) error {
 		err = t.printResults(cmd, im, results, "imported")
 	}
 	if err == nil && slices.ContainsFunc(im.People(), func(p importer.Person) bool { return p.Outcome == chat.UserAdded }) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "to invite the imported users, run: %s invite all --workspace %s\n", programName(cmd), t.workspace)
+		printf(cmd.ErrOrStderr(), "to invite the imported users, run: %s invite all --workspace %s\n", programName(cmd), t.workspace)
 	}
 	return err
 }
@@ -283,7 +283,7 @@ func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "wrote user mapping %s: %d exported users have the same name or email address as an existing user. "+
+		printf(cmd.ErrOrStderr(), "wrote user mapping %s: %d exported users have the same name or email address as an existing user. "+
 			"Fill in the last column and run the command again to check it.\n", t.mappingFile, conflicts)
 	}
 	if err := t.printResults(cmd, im, results, "would be imported"); err != nil {
@@ -343,18 +343,18 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 	fmt.Fprintf(errs, "users: %d matched by a previous import, %d matched by email address or --users, %d new\n",
 		outcomes[chat.UserFound], outcomes[chat.UserJoined], outcomes[chat.UserAdded])
 	if sum.Files > 0 {
-		fmt.Fprintf(errs, "%d files (%s) %s\n", sum.Files, bytesize.Format(sum.Bytes), verb)
+		printf(errs, "%d files (%s) %s\n", sum.Files, bytesize.Format(sum.Bytes), verb)
 	}
 	took := time.Since(t.began).Round(100 * time.Millisecond)
 	switch before := sum.Messages - sum.Added; {
 	case verb == "compared":
-		fmt.Fprintf(errs, "%d messages compared in %s\n", sum.Messages-direct, took)
+		printf(errs, "%d messages compared in %s\n", sum.Messages-direct, took)
 	case before == 0:
-		fmt.Fprintf(errs, "%d messages %s in %s\n", sum.Messages, verb, took)
+		printf(errs, "%d messages %s in %s\n", sum.Messages, verb, took)
 	case sum.Added == 0:
 		fmt.Fprintf(errs, "all %d messages were already imported; nothing changed\n", before)
 	default:
-		fmt.Fprintf(errs, "%d new messages %s in %s, %d already present\n", sum.Added, verb, took, before)
+		printf(errs, "%d new messages %s in %s, %d already present\n", sum.Added, verb, took, before)
 	}
 	if err := t.writeReport(im, results); err != nil {
 		return err
@@ -394,7 +394,7 @@ func showNotes(w io.Writer, notes []slack.Note) {
 		if n.Left {
 			how = "skipped"
 		}
-		fmt.Fprintf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOccurrence(n))
+		printf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOccurrence(n))
 	}
 	if more := len(notes) - maxNotes; more > 0 {
 		fmt.Fprintf(w, "%d more kinds of warnings omitted; use --report FILE to see all\n", more)

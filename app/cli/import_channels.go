@@ -126,7 +126,7 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 	if dry {
 		done = "would be dropped"
 	}
-	fmt.Fprintf(errs, "%d channels %s; imported users are kept\n", len(found)-len(left), done)
+	printf(errs, "%d channels %s; imported users are kept\n", len(found)-len(left), done)
 	if err := showJSON(cmd, out, t); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 	if len(left) == len(found) {
 		return problem.New(problem.Conflict, "nothing was dropped; %s", why)
 	}
-	fmt.Fprintf(errs, "skipped %d %s\n", len(left), why)
+	printf(errs, "skipped %d %s\n", len(left), why)
 	return nil
 }
 
@@ -147,7 +147,7 @@ func confirm(cmd *cobra.Command, prompt string) error {
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return usage("--yes is required when standard input is not a terminal")
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", prompt)
+	printf(cmd.ErrOrStderr(), "%s [y/N] ", prompt)
 	line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
 		return problem.New(problem.Conflict, "canceled; nothing was changed")

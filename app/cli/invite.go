@@ -84,7 +84,7 @@ func inviteCreate() *cobra.Command {
 func noteClaims(cmd *cobra.Command, invitations ...chat.Invitation) {
 	for i := range invitations {
 		if v := &invitations[i]; v.UserID != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s claims the existing account %s, which keeps the role %s\n", v.Email, v.UserID, v.Role)
+			printf(cmd.ErrOrStderr(), "%s claims the existing account %s, which keeps the role %s\n", v.Email, v.UserID, v.Role)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func readAddressFile(cmd *cobra.Command, name string) (string, error) {
 func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.CreatedInvitations) error {
 	notes := cmd.ErrOrStderr()
 	for _, s := range created.Skipped {
-		fmt.Fprintf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
+		printf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
 			chat.SkipMember: "already a member", chat.SkipDeactivated: "the account is deactivated; restore it first", chat.SkipNeedsOwner: "only an owner can invite an admin",
 			chat.SkipNotGuest: "the address belongs to an account that is not a guest; first run `parley user role NAME guest`",
 		}[s.Reason], s.Reason))
@@ -127,7 +127,7 @@ func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.C
 	}
 	first := created.Invitations[0]
 	if first.Email == "" {
-		fmt.Fprintf(notes, "invitation %s: %s for the role %s, expires at %s\n", first.ID, invitationRecipient(first), first.Role, formatTime(int64(first.ExpiresTS)))
+		printf(notes, "invitation %s: %s for the role %s, expires at %s\n", first.ID, invitationRecipient(first), first.Role, formatTime(int64(first.ExpiresTS)))
 		fmt.Fprintln(cmd.OutOrStdout(), first.URL) // only the URL goes to standard output, for scripts
 		return nil
 	}
@@ -197,14 +197,14 @@ func inviteRevoke() *cobra.Command {
 			return err
 		}
 		if *dry {
-			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: invitation %s (%s, %s) would be revoked\n", v.ID, invitationRecipient(v), v.State)
+			printf(cmd.ErrOrStderr(), "dry run: invitation %s (%s, %s) would be revoked\n", v.ID, invitationRecipient(v), v.State)
 			return showJSON(cmd, v)
 		}
 		if err := c.RevokeInvitation(cmd.Context(), v.ID); err != nil {
 			return err
 		}
 		v.State = chat.InvitationRevoked
-		fmt.Fprintf(cmd.ErrOrStderr(), "invitation %s (%s) revoked\n", v.ID, invitationRecipient(v))
+		printf(cmd.ErrOrStderr(), "invitation %s (%s) revoked\n", v.ID, invitationRecipient(v))
 		return showJSON(cmd, v)
 	})
 	return cmd

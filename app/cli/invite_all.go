@@ -30,7 +30,7 @@ func inviteAll() *cobra.Command {
 		all, err := invitePages(cmd, c)
 		notes := cmd.ErrOrStderr()
 		if len(all.WithoutEmail) > 0 {
-			fmt.Fprintf(notes, "not invited for lack of a valid email address: %s; set one with `%s user email`\n", strings.Join(all.WithoutEmail, ", "), programName(cmd))
+			printf(notes, "not invited for lack of a valid email address: %s; set one with `%s user email`\n", strings.Join(all.WithoutEmail, ", "), programName(cmd))
 		}
 		fmt.Fprintf(notes, "%d users invited, %d already have a pending invitation\n", len(all.Invitations), all.Pending)
 		if len(all.Invitations)+len(all.Skipped) == 0 {

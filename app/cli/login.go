@@ -67,7 +67,7 @@ func loginCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "signed in to %s\n", l)
+		printf(cmd.ErrOrStderr(), "signed in to %s\n", l)
 		return showJSON(cmd, loginResult{l.URL, l.Session})
 	}
 	return cmd
@@ -235,9 +235,9 @@ func logoutCommand() *cobra.Command {
 func (l *login) logout(cmd *cobra.Command, force bool) error {
 	switch err := l.end(cmd.Context()); {
 	case err == nil:
-		fmt.Fprintf(cmd.ErrOrStderr(), "signed out of %s\n", l)
+		printf(cmd.ErrOrStderr(), "signed out of %s\n", l)
 	case force:
-		fmt.Fprintf(cmd.ErrOrStderr(), "deleted the session for %s; it is still valid, so end it under Preferences in the web client\n", l)
+		printf(cmd.ErrOrStderr(), "deleted the session for %s; it is still valid, so end it under Preferences in the web client\n", l)
 	default:
 		return problem.Wrap(err, problem.KindOf(err), "cannot sign out of %s: %s; try again, or use --force to delete the session here only", l, formatError(err))
 	}

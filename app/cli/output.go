@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"parley/app/chatui/typeset"
 )
 
 // asJSON reports whether -o json was given.
@@ -122,9 +125,36 @@ func (t *table) print(cmd *cobra.Command) error {
 		fmt.Fprintln(w, strings.Join(t.head, "\t"))
 	}
 	for _, r := range t.rows {
-		fmt.Fprintln(w, strings.Join(r, "\t"))
+		cells := make([]string, len(r))
+		for i, cell := range r {
+			cells[i] = printable(cell)
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	return w.Flush()
+}
+
+// printable returns text as one line that cannot control the terminal, forge a row or shift a column.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\n' || r == '\t' {
+			return ' '
+		}
+		return r
+	}, typeset.Printable(text))
+}
+
+// printf is like fmt.Fprintf, but makes the text among args printable. Use it for any text that a
+// workspace's users or an imported file can supply.
+func printf(w io.Writer, format string, args ...any) {
+	safe := slices.Clone(args)
+	for i, arg := range args {
+		switch arg.(type) {
+		case string, error, fmt.Stringer:
+			safe[i] = printable(fmt.Sprint(arg))
+		}
+	}
+	fmt.Fprintf(w, format, safe...)
 }
 
 // formatTime formats Unix microseconds as local time with the zone name, or "-" for 0.

@@ -110,7 +110,7 @@ func (p *progress) show() {
 	}
 	text := fmt.Sprintf("%s %d of %d, %.0f/s, ETA %s", p.label, done, total, rate, eta)
 	if at := p.status.Load(); at != nil {
-		text = *at + ", " + text
+		text = printable(*at) + ", " + text
 	}
 	if !p.tty {
 		fmt.Fprintln(p.out, text)

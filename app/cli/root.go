@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/chatui/typeset"
 	"parley/internal/operator"
 	"parley/internal/problem"
 )
@@ -42,7 +43,7 @@ func RunAs(ctx context.Context, name string, args []string, in io.Reader, out, e
 	strictArguments(root)
 	err := root.ExecuteContext(ctx)
 	if err != nil && ctx.Err() == nil {
-		fmt.Fprintln(errs, "error:", withProgramName(root, formatError(err)))
+		fmt.Fprintln(errs, "error:", typeset.Printable(withProgramName(root, formatError(err))))
 	}
 	if err != nil && ctx.Err() != nil {
 		fmt.Fprintln(errs, "interrupted")

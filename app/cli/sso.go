@@ -154,7 +154,7 @@ func ssoUnlink() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "user %s is not linked to an account at the provider\n", u.Name)
+		printf(cmd.ErrOrStderr(), "user %s is not linked to an account at the provider\n", u.Name)
 		return showJSON(cmd, u)
 	})
 	return cmd

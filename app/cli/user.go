@@ -43,13 +43,13 @@ func userCreate() *cobra.Command {
 			return problem.New(problem.Conflict, "user %q already exists: %s", u.Name, r.Users[0].ID)
 		}
 		if *dry {
-			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s would be created\n", u.Name)
+			printf(cmd.ErrOrStderr(), "dry run: user %s would be created\n", u.Name)
 		} else {
 			if err := addToChannels(cmd.Context(), c, r.Users[0].ID, *channels); err != nil {
 				return err
 			}
 			slug, name := cmp.Or(*workspace, "WORKSPACE"), r.Users[0].Name
-			fmt.Fprintf(cmd.ErrOrStderr(), "user %s created\nto issue a token, run: %s workspace token %s --user %s\nto chat as this user, run: %s chat --workspace %s --user %s\n",
+			printf(cmd.ErrOrStderr(), "user %s created\nto issue a token, run: %s workspace token %s --user %s\nto chat as this user, run: %s chat --workspace %s --user %s\n",
 				name, programName(cmd), slug, name, programName(cmd), slug, name)
 		}
 		return showJSON(cmd, r.Users[0], userTable(r.Users[0]))
@@ -128,11 +128,11 @@ func applyUserStatus(cmd *cobra.Command, c *client.Client, name, action, result 
 		return u, err
 	}
 	if dry {
-		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s %s\n", u.Name, result)
+		printf(cmd.ErrOrStderr(), "dry run: user %s %s\n", u.Name, result)
 		return u, nil
 	}
 	if u, err = c.SetAccountStatus(cmd.Context(), u.ID, action); err == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
+		printf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
 	}
 	return u, err
 }

@@ -44,7 +44,7 @@ func userDeactivate() *cobra.Command {
 		case err != nil && *rotate:
 			err = withContext(err, "cannot list the user's bots and webhooks")
 		case err != nil: // for example, admins who deactivate themselves revoke their own token
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot list the user's bots and webhooks: %s\n", formatError(err))
+			printf(cmd.ErrOrStderr(), "warning: cannot list the user's bots and webhooks: %s\n", formatError(err))
 			err = nil
 		case *rotate && !*dry:
 			err = out.rotate(cmd.Context(), c)
@@ -84,7 +84,7 @@ func (d *deactivation) show(cmd *cobra.Command) error {
 	}
 	if len(kept.rows) > 0 {
 		tables = append(tables, kept)
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s received the secrets of bots or webhooks that still work; to replace them, run this command with --rotate\n", d.Name)
+		printf(cmd.ErrOrStderr(), "warning: %s received the secrets of bots or webhooks that still work; to replace them, run this command with --rotate\n", d.Name)
 	}
 	rotated := table{head: []string{"ROTATED", "NAME", "NEW SECRET"}}
 	for _, b := range d.RotatedBots {

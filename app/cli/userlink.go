@@ -58,7 +58,7 @@ func userLink() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "single-use sign-in link for %s, expires at %s\n", name, out.ExpiresTS.Time().Local().Format(time.DateTime))
+		printf(cmd.ErrOrStderr(), "single-use sign-in link for %s, expires at %s\n", name, out.ExpiresTS.Time().Local().Format(time.DateTime))
 		if j, err := asJSON(cmd); err != nil || j {
 			return errors.Join(err, showJSON(cmd, out))
 		}

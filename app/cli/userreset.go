@@ -30,9 +30,9 @@ func userResetPassword() *cobra.Command {
 			return err
 		}
 		link.URL = cmp.Or(link.URL, c.ResetURL(link.Token))
-		fmt.Fprintf(cmd.ErrOrStderr(), "single-use password reset link for %s, expires at %s\n", u.Name, formatTime(int64(link.ExpiresTS)))
+		printf(cmd.ErrOrStderr(), "single-use password reset link for %s, expires at %s\n", u.Name, formatTime(int64(link.ExpiresTS)))
 		if link.Email != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "an email to %s is queued\n", link.Email)
+			printf(cmd.ErrOrStderr(), "an email to %s is queued\n", link.Email)
 		}
 		if j, err := asJSON(cmd); err != nil || j {
 			return errors.Join(err, showJSON(cmd, link))
@@ -64,7 +64,7 @@ func userResetSecondFactor() *cobra.Command {
 			}
 			note = "user %s now has no second factor\n"
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), note, u.Name)
+		printf(cmd.ErrOrStderr(), note, u.Name)
 		return showJSON(cmd, u, userTable(u))
 	})
 	return cmd

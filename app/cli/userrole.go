@@ -60,10 +60,10 @@ func setUserRole(cmd *cobra.Command, c *client.Client, name string, channels []s
 	if r.DryRun {
 		result = "dry run: " + result
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), result)
+	printf(cmd.ErrOrStderr(), "%s\n", result)
 	if u.Guest {
 		if r.DryRun && len(channels) > 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "channels:", strings.Join(channels, ", "))
+			printf(cmd.ErrOrStderr(), "channels: %s\n", strings.Join(channels, ", "))
 		} else if err := printGuestChannels(cmd, c, u.ID); err != nil {
 			return err
 		}
@@ -110,6 +110,6 @@ func printGuestChannels(cmd *cobra.Command, c *client.Client, u topology.UserID)
 	for i, ch := range channels {
 		names[i] = ch.Name
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "channels:", orDash(strings.Join(names, ", ")))
+	printf(cmd.ErrOrStderr(), "channels: %s\n", orDash(strings.Join(names, ", ")))
 	return nil
 }

@@ -117,7 +117,7 @@ func webhookRevoke() *cobra.Command {
 		if err := c.RevokeWebhook(cmd.Context(), id); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "revoked webhook %s\n", id)
+		printf(cmd.ErrOrStderr(), "revoked webhook %s\n", id)
 		return showJSON(cmd, map[string]string{"id": id})
 	})
 	return cmd

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -100,13 +99,8 @@ func workspaceAuditTable(entries []chat.AuditEntry) table {
 	t := table{head: []string{"TIME", "ACTOR", "ADDRESS", "ACTION", "TARGET", "DETAIL"}}
 	for _, e := range entries {
 		row := []string{formatTime(int64(e.TS)), cmp.Or(e.ActorName, string(e.ActorID)), e.Address, e.Action, cmp.Or(e.TargetName, e.Target), e.Detail}
-		for i, text := range row { // users supply some of this text, and it must not forge rows or control the terminal
-			row[i] = orDash(strings.Map(func(r rune) rune {
-				if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
-					return ' '
-				}
-				return r
-			}, text))
+		for i, text := range row {
+			row[i] = orDash(text)
 		}
 		t.add(row...)
 	}

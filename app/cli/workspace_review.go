@@ -130,7 +130,7 @@ func workspaceUnlock() *cobra.Command {
 			}
 			l.Locked = false
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), note, args[0])
+		printf(cmd.ErrOrStderr(), note, args[0])
 		return showJSON(cmd, l, lockTable(l))
 	})
 	return cmd
