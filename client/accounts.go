@@ -27,8 +27,8 @@ func (c *Client) postAuth(ctx context.Context, path string, in, out any) error {
 	}
 	deadline := time.Now().Add(signInTimeout)
 	for attempt := 0; ; attempt++ {
-		wait, err := c.doOnce(ctx, call{method: http.MethodPost, path: path}, body, out)
-		if !problem.Is(err, problem.Unavailable) || time.Now().After(deadline) || sleep.For(ctx, min(wait, maxRetryAfter)+retryDelay(attempt)) != nil {
+		err := c.doOnce(ctx, call{method: http.MethodPost, path: path}, body, out)
+		if !problem.Is(err, problem.Unavailable) || time.Now().After(deadline) || sleep.For(ctx, refusalDelay(err)+retryDelay(attempt)) != nil {
 			return err
 		}
 	}

@@ -36,10 +36,13 @@ func (c *Client) SetPinned(ctx context.Context, ch topology.ChannelID, m topolog
 	return c.amend(ctx, putOrDelete(on), messagePath(ch, m)+"/pin", nil)
 }
 
-// Pins returns a channel's pinned messages.
+// Pins returns all of a channel's pinned messages.
 func (c *Client) Pins(ctx context.Context, ch topology.ChannelID) (chat.MessagePage, error) {
-	var out chat.MessagePage
-	err := c.get(ctx, channelPath(ch, "/pins"), nil, &out)
+	out := chat.MessagePage{Messages: []chat.Message{}}
+	err := getAll(ctx, c, channelPath(ch, "/pins"), func(page chat.MessagePage) string {
+		out.Messages = append(out.Messages, page.Messages...)
+		return page.Next
+	})
 	return out, err
 }
 

@@ -26,7 +26,7 @@ func (c *Client) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 }
 
 // Before returns a page of messages older than before, newest first. An empty ID starts at the
-// newest message.
+// newest message. Like every page, it can be shorter than limit although HasMore is set.
 func (c *Client) Before(ctx context.Context, ch topology.ChannelID, before topology.MessageID, limit int) (chat.MessagePage, error) {
 	return c.page(ctx, channelPath(ch, "/messages"), "before", string(before), limit)
 }
@@ -70,8 +70,11 @@ func (c *Client) MarkRead(ctx context.Context, ch topology.ChannelID, m topology
 
 // Unread returns the read state of each of the user's channels.
 func (c *Client) Unread(ctx context.Context) (chat.UnreadResponse, error) {
-	var out chat.UnreadResponse
-	err := c.get(ctx, "/api/v1/unread", nil, &out)
+	out := chat.UnreadResponse{Channels: []chat.ReadState{}}
+	err := getAll(ctx, c, "/api/v1/unread", func(page chat.UnreadResponse) string {
+		out.Channels = append(out.Channels, page.Channels...)
+		return page.Next
+	})
 	return out, err
 }
 
@@ -188,6 +191,21 @@ func (c *Client) LinkAt(link string) string { return c.base.String() + chat.Link
 
 func (c *Client) get(ctx context.Context, path string, q url.Values, out any) error {
 	return c.do(ctx, call{method: http.MethodGet, path: path, query: q, idempotent: true}, out)
+}
+
+// getAll reads every page of a list. add consumes a page and returns its Next.
+func getAll[P any](ctx context.Context, c *Client, path string, add func(P) (next string)) error {
+	for query := (url.Values{}); ; {
+		var page P
+		if err := c.get(ctx, path, query, &page); err != nil {
+			return err
+		}
+		next := add(page)
+		if next == "" {
+			return nil
+		}
+		query.Set("after", next)
+	}
 }
 
 func cursorQuery(after string, limit int) url.Values {

@@ -23,8 +23,11 @@ func (c *Client) CreateBot(ctx context.Context, r chat.CreateBotRequest) (out ch
 
 // Bots returns the workspace's bots, sorted by name.
 func (c *Client) Bots(ctx context.Context) ([]chat.Bot, error) {
-	var out chat.BotList
-	err := c.get(ctx, botsPath, nil, &out)
+	out := chat.BotList{Bots: []chat.Bot{}}
+	err := getAll(ctx, c, botsPath, func(page chat.BotList) string {
+		out.Bots = append(out.Bots, page.Bots...)
+		return page.Next
+	})
 	return out.Bots, err
 }
 
@@ -53,8 +56,11 @@ func (c *Client) CreateWebhook(ctx context.Context, r chat.CreateWebhookRequest)
 
 // Webhooks returns the workspace's incoming webhooks, oldest first.
 func (c *Client) Webhooks(ctx context.Context) ([]chat.Webhook, error) {
-	var out chat.WebhookList
-	err := c.get(ctx, webhooksPath, nil, &out)
+	out := chat.WebhookList{Webhooks: []chat.Webhook{}}
+	err := getAll(ctx, c, webhooksPath, func(page chat.WebhookList) string {
+		out.Webhooks = append(out.Webhooks, page.Webhooks...)
+		return page.Next
+	})
 	return out.Webhooks, err
 }
 
@@ -68,7 +74,11 @@ func (c *Client) RotateWebhook(ctx context.Context, id string) (out chat.NewWebh
 // UserIntegrations returns the bots and webhooks whose current secrets a user created or rotated. They
 // keep working after the user is deactivated, so rotate them then.
 func (c *Client) UserIntegrations(ctx context.Context, u topology.UserID) (out chat.UserIntegrations, err error) {
-	err = c.get(ctx, adminPath+"/users/"+url.PathEscape(string(u))+"/integrations", nil, &out)
+	out = chat.UserIntegrations{Bots: []chat.Bot{}, Webhooks: []chat.Webhook{}}
+	err = getAll(ctx, c, adminUserPath(u)+"/integrations", func(page chat.UserIntegrations) string {
+		out.Bots, out.Webhooks = append(out.Bots, page.Bots...), append(out.Webhooks, page.Webhooks...)
+		return page.Next
+	})
 	return out, err
 }
 

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"net/url"
+	"strings"
+	"unicode/utf8"
 
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
@@ -12,7 +14,9 @@ import (
 // otherwise.
 func (c *Client) ChannelByName(ctx context.Context, name string) (chat.Channel, error) {
 	query := url.Values{"q": {name}, "limit": {"200"}}
-	for more := chat.CheckChannelName(name) == nil; more; {
+	// The test is wider than chat.CheckChannelName, because earlier releases accepted more names.
+	possible := name != "" && utf8.ValidString(name) && utf8.RuneCountInString(name) <= chat.NameRunesMax && !strings.ContainsRune(name, 0)
+	for more := possible; more; {
 		var page chat.ChannelPage
 		if err := c.get(ctx, "/api/v1/channels", query, &page); err != nil {
 			return chat.Channel{}, err

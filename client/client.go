@@ -48,6 +48,7 @@ type Client struct {
 	// transfers sends and receives file content. It has no overall timeout, and its own connections,
 	// so that a large file does not delay other requests.
 	transfers *http.Client
+	retryFor  time.Duration // see WithRetryFor
 }
 
 // connsMax limits the number of connections from one Client to its edge.
@@ -80,6 +81,17 @@ func newTransport(cfg Config) *http.Transport {
 		DialContext: cfg.Dial, TLSClientConfig: cfg.TLS.Clone(), MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax,
 		IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true,
 	}
+}
+
+// BulkRetryFor is how long each request of an import or an export waits for a workspace that is busy.
+const BulkRetryFor = 2 * time.Minute
+
+// WithRetryFor returns a client that shares c's connections, and retries a request for up to d while the
+// server refuses it with 429 or 503. Use it for a long job that should outlast a period of overload.
+func (c *Client) WithRetryFor(d time.Duration) *Client {
+	copied := *c
+	copied.retryFor = d
+	return &copied
 }
 
 // Close closes idle connections.
@@ -121,18 +133,53 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 		}
 	}
 	var unknown error
-	for attempt := 0; ; attempt++ {
-		wait, err := c.doOnce(ctx, r, body, out)
-		if err == nil || !retryable(err, r.idempotent) {
-			return err
-		}
+	err := c.retry(ctx, r.idempotent, func() error {
+		err := c.doOnce(ctx, r, body, out)
 		if r.method != http.MethodGet && problem.Is(err, problem.Unknown) {
 			unknown = err
 		}
-		if attempt+1 == maxAttempts || wait > maxRetryAfter || sleep.For(ctx, max(wait, retryDelay(attempt))) != nil {
-			return cmp.Or(unknown, err) // more informative than the context's error
+		return err
+	})
+	if err != nil && retryable(err, r.idempotent) {
+		return cmp.Or(unknown, err)
+	}
+	return err
+}
+
+// retry calls attempt until it succeeds, fails permanently or has used up its retries. It returns the last
+// attempt's error, which is more informative than the context's.
+func (c *Client) retry(ctx context.Context, idempotent bool, attempt func() error) error {
+	patientUntil := time.Now().Add(c.retryFor)
+	for n := 0; ; n++ {
+		err := attempt()
+		if err == nil || !retryable(err, idempotent) {
+			return err
+		}
+		wait := max(RetryAfter(err), retryDelay(n))
+		next := time.Now().Add(wait)
+		deadline, hasDeadline := ctx.Deadline()
+		switch {
+		case wait > maxRetryAfter, hasDeadline && next.After(deadline):
+			return err
+		case n+1 >= maxAttempts && (!isRefusal(err) || next.After(patientUntil)):
+			return err
+		case sleep.For(ctx, wait) != nil:
+			return err
 		}
 	}
+}
+
+// isRefusal reports whether the server declined a request that it may accept later.
+func isRefusal(err error) bool {
+	return problem.Is(err, problem.Exhausted) || problem.Is(err, problem.Unavailable)
+}
+
+// refusalDelay returns the delay that a refusal asks for, up to maxRetryAfter, and 0 for any other error.
+func refusalDelay(err error) time.Duration {
+	if !isRefusal(err) {
+		return 0
+	}
+	return min(RetryAfter(err), maxRetryAfter)
 }
 
 // retryable reports whether a request that failed with err may be retried.
@@ -147,11 +194,11 @@ func retryable(err error, idempotent bool) bool {
 	}
 }
 
-// doOnce makes one attempt. On error it also returns the server's Retry-After delay.
-func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time.Duration, error) {
+// doOnce makes one attempt.
+func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) error {
 	req, err := c.newRequest(ctx, r, bytes.NewReader(body))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -159,13 +206,13 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 	res, err := c.http.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
-			return 0, problem.Wrap(ctx.Err(), problem.Unknown, "request to %s timed out or was canceled; it may have been applied", c.base.Host)
+			return problem.Wrap(ctx.Err(), problem.Unknown, "request to %s timed out or was canceled; it may have been applied", c.base.Host)
 		}
-		return 0, problem.Wrap(err, problem.Unknown, "no response from %s", c.base.Host)
+		return problem.Wrap(err, problem.Unknown, "no response from %s", c.base.Host)
 	}
 	defer func() { _ = res.Body.Close() }() // the response has already been read
 	if res.StatusCode >= http.StatusMultipleChoices {
-		return retryAfter(res), decodeProblem(res)
+		return decodeProblem(res)
 	}
 	if out == nil {
 		_, err = io.Copy(io.Discard, io.LimitReader(res.Body, responseBytesMax))
@@ -173,9 +220,9 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 		err = json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 	}
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Unknown, "cannot read the response from %s", c.base.Host)
+		return problem.Wrap(err, problem.Unknown, "cannot read the response from %s", c.base.Host)
 	}
-	return 0, nil
+	return nil
 }
 
 // newRequest builds the authenticated HTTP request for r.
@@ -198,7 +245,7 @@ func (c *Client) newRequest(ctx context.Context, r call, body io.Reader) (*http.
 }
 
 // responseBytesMax limits the response size. The largest response is a page of 200 JSON-escaped
-// messages of 40,000 characters each.
+// messages of 40,000 characters each, from a release without chat.PageBytesMax.
 const responseBytesMax = chat.PageMax * chat.BodyBytesMax
 
 func retryAfter(res *http.Response) time.Duration {
@@ -212,7 +259,14 @@ func retryAfter(res *http.Response) time.Duration {
 // errProxyLimit is the cause of a 413 response that is not Parley's.
 var errProxyLimit = errors.New("status 413")
 
+// decodeProblem returns the error that a response reports, with its Retry-After delay.
 func decodeProblem(res *http.Response) error {
+	err := decodeProblemBody(res)
+	err.RetryAfter = retryAfter(res)
+	return err
+}
+
+func decodeProblemBody(res *http.Response) *problem.Error {
 	b, err := io.ReadAll(io.LimitReader(res.Body, 64<<10))
 	if err != nil {
 		return problem.Wrap(err, problem.KindForStatus(res.StatusCode), "%s", res.Status)

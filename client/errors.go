@@ -1,6 +1,11 @@
 package client
 
-import "parley/internal/problem"
+import (
+	"errors"
+	"time"
+
+	"parley/internal/problem"
+)
 
 // Error is the type of the errors that a server reports.
 type Error = problem.Error
@@ -26,3 +31,11 @@ const (
 
 // KindOf returns the kind of err.
 func KindOf(err error) ErrorKind { return problem.KindOf(err) }
+
+// RetryAfter returns the delay that the server asked for when it reported err, or 0 if it gave none.
+func RetryAfter(err error) time.Duration {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.RetryAfter
+	}
+	return 0
+}

@@ -13,7 +13,7 @@ import (
 const exportsPath = adminPath + "/exports"
 
 // ExportReader reads the data of an export. Each list method takes the Next value of the previous
-// page, or "" for the first.
+// page, or "" for the first. Each request waits up to BulkRetryFor for a workspace that is busy.
 type ExportReader struct {
 	Export chat.Export
 
@@ -22,13 +22,13 @@ type ExportReader struct {
 
 // StartExport starts an audited export. It requires an admin, and an owner if private is set.
 func (c *Client) StartExport(ctx context.Context, private bool) (*ExportReader, error) {
-	r := &ExportReader{c: c}
+	r := &ExportReader{c: c.WithRetryFor(BulkRetryFor)}
 	return r, c.do(ctx, call{method: http.MethodPost, path: exportsPath, body: chat.ExportRequest{Private: private}, idempotent: true}, &r.Export)
 }
 
 // OpenExport returns a reader for an export that the caller has started.
 func (c *Client) OpenExport(ctx context.Context, id string) (*ExportReader, error) {
-	r := &ExportReader{c: c}
+	r := &ExportReader{c: c.WithRetryFor(BulkRetryFor)}
 	return r, c.get(ctx, exportsPath+"/"+url.PathEscape(id), nil, &r.Export)
 }
 

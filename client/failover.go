@@ -42,7 +42,14 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 	for round := 0; ; round++ {
 		w := dialHedged(ctx, others)
 		w.index += index + 1
-		if w.socket != nil || sleep.For(socketCtx, retryDelay(round)) != nil {
+		if w.socket != nil {
+			return w
+		}
+		shortest := maxRetryAfter
+		for _, f := range w.failed {
+			shortest = min(shortest, refusalDelay(f.err))
+		}
+		if sleep.For(socketCtx, shortest+retryDelay(round)) != nil {
 			return w
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/wire/chat"
 )
 
@@ -37,12 +36,11 @@ func (c *Client) CreateSession(ctx context.Context, link, device string) (s chat
 		return s, "", problem.Wrap(err, problem.Invalid, "cannot encode the request")
 	}
 	r := call{method: http.MethodPost, path: "/api/v1/sessions", key: rand.Text()}
-	for attempt := 0; ; attempt++ {
+	err = c.retry(ctx, true, func() (err error) {
 		s, token, err = c.createSessionOnce(ctx, r, body)
-		if err == nil || attempt+1 == maxAttempts || !retryable(err, true) || sleep.For(ctx, retryDelay(attempt)) != nil {
-			return s, token, err
-		}
-	}
+		return err
+	})
+	return s, token, err
 }
 
 func (c *Client) createSessionOnce(ctx context.Context, r call, body []byte) (s chat.Session, token string, err error) {

@@ -29,7 +29,7 @@ type postResult struct {
 // Post sends a message over the stream's socket. It retries with the same key, across reconnects,
 // until the outcome is known or ctx is done. In the latter case the error has kind Unknown if the
 // message may have been posted, and Unavailable if it was not. Post generates a client_msg_id if p
-// has none.
+// has none. After a refusal, it waits for the delay that the server asks for.
 func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostRequest) (chat.Posted, error) {
 	if p.ClientMsgID == "" {
 		p.ClientMsgID = ulid.Make().String()
@@ -50,7 +50,7 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 			return posted, nil
 		}
 		unknown = unknown || problem.Is(err, problem.Unknown)
-		if retryable(err, true) && ctx.Err() == nil && sleep.For(ctx, retryDelay(attempt)) == nil {
+		if retryable(err, true) && ctx.Err() == nil && sleep.For(ctx, max(refusalDelay(err), retryDelay(attempt))) == nil {
 			continue
 		}
 		if unknown && !problem.Is(err, problem.Conflict) {
@@ -148,9 +148,7 @@ func decodePostResult(e Event) postResult {
 	if err := json.Unmarshal(e.Raw, &refused); err != nil {
 		return postResult{err: problem.New(problem.Unknown, "cannot decode the edge's response")}
 	}
-	return postResult{err: &problem.Error{
-		Kind: problem.Kind(refused.Kind), Msg: refused.Detail, Field: refused.Field, RetryAfter: time.Duration(refused.RetryMS) * time.Millisecond,
-	}}
+	return postResult{err: refused.Err()}
 }
 
 // setSocket sets the current socket. Setting it to nil fails all posts that are waiting for an ack.

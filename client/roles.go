@@ -24,8 +24,11 @@ func (c *Client) SetRole(ctx context.Context, u topology.UserID, r chat.RoleRequ
 
 // UserChannels returns the channels of a user, sorted by name. It requires an admin token.
 func (c *Client) UserChannels(ctx context.Context, u topology.UserID) ([]chat.GuestChannel, error) {
-	var out chat.GuestChannels
-	err := c.get(ctx, adminUserPath(u)+"/channels", nil, &out)
+	out := chat.GuestChannels{Channels: []chat.GuestChannel{}}
+	err := getAll(ctx, c, adminUserPath(u)+"/channels", func(page chat.GuestChannels) string {
+		out.Channels = append(out.Channels, page.Channels...)
+		return page.Next
+	})
 	return out.Channels, err
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -38,6 +39,9 @@ type Stream struct {
 	observer Observer
 	sockets  uint64 // sockets opened so far; accessed only by Run
 	timeouts int    // consecutive connection timeouts; accessed only by Run
+	// notBefore holds, for each edge, the end of the delay that its last refusal asked for. Only Run
+	// accesses it.
+	notBefore map[*Client]time.Time
 
 	idle            atomic.Bool // see SetActive
 	activityChanged chan struct{}
@@ -79,6 +83,7 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 	s := &Stream{
 		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{}, activityChanged: make(chan struct{}, 1),
 		changed: make(chan struct{}), waiters: map[string]chan postResult{}, cursors: maps.Clone(cursors), shouldResume: cursors != nil,
+		notBefore: map[*Client]time.Time{},
 	}
 	if s.cursors == nil {
 		s.cursors = make(map[topology.ChannelID]topology.Rev)
@@ -124,6 +129,9 @@ func (s *Stream) Run(ctx context.Context) error {
 			return err
 		}
 		s.log.Info("socket closed; reconnecting", "err", err)
+		if delay := refusalDelay(err); delay > 0 {
+			s.notBefore[s.edge(target.index)] = time.Now().Add(delay)
+		}
 		if target = next; target.socket != nil {
 			failures = 0
 			continue
@@ -131,10 +139,27 @@ func (s *Stream) Run(ctx context.Context) error {
 		if failures++; received {
 			failures = 0
 		}
-		if err := sleep.For(ctx, retryDelay(failures)); err != nil {
+		target.index = s.firstAvailable(target.index)
+		if err := sleep.For(ctx, retryDelay(failures)+s.remainingDelay(target.index)); err != nil {
 			return nil
 		}
 	}
+}
+
+// firstAvailable returns the first edge from index on that may be dialed now or, if all have asked for a
+// delay, the one whose delay ends first.
+func (s *Stream) firstAvailable(index int) int {
+	best := index
+	for n := range s.edges {
+		if s.remainingDelay(best) > 0 && s.notBefore[s.edge(index+n)].Before(s.notBefore[s.edge(best)]) {
+			best = index + n
+		}
+	}
+	return best
+}
+
+func (s *Stream) remainingDelay(index int) time.Duration {
+	return max(time.Until(s.notBefore[s.edge(index)]), 0)
 }
 
 func (s *Stream) edge(index int) *Client { return s.edges[index%len(s.edges)] }
@@ -192,11 +217,13 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 
 // readLoop processes a socket's events until an error occurs, and reports whether it processed any.
 func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onGoaway func(goaway []byte)) (received bool, err error) {
+	var refusal error // set if the last event gave a delay before reconnecting
 	for {
 		raw, e, err := s.read(socket, !received)
 		if err != nil {
-			return received, err
+			return received, cmp.Or(refusal, err)
 		}
+		refusal = socketRefusal(e, raw)
 		s.observer.Came(s.sockets, raw)
 		if e.Type == chat.TypeGoaway {
 			onGoaway(raw)
@@ -207,6 +234,18 @@ func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onG
 		}
 		received = received || e.Type != chat.TypeError // a refused socket must not reset the backoff
 	}
+}
+
+// socketRefusal returns the error in an event that refuses the socket itself for some time, and otherwise nil.
+func socketRefusal(e chat.Envelope, raw []byte) error {
+	if e.Type != chat.TypeError || e.ID != "" {
+		return nil
+	}
+	var event chat.ErrorEvent
+	if json.Unmarshal(raw, &event) == nil && refusalDelay(event.Err()) > 0 {
+		return event.Err()
+	}
+	return nil
 }
 
 // open dials the edge if socket is nil, and sets the read timeout for the hello.

@@ -39,9 +39,9 @@ func (t Transfer) retry(ctx context.Context, c *Client, attempt func(edge *Clien
 	}
 	edges := append([]*Client{c}, t.Failover...)
 	var (
-		furthest int64
-		failures int // since the last progress
-		deadline time.Time
+		furthest   int64
+		failures   int // since the last progress
+		progressed time.Time
 	)
 	for n := 0; ; n++ {
 		position, err := attempt(edges[n%len(edges)])
@@ -49,13 +49,13 @@ func (t Transfer) retry(ctx context.Context, c *Client, attempt func(edge *Clien
 			return err
 		}
 		if position > furthest || n == 0 {
-			furthest, failures, deadline = position, 0, time.Now().Add(t.RetryFor)
+			furthest, failures, progressed = position, 0, time.Now()
 		}
-		wait := retryDelay(failures)
-		if e, ok := errors.AsType[*problem.Error](err); ok {
-			wait = max(wait, e.RetryAfter)
+		wait, retryFor := max(retryDelay(failures), min(RetryAfter(err), maxRetryAfter)), t.RetryFor
+		if isRefusal(err) {
+			retryFor = max(retryFor, c.retryFor)
 		}
-		if failures++; time.Now().Add(wait).After(deadline) || sleep.For(ctx, wait) != nil {
+		if failures++; time.Since(progressed)+wait > retryFor || sleep.For(ctx, wait) != nil {
 			return err
 		}
 	}
@@ -87,11 +87,7 @@ func (c *Client) exchange(ctx context.Context, r call, body io.Reader, size int6
 	raw := res.Body
 	defer func() { _ = raw.Close() }() // the response has already been read
 	if res.StatusCode >= http.StatusMultipleChoices {
-		err := decodeProblem(res)
-		if e, ok := errors.AsType[*problem.Error](err); ok {
-			e.RetryAfter = min(retryAfter(res), maxRetryAfter)
-		}
-		return err
+		return decodeProblem(res)
 	}
 	res.Body = io.NopCloser(&watchedReader{r: raw, watchdog: watchdog, timeout: timeout})
 	if err := read(res); err != nil {

@@ -1,6 +1,7 @@
 package chatui_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -33,6 +34,8 @@ type edge struct {
 	sockets  map[*websocket.Conn]bool
 	keys     []string // idempotency keys of posts, in arrival order
 	pages    int      // number of history pages requested
+	pageMax  int      // if set, history pages end after this many messages
+	busy     int      // number of posts to refuse as a busy cell does
 	refuse   string   // if set, posts are rejected with this reason
 	silent   bool     // accept posts but send no acks or events
 	left     []string // IDs of the channels that the user left
@@ -145,6 +148,7 @@ func (e *edge) history(r *http.Request) any {
 	e.pages++
 	all := e.messages[topology.ChannelID(r.PathValue("id"))]
 	limit, _ := strconv.Atoi(r.URL.Query().Get("limit"))
+	limit = min(limit, cmp.Or(e.pageMax, limit))
 	if after := topology.MessageID(r.URL.Query().Get("after")); after != "" {
 		all = all[slices.IndexFunc(all, func(m chat.Message) bool { return m.MessageID == after })+1:]
 		n := min(limit, len(all))
@@ -211,6 +215,11 @@ func (e *edge) post(ws *websocket.Conn, f chat.ClientFrame) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.keys = append(e.keys, f.ClientMsgID)
+	if e.busy > 0 {
+		e.busy--
+		_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(chat.ErrorEvent{Type: chat.TypeError, ID: f.ID, Kind: "exhausted", Detail: "busy", RetryMS: 10}))
+		return
+	}
 	if e.refuse != "" {
 		_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(chat.ErrorEvent{Type: chat.TypeError, ID: f.ID, Kind: "invalid", Detail: e.refuse}))
 		return

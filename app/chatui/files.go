@@ -172,7 +172,7 @@ func (s *session) postFiles(ctx context.Context, ch topology.ChannelID, post cha
 		if err == nil {
 			return nil
 		}
-		if !isRetryable(err) || sleep.For(ctx, time.Second) != nil {
+		if !isRetryable(err) || sleep.For(ctx, max(client.RetryAfter(err), time.Second)) != nil {
 			return problem.Wrap(err, problem.KindOf(err), "cannot post the files: %s", problem.Show(err))
 		}
 	}

@@ -2,6 +2,7 @@ package chatui_test
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,6 +39,20 @@ func TestPlain(t *testing.T) {
 	}
 	if len(e.keys) != 2 {
 		t.Errorf("%d messages were posted, not 2", len(e.keys))
+	}
+}
+
+func TestPlain_ShortPagesAndABusyCell(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	for _, text := range []string{"one", "two", "three"} {
+		e.say("C1", text)
+	}
+	e.with(func() { e.pageMax, e.busy = 1, 2 })
+	var out bytes.Buffer
+	testutil.Must(t, chatui.Plain(t.Context(), chatui.Config{Clients: []*client.Client{e.client()}, Channel: "general"}, strings.NewReader("four\nfive\n"), &out))
+	if !regexp.MustCompile(`bob: one\n.*bob: two\n.*bob: three\n.*ann: four\n.*ann: five\n`).MatchString(out.String()) {
+		t.Errorf("got\n%s", out.String())
 	}
 }
 

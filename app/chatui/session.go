@@ -242,11 +242,22 @@ func (s *session) ensureJoined(ctx context.Context, name string) (chat.Channel, 
 	return found, err
 }
 
-// before fetches the messages before m, newest first. An empty m fetches the latest page.
-func (s *session) before(ctx context.Context, ch topology.ChannelID, m topology.MessageID, limit int) (chat.MessagePage, error) {
-	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.MessagePage, error) {
-		return c.Before(ctx, ch, m, limit)
-	})
+// before fetches up to limit messages before m, newest first. An empty m selects the latest. It continues
+// after a short page, because the caller may count on limit to reach the first unread message.
+func (s *session) before(ctx context.Context, ch topology.ChannelID, m topology.MessageID, limit int) (out chat.MessagePage, _ error) {
+	for {
+		page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.MessagePage, error) {
+			return c.Before(ctx, ch, m, limit-len(out.Messages))
+		})
+		if err != nil {
+			return chat.MessagePage{}, err
+		}
+		out.Messages, out.HasMore = append(out.Messages, page.Messages...), page.HasMore
+		if !page.HasMore || len(page.Messages) == 0 || len(out.Messages) >= limit {
+			return out, nil
+		}
+		m = page.Messages[len(page.Messages)-1].MessageID
+	}
 }
 
 // after fetches the page of messages after m.

@@ -23,6 +23,7 @@ type workspace struct {
 	emails   map[string][]topology.UserID
 	channels []*channel
 	made     int
+	pageMax  int // if set, pages end after this many messages, as they do when messages are large
 	files    map[topology.FileID]*storedFile
 
 	// before and after are hooks that run around each mutating call and can fail it. They receive
@@ -390,7 +391,7 @@ func (w *workspace) page(ch topology.ChannelID, root *topology.MessageID, after 
 		if (m.ThreadRoot == nil) != (root == nil) || (root != nil && *m.ThreadRoot != *root) || (after != "0" && m.MessageID <= after) {
 			continue
 		}
-		if len(p.Messages) == limit {
+		if len(p.Messages) == cmp.Or(w.pageMax, limit) {
 			p.HasMore = true
 			break
 		}

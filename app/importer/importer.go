@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/client"
 	"parley/internal/slack"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -149,6 +150,9 @@ const channelConcurrency = 4
 
 // New returns an Importer for e.
 func New(api API, e *slack.Export, o Options) *Importer {
+	if c, ok := api.(*client.Client); ok && c != nil { // a busy cell refuses bulk work first
+		api = c.WithRetryFor(client.BulkRetryFor)
+	}
 	im := &Importer{Options: o, api: api, export: e, progress: &Progress{}, channels: map[string]topology.ChannelID{}}
 	im.transfers = make(chan struct{}, fileConcurrency)
 	if im.progress.TotalFiles = int64(e.ArchivedFiles.Files); o.Downloader != nil {

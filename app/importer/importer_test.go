@@ -480,6 +480,22 @@ func TestRun_CopiesThreadRootsInBatches(t *testing.T) {
 	}
 }
 
+func TestRun_ReadsBackShortPages(t *testing.T) {
+	w := newWorkspace()
+	w.pageMax = 2
+	said := []object{say("U1", 1, "one"), say("U1", 2, "two"), say("U1", 3, "three"), say("U1", 4, "four"), say("U1", 5, "five")}
+	open := func() *slack.Export {
+		return export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": said}}.open(t)
+	}
+	run(t, w, open(), importer.Options{})
+	w.post("plans", "hello")
+	said = append(said, say("U2", 6, "on five", 5), say("U2", 7, "on two", 2))
+	run(t, w, open(), importer.Options{})
+	if got := w.shown()["plans-2"]; len(got) != 4 || !strings.Contains(got[0], "five") || !strings.Contains(got[2], "two") {
+		t.Errorf("got %q, want copies of the two roots with their replies", got)
+	}
+}
+
 // A user who left a private channel is removed before newer messages are imported into it.
 func TestRun_RemovesFormerMembersBeforeNewerMessages(t *testing.T) {
 	w := newWorkspace("zoe")

@@ -29,19 +29,23 @@ type part struct {
 	// topLevel holds the timestamps of the top-level messages in ascending order, starting at seq
 	// 1. The entry of an expired message repeats the one before it.
 	topLevel []chat.Timestamp
-	// missing is the number of expired top-level messages that the history omits.
-	missing int
 	// existing holds the previously imported messages, ordered by time.
 	existing []fingerprint
 	// retimed maps original to stored timestamps for copied thread roots and shifted messages.
 	retimed map[chat.Timestamp]chat.Timestamp
-	// pages holds the pagination cursor for each page of topLevel.
-	pages []topology.MessageID
+	// pageEnds holds the last message of each page that was read, in ascending order.
+	pageEnds []pageEnd
 	// rootCache holds the pages most recently fetched to look up a thread root. Threads with new
 	// replies tend to have started around the same time.
 	rootCache []chat.Message
 
 	counts counts // exported messages in this part
+}
+
+// pageEnd is the position after which a page of history starts.
+type pageEnd struct {
+	id  topology.MessageID
+	seq topology.Seq
 }
 
 // counts tallies the exported messages in a channel.
@@ -263,7 +267,7 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 		if err != nil {
 			return nil, err
 		}
-		p.pages = append(p.pages, after)
+		p.rememberEnd(page)
 		ms := page.Messages
 		if i := slices.IndexFunc(ms, func(m chat.Message) bool { return m.ClientMsgID != "" }); i >= 0 {
 			ms, page.HasMore = ms[:i], false
@@ -311,7 +315,7 @@ func (p *part) addTopLevel(m *chat.Message) {
 
 // skipExpired extends topLevel to the given seq, so that later messages keep their positions.
 func (p *part) skipExpired(seq topology.Seq) {
-	for ; topology.Seq(len(p.topLevel)) < seq; p.missing++ {
+	for topology.Seq(len(p.topLevel)) < seq {
 		var previous chat.Timestamp
 		if n := len(p.topLevel); n > 0 {
 			previous = p.topLevel[n-1]
@@ -348,31 +352,35 @@ func (im *Importer) fetchTopLevel(ctx context.Context, p *part, seq topology.Seq
 	if i := slices.IndexFunc(p.rootCache, wanted); i >= 0 {
 		return p.rootCache[i], nil
 	}
-	at := (int(seq-1) - p.missing) / chat.PageMax //nolint:gosec // below len(topLevel)
-	for len(p.pages) <= at {                      // pages written by this run have no cursor yet
-		after := topology.MessageID("0")
-		if n := len(p.pages); n > 0 {
-			page, err := im.api.After(ctx, p.ID, p.pages[n-1], chat.PageMax)
-			if err != nil {
-				return chat.Message{}, err
-			}
-			if len(page.Messages) == 0 {
-				break
-			}
-			after = page.Messages[len(page.Messages)-1].MessageID
-		}
-		p.pages = append(p.pages, after)
+	after := topology.MessageID("0")
+	if i, _ := slices.BinarySearchFunc(p.pageEnds, seq, func(e pageEnd, seq topology.Seq) int { return cmp.Compare(e.seq, seq) }); i > 0 {
+		after = p.pageEnds[i-1].id
 	}
-	if at < len(p.pages) {
-		page, err := im.api.After(ctx, p.ID, p.pages[at], chat.PageMax)
+	for { // a page can be short, and the pages that this run wrote have not been read yet
+		page, err := im.api.After(ctx, p.ID, after, chat.PageMax)
 		if err != nil {
 			return chat.Message{}, err
 		}
-		p.rootCache = append(p.rootCache, page.Messages...)
-		p.rootCache = slices.Delete(p.rootCache, 0, max(0, len(p.rootCache)-rootCacheSize))
+		p.rememberEnd(page)
 		if i := slices.IndexFunc(page.Messages, wanted); i >= 0 {
+			p.rootCache = append(p.rootCache, page.Messages...)
+			p.rootCache = slices.Delete(p.rootCache, 0, max(0, len(p.rootCache)-rootCacheSize))
 			return page.Messages[i], nil
 		}
+		last := len(page.Messages) - 1
+		if !page.HasMore || last < 0 || page.Messages[last].Seq > seq {
+			return chat.Message{}, mismatchf("channel %s: cannot read back message %d", p.Name, seq)
+		}
+		after = page.Messages[last].MessageID
 	}
-	return chat.Message{}, mismatchf("channel %s: cannot read back message %d", p.Name, seq)
+}
+
+// rememberEnd adds the end of a page to pageEnds, if it is beyond the known ones and more pages follow.
+func (p *part) rememberEnd(page chat.MessagePage) {
+	if !page.HasMore || len(page.Messages) == 0 {
+		return
+	}
+	if last := &page.Messages[len(page.Messages)-1]; len(p.pageEnds) == 0 || last.Seq > p.pageEnds[len(p.pageEnds)-1].seq {
+		p.pageEnds = append(p.pageEnds, pageEnd{last.MessageID, last.Seq})
+	}
 }

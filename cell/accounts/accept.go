@@ -206,13 +206,13 @@ func newAccount(email, name, displayName string, role chat.Role) (directory.Acco
 // nameFrom returns a valid user name that resembles s.
 func nameFrom(s string) string {
 	s, _, _ = strings.Cut(s, "+")
-	runes := []rune(strings.Map(func(r rune) rune {
+	s = strings.Map(func(r rune) rune {
 		if unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark) || strings.ContainsRune("._-", r) {
 			return r
 		}
 		return -1
-	}, markup.Fold(s)))
-	name := strings.Trim(string(runes[:min(len(runes), chat.NameRunesMax)]), "._-")
+	}, markup.Fold(s))
+	name := strings.Trim(chat.CleanName(s), "._-")
 	if name == "" || markup.IsEveryone(name) {
 		return "user"
 	}

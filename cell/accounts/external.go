@@ -204,9 +204,9 @@ func (s *Service) checkExternal(ctx context.Context, r *directory.AccountReader,
 	case !e.MayJoin || v.Role == chat.RoleGuest && e.Invitation != "": // a guest's failed invitation must not yield more access
 		return x, refusal
 	}
-	displayName := []rune(strings.TrimSpace(strings.ReplaceAll(e.DisplayName, "\x00", "")))
+	displayName := chat.CleanName(e.DisplayName)
 	name, _, _ := strings.Cut(cmp.Or(e.Name, e.Email), "@")
-	x.account, err = newAccount(e.Email, nameFrom(name), string(displayName[:min(len(displayName), chat.NameRunesMax)]), cmp.Or(x.invitation.Role, chat.RoleMember))
+	x.account, err = newAccount(e.Email, nameFrom(name), displayName, cmp.Or(x.invitation.Role, chat.RoleMember))
 	return x, err
 }
 

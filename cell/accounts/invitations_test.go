@@ -109,6 +109,9 @@ func TestInvitation_BadInput(t *testing.T) {
 	f.fails(errOf(f.accept(token, "")), problem.Invalid, "email")
 	f.fails(named("ANN"), problem.Conflict, "is taken")
 	f.fails(named("here"), problem.Invalid, "name")
+	f.fails(named("ann\u3164"), problem.Invalid, "U+3164")
+	escape := chat.AcceptInvitation{Token: token, Email: "new@example.com", DisplayName: "\x1b]0;title\a\nrow", Password: password}
+	f.fails(errOf(f.Accept(f.ctx, visitor, escape)), problem.Invalid, "display_name")
 	f.check(named("@Zoë")) // the failures did not use the invitation
 }
 

@@ -146,6 +146,32 @@ func TestMailQueue_BulkInvitationDelaysNoOtherMail(t *testing.T) {
 	})
 }
 
+func TestMailQueue_AcceptsEveryInvitationWithinTheDailyLimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f, other := newMailFixture(t), topology.Place{Workspace: "W2", Generation: 1}
+		f.cell.AddWorkspace(other)
+		invite := func(p topology.Place, prefix string, n int) {
+			emails := make([]string, n)
+			for i := range emails {
+				emails[i] = fmt.Sprintf("%s-%d@example.com", prefix, i)
+			}
+			for _, v := range f.invite(p, emails...) {
+				if v.Mail != chat.MailQueued {
+					t.Fatalf("the email to %s is %s", v.Email, v.Mail)
+				}
+			}
+		}
+		for batch := range 5 {
+			invite(place, fmt.Sprint("a", batch), chat.InvitationEmailsMax)
+		}
+		invite(other, "b", 10)
+		if attempts, _ := f.after(5 * time.Second); attempts["b-9@example.com"] == nil || len(attempts) < 20 {
+			t.Errorf("after 5 s, the attempts are %v", attempts)
+		}
+	})
+}
+
 func TestMailQueue_SendsWhatAClosedDirectoryCannotStore(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

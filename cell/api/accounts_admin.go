@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -62,6 +63,7 @@ func (a *API) listAccounts(ctx context.Context, in *accountsIn) (*route.Body[cha
 		return route.Respond(out), err
 	}
 	out, err := a.accounts.Accounts(ctx, c.Place, in.After, in.Limit)
+	out.Accounts, out.Next, out.HasMore = paging.Trim(out.Accounts, out.Next, func(a *chat.Account) string { return string(a.UserID) })
 	return route.Respond(out), err
 }
 
@@ -95,6 +97,7 @@ func (a *API) createInvitations(ctx context.Context, in *route.Body[chat.Invitat
 
 func (a *API) listInvitations(ctx context.Context, in *invitationsIn) (*route.Body[chat.InvitationPage], error) {
 	out, err := a.accounts.Invitations(ctx, route.CallerOf(ctx).Place, in.All, in.After, in.Limit)
+	out.Invitations, out.Next, out.HasMore = paging.Trim(out.Invitations, out.Next, func(v *chat.Invitation) string { return v.ID })
 	return route.Respond(out), err
 }
 

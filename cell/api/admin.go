@@ -14,6 +14,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/internal/route"
 	"parley/internal/ids"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -191,6 +192,7 @@ func (a *API) listImports(ctx context.Context, in *pageIn) (*route.Body[chat.Imp
 	if out.Channels, err = a.adminChannels(ctx, c, rows); err != nil {
 		return nil, err
 	}
+	out.Channels, out.Next, out.HasMore = paging.Trim(out.Channels, out.Next, func(ch *chat.AdminChannel) string { return ch.Name })
 	return route.Respond(out), nil
 }
 

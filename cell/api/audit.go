@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -43,5 +44,6 @@ func (a *API) listAudit(ctx context.Context, in *auditIn) (*route.Body[chat.Audi
 			Target: e.Target, TargetName: names[e.Target], Detail: e.Detail, Address: e.Address,
 		})
 	}
+	out.Entries, out.Next, out.HasMore = paging.Trim(out.Entries, out.Next, func(e *chat.AuditEntry) string { return strconv.FormatInt(e.ID, 10) })
 	return route.Respond(out), nil
 }

@@ -40,7 +40,12 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 
 // applySettings returns row with the settings that r contains.
 func applySettings(row directory.Channel, r chat.UpdateChannelRequest) (directory.Channel, error) {
-	setIfGiven(&row.Name, r.Name)
+	if r.Name != nil && *r.Name != row.Name { // a name that an earlier release accepted can stay
+		if err := chat.CheckChannelName(*r.Name); err != nil {
+			return row, err
+		}
+		row.Name = *r.Name
+	}
 	setIfGiven(&row.Topic, r.Topic)
 	setIfGiven(&row.Archived, r.Archived)
 	setIfGiven(&row.Default, r.Default)
@@ -53,9 +58,6 @@ func applySettings(row directory.Channel, r chat.UpdateChannelRequest) (director
 		if !slices.Equal(row.Posters.IDs(), slices.Compact(slices.Sorted(slices.Values(*r.Posters)))) { // an ID is empty or contains a space
 			return row, problem.Field("posters", "contains a user who is not in this workspace")
 		}
-	}
-	if err := chat.CheckChannelName(row.Name); err != nil {
-		return row, err
 	}
 	return row, chat.CheckTopic(row.Topic)
 }

@@ -7,6 +7,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/internal/route"
 	"parley/internal/ids"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -89,6 +90,7 @@ func (a *API) listChannels(ctx context.Context, in *channelsIn) (*route.Body[cha
 		}
 		out.Channels = append(out.Channels, ch)
 	}
+	out.Channels, out.Next, out.HasMore = paging.Trim(out.Channels, out.Next, func(ch *chat.Channel) string { return ch.Name })
 	return route.Respond(out), nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -67,6 +68,7 @@ func (a *API) listDMs(ctx context.Context, in *listDMsIn) (*route.Body[chat.Chan
 		}
 		out.Channels = append(out.Channels, describeConversation(row, conversation.Closed))
 	}
+	out.Channels, out.Next, out.HasMore = paging.Trim(out.Channels, out.Next, func(ch *chat.Channel) string { return string(ch.ID) })
 	return route.Respond(out), nil
 }
 

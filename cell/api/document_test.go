@@ -61,6 +61,7 @@ func (c *cell) conforms(method, path string, a answered) {
 		}
 		var v any
 		c.check(json.Unmarshal(a.body, &v))
+		c.checkPage(a, v)
 		if wrong := c.doc.wrong(content.Schema, v, "the body"); wrong != "" {
 			c.t.Errorf("%s: %s: %.500s", a.what, wrong, a.body)
 		}

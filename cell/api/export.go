@@ -9,6 +9,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/export"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -92,6 +93,7 @@ func (a *API) exportUsers(ctx context.Context, in *exportPageIn) (*route.Body[ch
 	for i := range users {
 		page.Users[i] = chat.ExportUser{User: users[i].Wire(r.Export.WorkspaceID, a.now()), Email: emails[users[i].ID]}
 	}
+	page.Users, page.Next, page.HasMore = paging.Trim(page.Users, page.Next, func(u *chat.ExportUser) string { return string(u.ID) })
 	return route.Respond(page), err
 }
 
@@ -101,6 +103,7 @@ func (a *API) exportChannels(ctx context.Context, in *exportPageIn) (*route.Body
 		return nil, err
 	}
 	page, err := r.Channels(ctx, topology.ChannelID(in.After))
+	page.Channels, page.Next, page.HasMore = paging.Trim(page.Channels, page.Next, func(ch *chat.ExportChannel) string { return string(ch.ID) })
 	return route.Respond(page), err
 }
 
@@ -110,6 +113,7 @@ func (a *API) exportMembers(ctx context.Context, in *exportChannelIn) (*route.Bo
 		return nil, err
 	}
 	page, err := r.Members(ctx, in.Channel, topology.UserID(in.After))
+	page.UserIDs, page.Next, page.HasMore = paging.Trim(page.UserIDs, page.Next, func(u *topology.UserID) string { return string(*u) })
 	return route.Respond(page), err
 }
 

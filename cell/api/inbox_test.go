@@ -106,6 +106,7 @@ func (r inboxRoom) wantList(list string, want ...string) {
 				Mentions []chat.Mention
 				Messages []chat.Message
 				Next     string
+				HasMore  bool `json:"has_more"`
 			}](r, "/api/v1/"+list+"&limit=1&after="+after)
 			for _, t := range page.Threads {
 				got = append(got, t.Root.Text)

@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -229,6 +230,7 @@ func (a *API) listMembers(ctx context.Context, in *membersIn) (*route.Body[chat.
 	if out.UserIDs == nil {
 		out.UserIDs = []topology.UserID{}
 	}
+	out.UserIDs, out.Next, out.HasMore = paging.Trim(out.UserIDs, out.Next, func(u *topology.UserID) string { return string(*u) })
 	return route.Respond(out), nil
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -9,6 +10,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -85,7 +87,7 @@ func (a *API) history(ctx context.Context, in *historyIn) (*route.Body[chat.Mess
 		return nil, err
 	}
 	ref := topology.ChannelRef{Place: c.Place, Channel: in.Channel}
-	q := history.PageQuery{Limit: in.Limit + 1}
+	var q history.PageQuery
 	switch {
 	case in.Before != "":
 		q.Before, err = a.resolveCursor(ctx, "before", in.Before, row, ref)
@@ -101,11 +103,14 @@ func (a *API) history(ctx context.Context, in *historyIn) (*route.Body[chat.Mess
 	if q.Before == 1 { // nothing precedes the first message, and 0 would select the newest
 		return route.Respond(chat.MessagePage{Messages: []chat.Message{}}), nil
 	}
-	ms, err := a.channels.Page(ctx, ref, q)
-	if err != nil {
-		return nil, err
-	}
-	return route.Respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
+	return respondOrFail(readMessages(ref.Channel, c.User, in.Limit, func(last topology.Seq, n int) ([]history.Message, error) {
+		if q.Limit = n; q.Forward {
+			q.After = cmp.Or(last, q.After)
+		} else {
+			q.Before = cmp.Or(last, q.Before)
+		}
+		return a.channels.Page(ctx, ref, q)
+	}))
 }
 
 // resolveCursor converts a before or after parameter (a top-level message ID, date or time) to a
@@ -177,11 +182,9 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*route.Body[chat.Mess
 			return nil, err
 		}
 	}
-	ms, err := a.channels.Thread(ctx, ref, in.Message, after, in.Limit+1)
-	if err != nil {
-		return nil, err
-	}
-	return route.Respond(messagePage(ref.Channel, ms, in.Limit, c.User)), nil
+	return respondOrFail(readMessages(ref.Channel, c.User, in.Limit, func(last topology.Seq, n int) ([]history.Message, error) {
+		return a.channels.Thread(ctx, ref, in.Message, cmp.Or(last, after), n)
+	}))
 }
 
 // replyCursor returns the seq of a reply within its thread. A reply's ID encodes its rev, not its
@@ -217,13 +220,27 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 	return 0, bad
 }
 
-// messagePage builds a page from up to limit+1 messages. The extra message only sets HasMore.
-func messagePage(ch topology.ChannelID, ms []history.Message, limit int, viewer topology.UserID) chat.MessagePage {
-	p := chat.MessagePage{HasMore: len(ms) > limit}
-	ms = ms[:min(len(ms), limit)]
-	p.Messages = make([]chat.Message, len(ms))
-	for i := range ms {
-		p.Messages[i] = history.ToWireFor(ch, &ms[i], viewer)
+// readMessages builds a page of up to limit messages. It reads them in batches, so that it stops soon after
+// the page is full. read returns the n messages that follow the seq last, which is 0 at first, and fewer
+// only at the end of the list.
+func readMessages(ch topology.ChannelID, viewer topology.UserID, limit int, read func(last topology.Seq, n int) ([]history.Message, error)) (chat.MessagePage, error) {
+	page := chat.MessagePage{Messages: []chat.Message{}}
+	var budget paging.Budget
+	for last := topology.Seq(0); ; {
+		n := min(limit+1-len(page.Messages), paging.Batch)
+		batch, err := read(last, n)
+		if err != nil {
+			return page, err
+		}
+		for i := range batch {
+			m := history.ToWireFor(ch, &batch[i], viewer)
+			if page.HasMore = len(page.Messages) == limit || !budget.Add(&m); page.HasMore {
+				return page, nil
+			}
+			page.Messages, last = append(page.Messages, m), batch[i].Seq
+		}
+		if len(batch) < n {
+			return page, nil
+		}
 	}
-	return p
 }

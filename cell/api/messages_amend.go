@@ -2,11 +2,15 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"slices"
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/cell/history"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -97,6 +101,7 @@ func auditDeletion(ctx context.Context, a *API, req channel.Amendment) error {
 
 func (a *API) listPins(ctx context.Context, in *struct {
 	Channel topology.ChannelID `path:"channel_id"`
+	After   string             `query:"after" pattern:"^[0-9a-f]{32}$" doc:"pagination cursor: the next field of the previous page"`
 },
 ) (*route.Body[chat.MessagePage], error) {
 	c := route.CallerOf(ctx)
@@ -107,5 +112,21 @@ func (a *API) listPins(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return route.Respond(messagePage(in.Channel, ms, len(ms), c.User)), nil
+	ms = slices.DeleteFunc(ms, func(m history.Message) bool { return in.After != "" && pinCursor(&m) >= in.After })
+	out := chat.MessagePage{Messages: []chat.Message{}}
+	var budget paging.Budget
+	for i := range ms {
+		m := history.ToWireFor(in.Channel, &ms[i], c.User)
+		if !budget.Add(&m) {
+			out.Next, out.HasMore = pinCursor(&ms[i-1]), true
+			break
+		}
+		out.Messages = append(out.Messages, m)
+	}
+	return route.Respond(out), nil
+}
+
+// pinCursor returns a cursor that decreases along the list of pins, and stays valid if m is unpinned.
+func pinCursor(m *history.Message) string {
+	return fmt.Sprintf("%016x%016x", m.PinnedTS, uint64(m.Rev))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -48,5 +49,6 @@ func (a *API) listPresence(ctx context.Context, in *presenceIn) (*route.Body[cha
 			UserID: id, Status: snapshot.statuses[id].Display(profile.Away, active), DND: active, ProfileVersion: profile.Version,
 		})
 	}
+	out.Users, out.Next, out.HasMore = paging.Trim(out.Users, out.Next, func(u *chat.UserPresence) string { return string(u.UserID) })
 	return route.Respond(out), nil
 }

@@ -96,7 +96,11 @@ func (a *API) normalizeProfile(r *chat.ProfileRequest) error {
 		}
 		r.StatusEmoji = &name
 	}
-	return cmp.Or(normalizeLine("display_name", r.DisplayName), normalizeLine("title", r.Title), normalizeLine("status_text", r.StatusText))
+	err := cmp.Or(normalizeLine("display_name", r.DisplayName), normalizeLine("title", r.Title), normalizeLine("status_text", r.StatusText))
+	if err == nil && r.DisplayName != nil {
+		err = chat.CheckVisible("display_name", *r.DisplayName)
+	}
+	return err
 }
 
 func normalizeLine(field string, text *string) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -19,6 +20,7 @@ type Unread interface {
 }
 
 type unreadIn struct {
+	After  string `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Closed string `query:"closed" enum:"true,false" doc:"true selects only the closed conversations that have unread messages, and false omits them"`
 }
 
@@ -64,5 +66,7 @@ func (a *API) listUnread(ctx context.Context, in *unreadIn) (_ *route.Body[chat.
 		}
 		states = append(states, slices.DeleteFunc(closed, func(s chat.ReadState) bool { return listed[s.ChannelID] })...)
 	}
-	return route.Respond(chat.UnreadResponse{Channels: states}), nil
+	var out chat.UnreadResponse
+	out.Channels, out.Next, out.HasMore = paging.After(states, in.After, func(s *chat.ReadState) string { return string(s.ChannelID) })
+	return route.Respond(out), nil
 }

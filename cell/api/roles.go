@@ -6,6 +6,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -24,7 +25,8 @@ type setRoleIn struct {
 }
 
 type userChannelsIn struct {
-	User topology.UserID `path:"user_id"`
+	After string          `query:"after" doc:"pagination cursor: the next field of the previous page"`
+	User  topology.UserID `path:"user_id"`
 }
 
 type setGuestChannelsIn struct {
@@ -86,6 +88,7 @@ func (a *API) listUserChannels(ctx context.Context, in *userChannelsIn) (*route.
 	for i, row := range rows {
 		out.Channels[i] = chat.GuestChannel{ID: row.ID, Name: row.Name, Private: row.Private, Archived: row.Archived}
 	}
+	out.Channels, out.Next, out.HasMore = paging.After(out.Channels, in.After, func(ch *chat.GuestChannel) string { return ch.Name })
 	return route.Respond(out), err
 }
 
@@ -126,5 +129,6 @@ func (a *API) listAdminUsers(ctx context.Context, in *adminUsersIn) (*route.Body
 		}
 		out.Users = append(out.Users, row)
 	}
+	out.Users, out.Next, out.HasMore = paging.Trim(out.Users, out.Next, func(u *chat.AdminUser) string { return u.Name })
 	return route.Respond(out), err
 }

@@ -10,6 +10,7 @@ import (
 	"parley/cell/history"
 	"parley/cell/internal/route"
 	"parley/cell/search"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -65,11 +66,17 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*route.Body[cha
 		return nil, err
 	}
 	out := chat.SearchPage{
-		Messages: make([]chat.FoundMessage, len(found.Found)), HasMore: found.Next != "", NextCursor: found.Next, Degraded: found.Degraded,
+		Messages: make([]chat.FoundMessage, 0, len(found.Found)), HasMore: found.Next != "", NextCursor: found.Next, Degraded: found.Degraded,
 	}
+	var budget paging.Budget
 	for i := range found.Found {
 		m := &found.Found[i]
-		out.Messages[i] = chat.FoundMessage{Message: history.ToWireFor(m.Channel, &m.Message, c.User), Highlights: highlights(m.Text, m.Where)}
+		result := chat.FoundMessage{Message: history.ToWireFor(m.Channel, &m.Message, c.User), Highlights: highlights(m.Text, m.Where)}
+		if !budget.Add(&result) {
+			out.NextCursor, out.HasMore = found.Found[i-1].Next, true
+			break
+		}
+		out.Messages = append(out.Messages, result)
 	}
 	if found.CoveredFrom != 0 {
 		ts := chat.Timestamp(found.CoveredFrom)

@@ -10,6 +10,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -53,6 +54,9 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*route.Body[chat.User
 	if err != nil {
 		return nil, err
 	}
+	if in.Query != "" { // the matches are not sorted by ID, and are split into pages only by their size
+		rows = rows[slices.IndexFunc(rows, func(u directory.User) bool { return u.ID == in.After })+1:]
+	}
 	out := chat.UserPage{Users: make([]chat.User, 0, min(len(rows), in.Limit))}
 	for i, row := range rows {
 		if i == in.Limit {
@@ -61,6 +65,7 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*route.Body[chat.User
 		}
 		out.Users = append(out.Users, row.Wire(c.Place.Workspace, a.now()))
 	}
+	out.Users, out.Next, out.HasMore = paging.Trim(out.Users, out.Next, func(u *chat.User) string { return string(u.ID) })
 	return route.Respond(out), nil
 }
 

@@ -236,13 +236,17 @@ func limitBytes(es []entry) []entry {
 	return es
 }
 
-// toEvents converts entries to Events, encoding any missing payloads.
+// toEvents converts entries to Events, encoding any missing payloads. JSON can be six times as large as
+// the text, so it stops once the payloads exceed maxChangesBytes.
 func toEvents(ch topology.ChannelID, es []entry) []Event {
-	out := make([]Event, len(es))
+	out, bytes := make([]Event, len(es)), 0
 	for i := range es {
 		out[i] = Event{Change: es[i].Change, Payload: es[i].payload}
 		if out[i].Payload == nil {
 			out[i].Payload = payloadOf(ch, &out[i].Change)
+		}
+		if bytes += len(out[i].Payload); bytes > maxChangesBytes {
+			return out[:i+1]
 		}
 	}
 	return out

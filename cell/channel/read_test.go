@@ -196,6 +196,13 @@ func TestChanges_PageBoundaries(t *testing.T) {
 	if es, err := c.Servers.Changes(c.ctx(), long, 40, 151); err != nil || len(es) < 100 || len(es) > 110 {
 		t.Errorf("%d long changes, %v", len(es), err)
 	}
+	escaped := c.channel(4, "U1")
+	for range 30 { // 1.2 MB of text, and 7.2 MB of JSON
+		c.post(escaped, "U1", "x"+strings.Repeat("\x01", 39_999), "")
+	}
+	if es, err := c.Servers.Changes(c.ctx(), escaped, 1, 151); err != nil || len(es) != 18 {
+		t.Errorf("%d changes with escaped text, %v; want the 18 that reach 4 MiB", len(es), err)
+	}
 	big := c.importing(2)
 	for n := 0; n < 12_000; n += 2000 {
 		if _, err := c.Servers.Import(c.ctx(), channel.Import{Channel: big, From: uint64(n), Messages: old(c, n, 2000)}); err != nil {

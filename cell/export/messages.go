@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -16,11 +17,7 @@ import (
 // A page ends at the first of these limits, which bound the time and memory of a request.
 const (
 	readsPerPage = 50
-	bytesPerPage = 512 << 10
-	// messageOverhead and reactionOverhead approximate the JSON size of a message without its text,
-	// and of one user in a reaction.
-	messageOverhead  = 300
-	reactionOverhead = 30
+	bytesPerPage = chat.PageBytesMax / 2 // the message that reaches this limit is still sent
 )
 
 // cursor is a position in a channel. All messages before root have been read, with their replies.
@@ -69,7 +66,7 @@ func (r *Reader) Messages(ctx context.Context, ch topology.ChannelID, after stri
 			return chat.ExportMessagePage{Messages: p.messages}, err
 		}
 	}
-	return chat.ExportMessagePage{Messages: p.messages, Next: fmt.Sprintf(cursorFormat, p.at.root, p.at.reply, p.at.inThread)}, nil
+	return chat.ExportMessagePage{Messages: p.messages, Next: fmt.Sprintf(cursorFormat, p.at.root, p.at.reply, p.at.inThread), HasMore: true}, nil
 }
 
 func (p *pager) full() bool { return p.reads >= readsPerPage || p.bytes >= bytesPerPage }
@@ -77,7 +74,7 @@ func (p *pager) full() bool { return p.reads >= readsPerPage || p.bytes >= bytes
 // readRoots adds a batch of top-level messages with their replies, and reports whether more may follow.
 func (p *pager) readRoots(ctx context.Context) (more bool, err error) {
 	p.reads++
-	roots, err := p.s.Channels.Page(ctx, p.ref, history.PageQuery{Forward: true, After: p.at.root - 1, Limit: chat.PageMax})
+	roots, err := p.s.Channels.Page(ctx, p.ref, history.PageQuery{Forward: true, After: p.at.root - 1, Limit: paging.Batch})
 	if err != nil {
 		return false, err
 	}
@@ -108,7 +105,7 @@ func (p *pager) readReplies(ctx context.Context, root *history.Message) (done bo
 			return false, nil
 		}
 		p.reads++
-		replies, err := p.s.Channels.Thread(ctx, p.ref, root.ID, p.at.reply, chat.PageMax)
+		replies, err := p.s.Channels.Thread(ctx, p.ref, root.ID, p.at.reply, paging.Batch)
 		if problem.Is(err, problem.NotFound) || err == nil && len(replies) == 0 { // retention has removed the rest
 			return true, nil
 		}
@@ -174,13 +171,9 @@ func (p *pager) add(m *history.Message) {
 		return
 	}
 	out := history.ToWire(p.ref.Channel, m)
-	p.bytes += messageOverhead + len(out.Text)
-	if rich := out.Rich; rich != nil {
-		p.bytes += len(rich.Text) + len(rich.Blocks) + len(rich.Attachments)
-	}
 	for i, r := range m.Reactions {
 		out.Reactions[i].UserIDs = r.Users
-		p.bytes += reactionOverhead * len(r.Users)
 	}
+	p.bytes += paging.Size(&out)
 	p.messages = append(p.messages, out)
 }

@@ -12,6 +12,7 @@ import (
 
 	"parley/cell/blob"
 	"parley/cell/directory"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -98,6 +99,7 @@ func (s *Service) List(ctx context.Context, ch topology.ChannelRef, after string
 			return out, err
 		}
 	}
+	out.Files, out.Next, out.HasMore = paging.Trim(out.Files, out.Next, func(f *chat.FileInfo) string { return cursorOf(rows, f.ID) })
 	return out, nil
 }
 
@@ -241,4 +243,9 @@ func parseCursor(after string) (directory.FileCursor, error) {
 		return directory.FileCursor{}, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
 	}
 	return directory.FileCursor{Time: n, ID: topology.FileID(id)}, nil
+}
+
+// cursorOf returns the cursor after the row with the given ID.
+func cursorOf(rows []directory.File, id topology.FileID) string {
+	return formatCursor(&rows[slices.IndexFunc(rows, func(f directory.File) bool { return f.ID == id })])
 }

@@ -5,6 +5,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/bytesize"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -28,6 +29,7 @@ func (s *Service) UnfinishedUploads(ctx context.Context, p topology.Place, after
 			ID: f.ID, UserID: f.Owner, ReservedBytes: f.Size, ReceivedBytes: f.Received, CreatedTS: chat.Timestamp(f.TS), ExpiresTS: chat.Timestamp(f.Due),
 		})
 	}
+	out.Uploads, out.Next, out.HasMore = paging.Trim(out.Uploads, out.Next, func(u *chat.UnfinishedUpload) string { return cursorOf(rows, u.ID) })
 	return out, err
 }
 

@@ -97,6 +97,7 @@ type Found struct {
 	Channel topology.ChannelID
 	history.Message
 	Where []search.Span
+	Next  string // cursor of the page that would follow this result
 	at    search.Point
 	rank  int // position among all index hits
 }
@@ -170,8 +171,9 @@ func (f *Finder) fillPage(ctx context.Context, p *plan, next func() (hits []sear
 				out.Next = p.cursor()
 				return out, nil
 			}
-			out.Found = append(out.Found, m)
 			p.advance(m.at, m.rank)
+			m.Next = p.cursor()
+			out.Found = append(out.Found, m)
 		}
 		if !more {
 			return out, nil

@@ -45,7 +45,7 @@ func (s *Service) Saved(ctx context.Context, u readstate.User, q PageQuery) (out
 		return out, err
 	}
 	rs, out.Next = pageOf(rs, q, flagCursor)
-	out.Messages, err = loadEach(ctx, rs, func(ctx context.Context, r readstate.Record) (chat.Message, error) {
+	out.Messages, out.Next, out.HasMore, err = loadPage(ctx, rs, out.Next, flagCursor, func(ctx context.Context, r readstate.Record) (chat.Message, error) {
 		m, err := s.Channels.Get(ctx, refOf(u, r.Channel), topology.MessageID(r.Item))
 		return history.ToWireFor(r.Channel, &m, u.ID), err
 	})

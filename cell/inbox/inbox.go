@@ -23,6 +23,7 @@ package inbox
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/cell/unread"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -156,6 +158,34 @@ func loadEach[I, O any](ctx context.Context, items []I, load func(context.Contex
 		}
 	}
 	return out, nil
+}
+
+// loadPage is like loadEach for the items of a page, after which the list continues at the cursor next.
+// It stops when the results fill a response. It also returns the cursor of the next page, and whether
+// there is one.
+func loadPage[I, O any](ctx context.Context, items []I, next string, cursor func(I) string, load func(context.Context, I) (O, error)) (_ []O, _ string, hasMore bool, _ error) {
+	type entry struct {
+		value  O
+		cursor string
+	}
+	out, last := make([]O, 0, len(items)), ""
+	var budget paging.Budget
+	for batch := range slices.Chunk(items, 2*loadConcurrency) {
+		entries, err := loadEach(ctx, batch, func(ctx context.Context, item I) (entry, error) {
+			v, err := load(ctx, item)
+			return entry{v, cursor(item)}, err
+		})
+		if err != nil {
+			return nil, "", false, err
+		}
+		for _, e := range entries {
+			if !budget.Add(&e.value) {
+				return out, last, true, nil
+			}
+			out, last = append(out, e.value), e.cursor
+		}
+	}
+	return out, next, next != "", nil
 }
 
 // pageOf selects a page of items, which are sorted by descending cursor.

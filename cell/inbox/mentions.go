@@ -26,6 +26,8 @@ type mention struct {
 	unread  bool
 }
 
+func mentionCursor(m mention) string { return string(m.id) }
+
 // reader holds a user's memberships and read positions.
 type reader struct {
 	readstate.User
@@ -55,10 +57,10 @@ func (s *Service) Mentions(ctx context.Context, u readstate.User, q PageQuery) (
 		return out, err
 	}
 	ms = slices.DeleteFunc(ms, func(m mention) bool { return q.Unread && !m.unread })
-	if ms, out.Next = pageOf(ms, q, func(m mention) string { return string(m.id) }); out.Next == "" {
+	if ms, out.Next = pageOf(ms, q, mentionCursor); out.Next == "" {
 		out.Next = next
 	}
-	out.Mentions, err = loadEach(ctx, ms, func(ctx context.Context, m mention) (chat.Mention, error) {
+	out.Mentions, out.Next, out.HasMore, err = loadPage(ctx, ms, out.Next, mentionCursor, func(ctx context.Context, m mention) (chat.Mention, error) {
 		current, err := s.Channels.Get(ctx, refOf(u, m.channel), m.id)
 		if err == nil && !slices.Contains(current.Mentions, u.ID) && !slices.Contains(current.Mentions, change.MentionAll) {
 			err = problem.New(problem.NotFound, "the message no longer mentions the user")

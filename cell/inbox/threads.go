@@ -153,7 +153,7 @@ func (s *Service) Threads(ctx context.Context, u readstate.User, q PageQuery) (o
 		return out, err
 	}
 	threads, out.Next = pageOf(threads, q, (*thread).cursor)
-	out.Threads, err = loadEach(ctx, threads, s.describeThread)
+	out.Threads, out.Next, out.HasMore, err = loadPage(ctx, threads, out.Next, (*thread).cursor, s.describeThread)
 	return out, err
 }
 

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/internal/jsontext"
+	"parley/internal/mrkdwn"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -64,7 +66,32 @@ func parseArgs(query, contentType string, body []byte) (args, error) {
 	default:
 		err = a.addForm(string(body))
 	}
-	return a, err
+	if err != nil {
+		return nil, err
+	}
+	return a, a.countItems()
+}
+
+// Limits on the items of a request, which are counted before they are decoded.
+const (
+	fieldsMax     = 1000
+	separatorsMax = 5000 // commas and spaces in a list
+	jsonValuesMax = 1 << 16
+)
+
+// countItems returns an error if an argument that holds a list has too many items.
+func (a args) countItems() error {
+	for _, name := range []string{"blocks", "attachments"} {
+		if err := mrkdwn.CountItems(name, []byte(a[name])); err != nil {
+			return contentError(err)
+		}
+	}
+	for _, name := range []string{"channel_id", "channels", "files", "types", "users"} {
+		if strings.Count(a[name], ",")+strings.Count(a[name], " ") > separatorsMax {
+			return fail("invalid_arguments", "%s has too many items", name)
+		}
+	}
+	return nil
 }
 
 // trimBody removes surrounding white space, and the byte order mark that PowerShell adds.
@@ -75,7 +102,6 @@ func isJSONObject(body []byte) bool { return bytes.HasPrefix(trimBody(body), []b
 // addForm adds the fields of a URL-encoded form. Unlike url.ParseQuery, it accepts the unescaped
 // semicolons and percent signs that curl -d sends.
 func (a args) addForm(form string) error {
-	const fieldsMax = 1000
 	if strings.Count(form, "&") > fieldsMax {
 		return fail("invalid_form_data", "the form has more than %d fields", fieldsMax)
 	}
@@ -96,7 +122,7 @@ func unescapeForm(s string) string {
 
 func (a args) addMultipart(body []byte, boundary string) error {
 	parts := multipart.NewReader(bytes.NewReader(body), boundary)
-	for {
+	for range fieldsMax + 1 {
 		part, err := parts.NextPart()
 		if err == io.EOF { //nolint:errorlint // a wrapped EOF means that the form is truncated
 			return nil
@@ -110,9 +136,16 @@ func (a args) addMultipart(body []byte, boundary string) error {
 		}
 		a[part.FormName()] = strings.ToValidUTF8(string(value), "\uFFFD")
 	}
+	return fail("invalid_form_data", "the form has more than %d fields", fieldsMax)
 }
 
 func (a args) addJSON(body []byte) error {
+	counter := jsontext.Counter{TotalMax: jsonValuesMax, Limits: &jsontext.Limits{
+		Items: fieldsMax, Members: map[string]*jsontext.Limits{"blocks": {Items: chat.BlocksMax}, "attachments": {Items: chat.AttachmentsMax}},
+	}}
+	if _, err := counter.Write(body); err != nil {
+		return contentError(err)
+	}
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(escapeControls(body), &members); err != nil {
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {

@@ -3,7 +3,9 @@ package slackapi
 import (
 	"context"
 	"strings"
+	"time"
 
+	"parley/client"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -47,7 +49,9 @@ func (r *request) post(ctx context.Context, ch chat.Channel, c content, files []
 		return nil, err
 	}
 	posted, err := r.client.Post(ctx, ch.ID, p)
-	if problem.Is(err, problem.Unavailable) { // an earlier attempt may have been applied, so an SDK must not retry
+	// The edge reports a cell that has failed with the minimum delay, possibly after an attempt that was
+	// applied, so an SDK must not retry. A cell that is busy asks for a longer one, and has applied nothing.
+	if problem.Is(err, problem.Unavailable) && client.RetryAfter(err) <= time.Second {
 		err = problem.Wrap(err, problem.Unknown, "the workspace did not confirm the post: %s", problem.Show(err))
 	}
 	if err != nil {

@@ -146,3 +146,23 @@ func TestHistory_RangesAndPages(t *testing.T) {
 		t.Errorf("broadcast: %+v", m)
 	}
 }
+
+func TestHistory_SplitsLargeMessagesIntoPages(t *testing.T) {
+	w := newWorkspace(t)
+	b := w.newBot("deploy")
+	for i := range 6 {
+		w.say(w.general, strconv.Itoa(i)+strings.Repeat("\x01", chat.TextRunesMax-1))
+	}
+	var pages []string
+	for query, more := (slack.GetConversationHistoryParameters{ChannelID: string(w.general)}), true; more; {
+		page := must(b.api.GetConversationHistory(&query))
+		starts := ""
+		for _, m := range page.Messages {
+			starts += m.Text[:1]
+		}
+		pages, more, query.Cursor = append(pages, starts), page.HasMore, page.ResponseMetaData.NextCursor
+	}
+	if want := []string{"5432", "10"}; !slices.Equal(pages, want) {
+		t.Errorf("the pages are %q, want %q", pages, want)
+	}
+}

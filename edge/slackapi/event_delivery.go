@@ -21,6 +21,8 @@ const (
 	dispatchInterval = 250 * time.Millisecond
 	// The delay before the bot's session is opened again doubles from the minimum to the maximum.
 	minReopenDelay, maxReopenDelay = 50 * time.Millisecond, 2 * time.Second
+	// maxRetryAfter limits the additional delay after the cell has refused the session or a lookup.
+	maxRetryAfter = time.Minute
 )
 
 // errReopen ends a session so that the next one resumes from the queue's cursors.
@@ -99,7 +101,7 @@ func (d *delivery) readLoop(ctx context.Context) {
 			retry.Reset()
 		}
 		d.app.log.Info("a bot's event session ended; resuming", "err", err)
-		if retry.Sleep(ctx) != nil {
+		if sleep.For(ctx, min(client.RetryAfter(err), maxRetryAfter)) != nil || retry.Sleep(ctx) != nil {
 			return
 		}
 	}
@@ -179,7 +181,7 @@ func decodeEvent[T any](e client.Event, handle func(T) error) error {
 
 func (s *session) handleError(e chat.ErrorEvent) error {
 	if e.ChannelID == "" {
-		return problem.New(problem.Kind(e.Kind), "%s", e.Detail)
+		return e.Err()
 	}
 	s.queue.caughtUp(e.ChannelID, 0) // the bot is no longer a member
 	return nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/client"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -117,26 +118,27 @@ func conversationsReplies(ctx context.Context, r *request) (object, error) {
 }
 
 // fill reads a page without the deleted messages, which Slack omits unless they have replies. It
-// returns the kind and position of the next cursor. After many deletions, the page may be short.
+// returns the kind and position of the next cursor. The page is short after many deletions, or if its
+// messages are large.
 func (q *historyQuery) fill(read func(client.TimeRange, int) (chat.MessagePage, error)) (found []chat.Message, kind, next string, err error) {
 	const readsMax = 5
-	for reads, limit := 0, q.limit; reads < readsMax && len(found) < q.limit; reads, limit = reads+1, chat.PageMax {
+	var budget paging.Budget
+	for reads, limit, full := 0, q.limit, false; reads < readsMax && len(found) < q.limit && !full; reads, limit = reads+1, chat.PageMax {
 		page, err := read(q.TimeRange, limit)
 		if err != nil {
 			return nil, "", "", err
 		}
-		more := page.HasMore
 		for _, m := range page.Messages {
-			if len(found) == q.limit {
-				more = true
+			shown := !m.Deleted || hasReplies(m)
+			if full = len(found) == q.limit || shown && !budget.Add(&m); full {
 				break
 			}
-			if !m.Deleted || hasReplies(m) {
+			if shown {
 				found = append(found, m)
 			}
 			q.advancePast(m)
 		}
-		if !more {
+		if !page.HasMore && !full {
 			return found, "", "", nil
 		}
 	}

@@ -103,7 +103,10 @@ func parsePayload(contentType string, body []byte) (args, error) {
 		return nil, err
 	case outer["payload"] != "" && !isJSONObject(body):
 		inner := args{}
-		return inner, inner.addJSON([]byte(outer["payload"]))
+		if err := inner.addJSON([]byte(outer["payload"])); err != nil {
+			return nil, err
+		}
+		return inner, inner.countItems()
 	case isJSONObject(body):
 		return outer, nil
 	default:
@@ -141,7 +144,7 @@ func webhookFailure(err error) *failure {
 	case "ratelimited":
 		f.name = "rate_limited"
 	case "fatal_error", "service_unavailable": // the sender should retry: a repeated alert is better than a lost one
-		f.name, f.status, f.retryAfter = "service_unavailable", http.StatusServiceUnavailable, 1
+		f.name, f.status, f.retryAfter = "service_unavailable", http.StatusServiceUnavailable, max(f.retryAfter, 1)
 	case "internal_error", "storage_limit_reached":
 		f.status = http.StatusInternalServerError
 	case "request_too_large":

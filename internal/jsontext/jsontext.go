@@ -1,5 +1,6 @@
-// Package jsontext detects input that encoding/json would silently replace with U+FFFD: invalid
-// UTF-8 and unpaired surrogate escapes such as \ud800.
+// Package jsontext checks JSON text before it is decoded. It detects input that encoding/json would
+// silently replace with U+FFFD (invalid UTF-8 and unpaired surrogate escapes such as \ud800), and input
+// with too many items.
 package jsontext
 
 import (

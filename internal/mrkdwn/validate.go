@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -53,12 +54,30 @@ func checkName(field, name string) error {
 	return nil
 }
 
+// valuesMax limits the JSON values in a message's blocks or attachments. Real content reaches
+// chat.RichBytesMax first.
+const valuesMax = 20_000
+
+// CountItems returns an error if the JSON of the field blocks or attachments has too many items. It decodes
+// nothing, so call it before any other work on the field.
+func CountItems(field string, raw []byte) error {
+	c := jsontext.Counter{Field: field, TotalMax: valuesMax}
+	if bytes.HasPrefix(bytes.TrimSpace(raw), []byte("[")) {
+		c.Limits = &jsontext.Limits{Items: map[string]int{"blocks": chat.BlocksMax, "attachments": chat.AttachmentsMax}[field]}
+	}
+	_, err := c.Write(raw)
+	return err
+}
+
 // checker validates the JSON value at a path.
 type checker func(path string, v any) error
 
 func checkJSON(path string, raw json.RawMessage, check checker) error {
 	if len(raw) == 0 {
 		return nil
+	}
+	if err := CountItems(path, raw); err != nil {
+		return err
 	}
 	v, err := parse(raw)
 	switch {

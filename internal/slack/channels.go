@@ -258,10 +258,7 @@ func cleanChannel(s string) string {
 		}
 		return r
 	}, strings.ToLower(norm.NFC.String(strings.TrimSpace(s))))
-	if runes := []rune(s); len(runes) > chat.NameRunesMax {
-		s = string(runes[:chat.NameRunesMax])
-	}
-	if strings.Trim(s, "-") == "" {
+	if s = chat.CleanName(s); strings.Trim(s, "-") == "" {
 		return ""
 	}
 	return s

@@ -92,8 +92,8 @@ func (p *userTable) add(u User) int {
 	if u.ID == slackbot {
 		u.Bot, u.Name, u.DisplayName = true, firstNonBlank(u.Name, "slackbot"), firstNonBlank(u.DisplayName, "Slackbot")
 	}
-	u.Name = cleanName(firstNonBlank(u.Name, u.DisplayName, u.ID))
-	u.DisplayName = cleanName(firstNonBlank(u.DisplayName, u.Name))
+	u.Name = firstNonBlank(cleanName(u.Name), cleanName(u.DisplayName), cleanName(u.ID), "user")
+	u.DisplayName = firstNonBlank(cleanName(u.DisplayName), u.Name)
 	u.Email = strings.TrimSpace(u.Email)
 	p.byID[u.ID] = len(p.all)
 	p.all = append(p.all, u)
@@ -121,7 +121,7 @@ func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp)
 	if i < p.listed || shown == "" || ts < p.asOf[i] || u.ID == slackbot {
 		return
 	}
-	u.Name, u.DisplayName = cleanName(firstNonBlank(profile.Name, shown)), cleanName(shown)
+	u.Name, u.DisplayName = firstNonBlank(cleanName(profile.Name), cleanName(shown), u.Name), cleanName(shown)
 	u.Team, u.Email = cleanID(firstNonBlank(profile.Team, u.Team)), firstNonBlank(profile.Email, u.Email)
 	u.RealName = cleanName(firstNonBlank(profile.RealName, u.RealName))
 	p.asOf[i] = ts
@@ -207,7 +207,7 @@ func firstNonBlank(all ...string) string {
 }
 
 // cleanName converts s to a valid Parley username or display name.
-func cleanName(s string) string { return cleanLine(s, chat.NameRunesMax) }
+func cleanName(s string) string { return chat.CleanName(cleanLine(s, chat.NameRunesMax)) }
 
 // cleanLine converts s to one line of at most maxRunes runes.
 func cleanLine(s string, maxRunes int) string {

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/bots"
 	"parley/cell/internal/route"
+	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -26,8 +27,13 @@ type webhookIn struct {
 	Webhook string `path:"webhook_id"`
 }
 
+type listIn struct {
+	After string `query:"after" doc:"pagination cursor: the next field of the previous page"`
+}
+
 type userIn struct {
-	User topology.UserID `path:"user_id"`
+	After string          `query:"after" doc:"pagination cursor: the next field of the previous page"`
+	User  topology.UserID `path:"user_id"`
 }
 
 type handlers struct{ bots *bots.Service }
@@ -54,8 +60,9 @@ func Register(r *route.Router, s *bots.Service) {
 	route.AddInternal(r, route.Internal{Path: cellapi.PathBotIdentity, Locked: problem.Unavailable}, h.bots.Identify)
 }
 
-func (h *handlers) listBots(ctx context.Context, _ *struct{}) (*route.Body[chat.BotList], error) {
+func (h *handlers) listBots(ctx context.Context, in *listIn) (*route.Body[chat.BotList], error) {
 	out, err := h.bots.List(ctx, route.CallerOf(ctx).Place)
+	out.Bots, out.Next, out.HasMore = paging.After(out.Bots, in.After, botCursor)
 	return route.Respond(out), err
 }
 
@@ -79,8 +86,9 @@ func (h *handlers) revokeBot(ctx context.Context, in *botIn) (*struct{}, error) 
 	return nil, h.bots.Revoke(ctx, route.CallerOf(ctx).Place, in.Bot)
 }
 
-func (h *handlers) listWebhooks(ctx context.Context, _ *struct{}) (*route.Body[chat.WebhookList], error) {
+func (h *handlers) listWebhooks(ctx context.Context, in *listIn) (*route.Body[chat.WebhookList], error) {
 	out, err := h.bots.Webhooks(ctx, route.CallerOf(ctx).Place)
+	out.Webhooks, out.Next, out.HasMore = paging.After(out.Webhooks, in.After, webhookCursor)
 	return route.Respond(out), err
 }
 
@@ -102,5 +110,17 @@ func (h *handlers) rotateWebhook(ctx context.Context, in *webhookIn) (*route.Bod
 
 func (h *handlers) listIssued(ctx context.Context, in *userIn) (*route.Body[chat.UserIntegrations], error) {
 	out, err := h.bots.IssuedTo(ctx, route.CallerOf(ctx).Place, in.User)
+	out.Bots, out.Next, out.HasMore = paging.After(out.Bots, in.After, botCursor)
+	if out.HasMore || len(out.Bots) > 0 && paging.Size(&out) > chat.PageBytesMax { // the webhooks start on a later page
+		out.Webhooks, out.Next, out.HasMore = []chat.Webhook{}, botCursor(&out.Bots[len(out.Bots)-1]), true
+	} else {
+		out.Webhooks, out.Next, out.HasMore = paging.After(out.Webhooks, in.After, webhookCursor)
+	}
 	return route.Respond(out), err
 }
+
+// The cursors of bots sort before those of webhooks, so that one list can hold both.
+
+func botCursor(b *chat.Bot) string { return "bot:" + b.Name }
+
+func webhookCursor(w *chat.Webhook) string { return "webhook:" + w.ID }

@@ -29,6 +29,10 @@ func documentOf(status int, msg string, errs []error) *problem.Document {
 	}
 	d := problem.DocumentOf(problem.New(kind, "%s", rewordRequestError(msg)))
 	for _, err := range errs {
+		if refusal, ok := errors.AsType[*problem.Error](err); ok && refusal.Kind == problem.Invalid { // from countItems
+			d = problem.DocumentOf(refusal)
+			break
+		}
 		var detail *huma.ErrorDetail
 		if !errors.As(err, &detail) {
 			continue

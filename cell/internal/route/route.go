@@ -79,7 +79,7 @@ func (rt *Router) OpenAPI() *huma.OpenAPI { return rt.doc.OpenAPI() }
 func Add[I, O any](rt *Router, access Access, method, path, id, summary string, status int, bodyMax int64, handle func(context.Context, *I) (*O, error)) {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status, MaxBodyBytes: bodyMax,
-		Responses: map[string]*huma.Response{}, Middlewares: huma.Middlewares{rt.restrictGuests(access)},
+		Responses: map[string]*huma.Response{}, Middlewares: huma.Middlewares{rt.restrictGuests(access), rt.countItems()},
 		Errors: []int{
 			http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict,
 			http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests,

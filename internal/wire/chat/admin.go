@@ -147,6 +147,7 @@ type AdminChannel struct {
 type ImportsPage struct {
 	Channels []AdminChannel `json:"channels"`
 	Next     string         `json:"next,omitempty"`
+	HasMore  bool           `json:"has_more"`
 }
 
 // ImportMessage is a message to import. Messages must be in chronological order.

@@ -152,6 +152,7 @@ type OwnAccount struct {
 type AccountPage struct {
 	Accounts []Account `json:"accounts"`
 	Next     string    `json:"next,omitempty"`
+	HasMore  bool      `json:"has_more"`
 }
 
 // ChangePassword sets or changes the caller's password.

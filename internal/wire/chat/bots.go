@@ -42,8 +42,10 @@ type Bot struct {
 // BotList is the response to GET /api/v1/admin/bots. DELETE /api/v1/admin/bots/{bot_id} revokes a
 // bot and its webhooks, and responds with 204.
 type BotList struct {
-	Bots   []Bot    `json:"bots" doc:"sorted by name, without revoked bots"`
-	Scopes []string `json:"scopes" doc:"the scopes that a bot can have"`
+	Bots    []Bot    `json:"bots" doc:"sorted by name, without revoked bots"`
+	Scopes  []string `json:"scopes" doc:"the scopes that a bot can have"`
+	Next    string   `json:"next,omitempty" doc:"pass as after to get the next page; set if has_more is true"`
+	HasMore bool     `json:"has_more"`
 }
 
 // CreateBotRequest is the body of POST /api/v1/admin/bots, which responds with BotTokens.
@@ -83,6 +85,8 @@ type Webhook struct {
 // /api/v1/admin/webhooks/{webhook_id} revokes a webhook, and responds with 204.
 type WebhookList struct {
 	Webhooks []Webhook `json:"webhooks" doc:"oldest first"`
+	Next     string    `json:"next,omitempty" doc:"pass as after to get the next page; set if has_more is true"`
+	HasMore  bool      `json:"has_more"`
 }
 
 // CreateWebhookRequest is the body of POST /api/v1/admin/webhooks, which responds with NewWebhook.
@@ -105,4 +109,6 @@ type NewWebhook struct {
 type UserIntegrations struct {
 	Bots     []Bot     `json:"bots" doc:"sorted by name"`
 	Webhooks []Webhook `json:"webhooks" doc:"oldest first"`
+	Next     string    `json:"next,omitempty" doc:"pass as after to get the next page; set if has_more is true"`
+	HasMore  bool      `json:"has_more"`
 }

@@ -61,6 +61,7 @@ type CreateChannelRequest struct {
 type ChannelPage struct {
 	Channels []Channel `json:"channels"`
 	Next     string    `json:"next,omitempty"`
+	HasMore  bool      `json:"has_more"`
 }
 
 // MembersRequest is the body of POST and DELETE …/members.
@@ -78,6 +79,7 @@ type MembershipResponse struct {
 type MemberPage struct {
 	UserIDs []topology.UserID `json:"user_ids"`
 	Next    string            `json:"next,omitempty"`
+	HasMore bool              `json:"has_more"`
 }
 
 // Values of Channel.Kind. An ordinary channel has none.

@@ -2,7 +2,9 @@ package chat
 
 import (
 	"encoding/json"
+	"time"
 
+	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
@@ -116,6 +118,11 @@ type ErrorEvent struct {
 	Field     string             `json:"field,omitempty"`
 	Outcome   string             `json:"outcome,omitempty" enum:"not_done,unknown" doc:"whether the change may have been applied"`
 	RetryMS   int64              `json:"retry_ms,omitempty" doc:"delay before retrying, in milliseconds"`
+}
+
+// Err returns the error that the event reports.
+func (e ErrorEvent) Err() error {
+	return &problem.Error{Kind: problem.Kind(e.Kind), Msg: e.Detail, Field: e.Field, RetryAfter: time.Duration(e.RetryMS) * time.Millisecond}
 }
 
 // GoawayEvent asks the client to connect to another edge and then close this socket.

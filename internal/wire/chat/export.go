@@ -32,8 +32,9 @@ type ExportUser struct {
 
 // ExportUserPage is a page of an export's users, sorted by ID.
 type ExportUserPage struct {
-	Users []ExportUser `json:"users"`
-	Next  string       `json:"next,omitempty"`
+	Users   []ExportUser `json:"users"`
+	Next    string       `json:"next,omitempty"`
+	HasMore bool         `json:"has_more"`
 }
 
 // ExportChannel is a channel or direct conversation of an export.
@@ -46,6 +47,7 @@ type ExportChannel struct {
 type ExportChannelPage struct {
 	Channels []ExportChannel `json:"channels"`
 	Next     string          `json:"next,omitempty"`
+	HasMore  bool            `json:"has_more"`
 }
 
 // ExportMessagePage is a page of a channel's messages, oldest first, each followed by its replies.
@@ -53,4 +55,5 @@ type ExportChannelPage struct {
 type ExportMessagePage struct {
 	Messages []Message `json:"messages" doc:"reactions list all of their users; a deleted message appears only if it has replies; a reply that was also sent to the channel appears once"`
 	Next     string    `json:"next,omitempty"`
+	HasMore  bool      `json:"has_more"`
 }

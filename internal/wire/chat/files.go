@@ -31,8 +31,9 @@ type FileInfo struct {
 
 // FilePage is a page of GET /api/v1/channels/{channel_id}/files, newest first.
 type FilePage struct {
-	Files []FileInfo `json:"files"`
-	Next  string     `json:"next,omitempty" doc:"pass as after to get the next page"`
+	Files   []FileInfo `json:"files"`
+	Next    string     `json:"next,omitempty" doc:"pass as after to get the next page"`
+	HasMore bool       `json:"has_more"`
 }
 
 // Storage is the response to GET /api/v1/storage.
@@ -63,6 +64,7 @@ type UnfinishedUpload struct {
 type UploadPage struct {
 	Uploads []UnfinishedUpload `json:"uploads" doc:"newest first"`
 	Next    string             `json:"next,omitempty" doc:"the after parameter of the next page"`
+	HasMore bool               `json:"has_more"`
 }
 
 // AvatarRequest is the body of PUT /api/v1/users/me/avatar.

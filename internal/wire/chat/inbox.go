@@ -45,6 +45,7 @@ type Thread struct {
 type ThreadPage struct {
 	Threads []Thread `json:"threads"`
 	Next    string   `json:"next,omitempty"`
+	HasMore bool     `json:"has_more"`
 }
 
 // Mention is a message or reply that mentions the user or one of their channels.
@@ -57,12 +58,14 @@ type Mention struct {
 type MentionPage struct {
 	Mentions []Mention `json:"mentions"`
 	Next     string    `json:"next,omitempty"`
+	HasMore  bool      `json:"has_more"`
 }
 
 // SavedPage is the response to GET /api/v1/saved.
 type SavedPage struct {
 	Messages []Message `json:"messages"`
 	Next     string    `json:"next,omitempty"`
+	HasMore  bool      `json:"has_more"`
 }
 
 // Preferences is the request and response body of /api/v1/preferences.

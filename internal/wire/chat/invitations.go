@@ -100,6 +100,7 @@ type InviteAllResponse struct {
 type InvitationPage struct {
 	Invitations []Invitation `json:"invitations"`
 	Next        string       `json:"next,omitempty"`
+	HasMore     bool         `json:"has_more"`
 }
 
 // InvitationPreview is an invitation as its recipient sees it. An unknown token results in 404.

@@ -21,6 +21,9 @@ const (
 	TopicRunesMax = 250
 	// PageMax is the maximum page size for history, members and channels.
 	PageMax = 200
+	// PageBytesMax is the maximum size of the items in a list response, as JSON. Only a page with a single
+	// item can be larger.
+	PageBytesMax = 1 << 20
 	// UserIDsMax is the maximum number of users that one request can look up by ID.
 	UserIDsMax = 200
 	// SearchPageMax is the maximum page size for search results.

@@ -61,6 +61,7 @@ type Posted struct {
 type MessagePage struct {
 	Messages []Message `json:"messages"`
 	HasMore  bool      `json:"has_more"`
+	Next     string    `json:"next,omitempty" doc:"for pins only: pass as after to get the next page"`
 }
 
 // MessageRef identifies a message, or a reply and its thread, within a channel.

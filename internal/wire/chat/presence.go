@@ -42,6 +42,7 @@ type PresencePage struct {
 	Users     []UserPresence `json:"users"`
 	Next      string         `json:"next,omitempty"`
 	Truncated bool           `json:"truncated,omitempty" doc:"true if more users are connected than a snapshot can list"`
+	HasMore   bool           `json:"has_more"`
 }
 
 // AwaySetting is the body of GET and PUT /api/v1/users/me/presence.

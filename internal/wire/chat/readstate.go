@@ -26,6 +26,8 @@ type ReadState struct {
 // UnreadResponse is the response to GET /api/v1/unread.
 type UnreadResponse struct {
 	Channels []ReadState `json:"channels"`
+	Next     string      `json:"next,omitempty" doc:"pass as after to get the next page; set if has_more is true"`
+	HasMore  bool        `json:"has_more"`
 }
 
 // ReadStateEvent sends a user's new read position to all of the user's sessions.

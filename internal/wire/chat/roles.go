@@ -50,6 +50,8 @@ type GuestChannelsRequest struct {
 // GuestChannels is the response to GET /api/v1/admin/users/{user_id}/channels, for any user.
 type GuestChannels struct {
 	Channels []GuestChannel `json:"channels" doc:"sorted by name; direct conversations are omitted"`
+	Next     string         `json:"next,omitempty" doc:"pass as after to get the next page; set if has_more is true"`
+	HasMore  bool           `json:"has_more"`
 }
 
 // GuestChannel is a channel that a user belongs to.
@@ -82,8 +84,9 @@ type AdminUser struct {
 // AdminUserPage is the response to GET /api/v1/admin/users?q=&role=&status=&after=&limit=, sorted
 // by name. q matches part of a name, display name or email address. role may also be "bot".
 type AdminUserPage struct {
-	Users []AdminUser `json:"users"`
-	Next  string      `json:"next,omitempty"`
+	Users   []AdminUser `json:"users"`
+	Next    string      `json:"next,omitempty"`
+	HasMore bool        `json:"has_more"`
 }
 
 // AuditEntry is an entry of a workspace's audit log.
@@ -105,4 +108,5 @@ type AuditEntry struct {
 type AuditPage struct {
 	Entries []AuditEntry `json:"entries"`
 	Next    string       `json:"next,omitempty"`
+	HasMore bool         `json:"has_more"`
 }

@@ -1,7 +1,9 @@
 package chat
 
 import (
+	"cmp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"parley/internal/problem"
@@ -16,12 +18,12 @@ func CheckChannelName(name string) error {
 	for _, r := range name {
 		switch {
 		case r >= 'a' && r <= 'z', r >= '0' && r <= '9', r == '-', r == '_', r == '.', r == '+', r == '#':
-		case r > 127 && r != utf8.RuneError: // non-ASCII letters
+		case r > 127 && r != utf8.RuneError && !unicode.IsSpace(r): // non-ASCII letters
 		default:
 			return problem.Field("name", "may contain only lower-case letters, digits and - _ . + #, not %q", r)
 		}
 	}
-	return nil
+	return CheckVisible("name", name)
 }
 
 // CheckTopic validates a channel topic.
@@ -40,10 +42,7 @@ func (u NewUser) Check() error {
 	if utf8.RuneCountInString(u.DisplayName) > NameRunesMax {
 		return problem.Field("display_name", "must have at most %d characters", NameRunesMax)
 	}
-	if err := rejectNUL("name", u.Name); err != nil {
-		return err
-	}
-	return rejectNUL("display_name", u.DisplayName)
+	return cmp.Or(CheckVisible("name", u.Name), CheckVisible("display_name", u.DisplayName))
 }
 
 // rejectNUL returns an error if s contains NUL, which some databases cannot store.

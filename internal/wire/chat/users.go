@@ -42,6 +42,7 @@ type UserUpdatedEvent struct {
 
 // UserPage is a page of users.
 type UserPage struct {
-	Users []User `json:"users"`
-	Next  string `json:"next,omitempty"`
+	Users   []User `json:"users"`
+	Next    string `json:"next,omitempty"`
+	HasMore bool   `json:"has_more"`
 }
