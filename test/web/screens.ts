@@ -128,7 +128,7 @@ export const screens: readonly Screen[] = [
   { name: 'files-empty', phoneOnly: true, path: `${samples}&files=` },
   { name: 'files-search', phoneOnly: true, path: `${files}&search=offsite`, steps: shows('#deploys') },
   { name: 'viewer', path: files, steps: button('View lake.jpg') },
-  { name: 'uploads', path: samples, steps: attach('lake.jpg', 'slow-backup.tar', 'fail.iso') },
+  { name: 'uploads', path: samples, steps: attach('lake.jpg', 'slow-backup.tar', 'fail.iso', 'fail-busy.zip') },
   { name: 'uploads-german', phoneOnly: true, german: true, path: samples, steps: attach('slow.tar', 'notes.pdf') },
   {
     name: 'drop',

@@ -64,6 +64,8 @@ export class Edges {
 /** The timeout per request, and the maximum number of attempts across all edges. */
 const requestTimeoutMs = 8_000
 const maxAttempts = 6
+/** The longest wait before a retry, whatever delay the server asks for. */
+export const maxRetryAfterMs = 60_000
 /** The time limit for the body of a file, which can be very large. */
 const downloadTimeoutMs = 2 * 3_600_000
 
@@ -223,7 +225,7 @@ export async function responseError(res: Response): Promise<ApiError> {
     d.field,
   )
   t.outcomeUnknown = d.outcome === 'unknown' || (!d.kind && res.status >= 500)
-  t.retryAfterMs = Math.min(Number(res.headers.get('Retry-After')) || 0, 30) * 1000
+  t.retryAfterMs = Math.min((Number(res.headers.get('Retry-After')) || 0) * 1000, maxRetryAfterMs)
   return t
 }
 

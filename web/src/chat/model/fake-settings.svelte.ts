@@ -47,6 +47,11 @@ export class FakeFiles implements Files {
   }
 }
 
+function refusalOf(name: string): ApiError {
+  if (name.includes('busy')) return new ApiError('unavailable', 'the server is busy with other transfers')
+  return new ApiError('too_large', 'the file exceeds the limit of 1 GB')
+}
+
 /** A file whose name starts with "fail" is rejected, and one whose name starts with "slow" never finishes. */
 export class FakeAttachments implements Attachments {
   items = $state.raw<readonly Upload[]>([])
@@ -60,7 +65,7 @@ export class FakeAttachments implements Attachments {
         size: sample.size,
         state,
         sent: sample.size * 0.4,
-        problem: state === 'failed' ? new ApiError('too_large', 'the file exceeds the limit of 1 GB') : undefined,
+        problem: state === 'failed' ? refusalOf(name) : undefined,
         file: state === 'done' ? { ...sample, id: crypto.randomUUID(), name } : undefined,
         retry: () => {},
         remove: () => (this.items = this.items.filter((u) => u !== upload)),

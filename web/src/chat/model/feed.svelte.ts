@@ -3,8 +3,10 @@ import { toApiError } from './problem'
 import type { Feed, Page } from './types'
 
 const refreshDelayMs = 300
-/** The maximum number of pages in memory, and of consecutive empty pages to skip. */
-const pagesMax = 40
+/** The feed offers no more pages once it has this many entries. Pages can be short, so their number says nothing. */
+const entriesMax = 2_000
+/** The maximum number of consecutive pages without a new entry that one load skips. */
+const emptyPagesMax = 40
 
 interface State<E> {
   entries: readonly E[]
@@ -52,7 +54,7 @@ export class FeedModel<E> implements Feed<E> {
     return this.#displayed.problem
   }
   get hasMore() {
-    return !!this.#displayed.next && this.#state.pages < pagesMax
+    return !!this.#displayed.next && this.#state.entries.length < entriesMax
   }
 
   more(): Promise<void> {
@@ -82,12 +84,13 @@ export class FeedModel<E> implements Feed<E> {
   /** Extends a state to the given number of pages, and further until it has a new entry. */
   async #load({ entries, pages, next }: State<E>, wanted: number): Promise<void> {
     const all = new Map(entries.map((e) => [this.keyOf(e), e]))
+    const lastPage = pages + emptyPagesMax
     do {
       const page = await this.fetchPage(next)
       for (const e of page.items) all.set(this.keyOf(e), e)
       next = page.next
       pages++
-    } while (next && pages < pagesMax && (pages < wanted || all.size === entries.length))
+    } while (next && all.size < entriesMax && (pages < wanted || (all.size === entries.length && pages < lastPage)))
     this.#set({ entries: [...all.values()], pages, next })
   }
 

@@ -62,7 +62,7 @@ export class Feeds {
     const feed =
       this.#pins.get(channelId) ??
       new FeedModel<Item>(
-        () => this.#page(`${channelPath(channelId)}/pins`),
+        (after) => this.#page(`${channelPath(channelId)}/pins`, after),
         (items) => items.filter((e) => e.message.wire.pinned_by),
         messageId,
       )

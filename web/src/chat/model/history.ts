@@ -14,6 +14,22 @@ export interface Position {
 const repliesPage = 200
 const repliesPagesMax = 50
 
+/**
+ * Loads `limit` messages, or as many as there are. The server ends a page early if its messages are large, so this
+ * continues until the page is full.
+ */
+async function fullPage(api: Api, path: string, from: Position, limit: number, forward = !!from.after) {
+  const messages: WireMessage[] = []
+  for (let { before, after } = from; ;) {
+    const page = await api.get<WirePage>(path, { before, after, limit: limit - messages.length })
+    messages.push(...page.messages)
+    const last = page.messages.at(-1)?.message_id
+    if (!page.has_more || !last || messages.length >= limit) return { messages, has_more: page.has_more }
+    if (forward) after = last
+    else before = last
+  }
+}
+
 /** Loads a range of top-level messages. */
 export async function loadHistory(
   api: Api,
@@ -24,9 +40,9 @@ export async function loadHistory(
   const path = `${channelPath(channelId)}/messages`
   if (p.around) {
     const [older, own, newer] = await Promise.all([
-      api.get<WirePage>(path, { before: p.around, limit: limit / 2 }),
+      fullPage(api, path, { before: p.around }, limit / 2),
       api.get<WireMessage>(messagePath(channelId, p.around)),
-      api.get<WirePage>(path, { after: p.around, limit }),
+      fullPage(api, path, { after: p.around }, limit),
     ])
     return {
       messages: [...older.messages.reverse(), own, ...newer.messages],
@@ -34,7 +50,7 @@ export async function loadHistory(
       after: newer.has_more,
     }
   }
-  const page = await api.get<WirePage>(path, { before: p.before, after: p.after, limit })
+  const page = await fullPage(api, path, p, limit)
   if (p.after) return { messages: page.messages, before: true, after: page.has_more }
   return { messages: page.messages.reverse(), before: page.has_more, after: p.before !== undefined }
 }
@@ -53,7 +69,7 @@ export async function loadReplies(
   let after: string | undefined = p.after
   let behind = 0
   for (let n = 0; n < repliesPagesMax; n++) {
-    const page = await api.get<WirePage>(path, { after, limit: p.after ? limit : repliesPage })
+    const page = await fullPage(api, path, { after }, p.after ? limit : repliesPage, true)
     run.push(...page.messages)
     after = run.at(-1)?.message_id
     const goal = p.before ?? p.around

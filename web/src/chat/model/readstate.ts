@@ -4,6 +4,7 @@ import type { Channels } from './channels.svelte'
 import type { Inbox } from './inbox.svelte'
 import { Journal } from './journal'
 import type { MessageModel } from './message.svelte'
+import { allPages } from './pages'
 import { channelPath } from './paths'
 import { toApiError } from './problem'
 import type { Stream } from './stream'
@@ -191,16 +192,19 @@ export class ReadState {
   }
 
   load(): Promise<void> {
-    return this.#request(
-      async () => (await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: false })).channels,
-    )
+    return this.#request(() => this.#fetchCounts(false))
+  }
+
+  async #fetchCounts(closed: boolean): Promise<WireReadState[]> {
+    const pages = await allPages<{ channels: WireReadState[] }>(this.ws.api, '/api/v1/unread', { closed })
+    return pages.flatMap((page) => page.channels)
   }
 
   /** Loads the counts of closed direct conversations. The response omits those without unread messages. */
   loadClosed(): Promise<void> {
     const closed = this.ws.channelList.mine.filter((c) => c.closed)
     return this.#request(async () => {
-      const { channels } = await this.ws.api.get<{ channels: WireReadState[] }>('/api/v1/unread', { closed: true })
+      const channels = await this.#fetchCounts(true)
       for (const c of closed) {
         if (c.closed) c.unread = c.topLevelMentions = 0
         this.ws.channelList.markDirty(c)

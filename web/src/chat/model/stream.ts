@@ -1,4 +1,4 @@
-import type { Api } from './api'
+import { maxRetryAfterMs, type Api } from './api'
 import { ApiError } from './problem'
 import { userCursor, type Change, type ErrorEvent, type Event, type Hello, type Posted } from './wire'
 
@@ -171,11 +171,11 @@ export class Stream {
         this.#dialTimeouts = 0
         this.#adopt(conn, hello)
       },
-      failed: (timedOut) => {
+      failed: (timedOut, retryAfterMs) => {
         this.#dialer = undefined
         if (timedOut) this.#dialTimeouts++
         if (!this.#conn) this.#sessionCheck ??= this.#checkSession()
-        this.#scheduleReconnect()
+        this.#scheduleReconnect(retryAfterMs)
       },
     })
   }
@@ -193,12 +193,15 @@ export class Stream {
     if (!this.#conn) this.listener.onOutage(reason)
   }
 
-  /** Schedules a reconnect: immediately the first time, then with exponential backoff and jitter. */
-  #scheduleReconnect(): void {
+  /**
+   * Schedules a reconnect after the delay that the server asked for. It adds nothing the first time, and then an
+   * exponential backoff with jitter.
+   */
+  #scheduleReconnect(retryAfterMs: number): void {
     const backoff = this.#failures === 0 ? 0 : Math.min(maxBackoffMs, 100 * 2 ** Math.min(this.#failures, 8))
     this.#failures++
     clearTimeout(this.#retryTimer)
-    this.#retryTimer = setTimeout(() => this.#dial(true), backoff * (0.5 + Math.random() / 2))
+    this.#retryTimer = setTimeout(() => this.#dial(true), retryAfterMs + backoff * (0.5 + Math.random() / 2))
   }
 
   #adopt(conn: Connection, hello: Hello): void {
@@ -230,7 +233,7 @@ export class Stream {
     this.api.edges.avoid(conn.edge)
     this.listener.setConnected(false)
     if (Date.now() - conn.connectedAt > minStableMs) this.#failures = 0
-    this.#scheduleReconnect()
+    this.#scheduleReconnect(conn.retryAfterMs)
   }
 
   #event(conn: Connection, e: Event): void {
@@ -308,6 +311,8 @@ class Connection {
   lastReceivedAt = 0
   lastPingAt = 0
   connectedAt = 0
+  /** The delay before reconnecting, if the last event was an error that refused the socket. */
+  retryAfterMs = 0
   /** When the oldest unanswered ping was sent. */
   #unansweredPingAt = 0
   onEvent: (e: Event) => void = () => undefined
@@ -330,7 +335,9 @@ class Connection {
     socket.onmessage = (m) => {
       if (this.#closed) return
       this.lastReceivedAt = Date.now()
-      this.onEvent(JSON.parse(String(m.data)) as Event)
+      const e = JSON.parse(String(m.data)) as Event
+      this.retryAfterMs = e.type === 'error' && !e.id ? Math.min(e.retry_ms ?? 0, maxRetryAfterMs) : 0
+      this.onEvent(e)
     }
     socket.onclose = () => this.#end()
     socket.onerror = () => this.#end()
@@ -369,12 +376,17 @@ class Dialer {
   #next?: ReturnType<typeof setTimeout>
   #finished = false
   #timedOut = false
+  /** The shortest delay that the failed edges asked for, which is 0 if one of them gave none. */
+  #retryAfterMs = maxRetryAfterMs
 
   constructor(
     readonly api: Api,
     private urgent: boolean,
     readonly timeoutMs: number,
-    readonly done: { found: (conn: Connection, hello: Hello) => void; failed: (timedOut: boolean) => void },
+    readonly done: {
+      found: (conn: Connection, hello: Hello) => void
+      failed: (timedOut: boolean, retryAfterMs: number) => void
+    },
   ) {
     this.#dialNext()
   }
@@ -409,10 +421,11 @@ class Dialer {
   #onDialFailed(conn: Connection): void {
     this.#conns.delete(conn)
     if (this.#finished) return
+    this.#retryAfterMs = Math.min(this.#retryAfterMs, conn.retryAfterMs)
     if (this.#attempt < this.api.edges.count) return this.#dialNext()
     if (this.#conns.size > 0) return
     this.#finished = true
-    this.done.failed(this.#timedOut)
+    this.done.failed(this.#timedOut, this.#retryAfterMs)
   }
 
   end(): void {

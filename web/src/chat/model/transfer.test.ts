@@ -1,5 +1,5 @@
 import type { UploadOptions } from 'tus-js-client'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import type { Api } from './api'
 import { upload } from './transfer'
 
@@ -21,7 +21,11 @@ vi.mock('tus-js-client', () => ({
       if (response === 'reset') return this.options.onError?.(new Error('reset'))
       const [status, body] = response
       if (status < 300) return this.options.onSuccess?.({} as never)
-      const originalResponse = { getStatus: () => status, getBody: () => body }
+      const originalResponse = {
+        getStatus: () => status,
+        getBody: () => body,
+        getHeader: () => (status === 429 ? '5' : undefined),
+      }
       this.options.onError?.(Object.assign(new Error('refused'), { originalResponse }))
     }
     abort() {}
@@ -79,4 +83,14 @@ it('does not repeat a request that Parley refuses', async () => {
 
 it('gives a reason for a refusal without a body', async () => {
   await expect(send(KiB, () => [403, ''])).rejects.toThrow('status 403')
+})
+
+it('waits for the delay that a busy workspace asks for', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const times: number[] = []
+  const sent = send(KiB, () => (times.push(Date.now()) < 3 ? [429, '{"kind":"exhausted"}'] : [204, '']))
+  while (times.length < 3) await vi.advanceTimersByTimeAsync(100)
+  await sent
+  expect((times[2] ?? 0) - (times[0] ?? 0)).toBeGreaterThanOrEqual(10_000)
 })

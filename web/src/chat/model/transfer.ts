@@ -60,7 +60,7 @@ export async function upload(api: Api, file: File, transfer: Transfer, signal: A
       const delay = retryDelaysMs[failures++]
       if (!transient || delay === undefined) throw problem
       if (problem.kind === 'offline') api.edges.avoid(edge)
-      await sleep(delay)
+      await sleep(Math.max(delay, problem.retryAfterMs))
     }
   }
   const { id, name, type, size, width, height, thumbnail } = await api.get<StoredFile>(filePath(transfer.id))
@@ -120,7 +120,8 @@ async function attempt({ api, edge, file, transfer, chunkBytes, signal, onStored
     onError: (err) => {
       const response = (err as DetailedError).originalResponse
       if (!response || response.getStatus() < 400) return stop()
-      void responseError(new Response(response.getBody(), { status: response.getStatus() })).then(reject)
+      const headers = { 'Retry-After': response.getHeader('Retry-After') ?? '' }
+      void responseError(new Response(response.getBody(), { status: response.getStatus(), headers })).then(reject)
     },
   })
   signal.addEventListener('abort', stop)

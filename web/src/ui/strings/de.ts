@@ -478,7 +478,7 @@ export const chat: typeof en.chat = {
   uploadInterrupted: 'Das Hochladen wurde unterbrochen. Hänge dieselbe Datei erneut an, um es fortzusetzen.',
   uploadProblems: {
     offline: 'Die Verbindung wurde unterbrochen. Versuche es erneut, um das Hochladen fortzusetzen.',
-    unavailable: 'Der Dateispeicher ist nicht erreichbar. Versuche es gleich noch einmal.',
+    unavailable: 'Der Workspace ist ausgelastet oder sein Dateispeicher nicht erreichbar. Versuche es gleich erneut.',
     full: 'Der Server hat keinen Speicherplatz mehr. Informiere deinen Admin oder versuche es später erneut.',
     proxy_limit: 'Ein Proxy vor Parley begrenzt die Größe von Uploads. Bitte deinen Admin, das Limit zu erhöhen.',
     unreadable: 'Die Datei ist nicht lesbar. Vielleicht ist sie ein Ordner oder wurde geändert oder gelöscht.',

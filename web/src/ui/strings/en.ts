@@ -448,7 +448,7 @@ export const chat = {
   uploadInterrupted: 'The upload was interrupted. Attach the same file again to resume it.',
   uploadProblems: {
     offline: 'The connection was lost. Try again to resume the upload.',
-    unavailable: 'File storage is unavailable. Try again in a moment.',
+    unavailable: 'The workspace is busy, or its file storage is unavailable. Try again in a moment.',
     full: 'The server is out of disk space. Tell your admin, or try again later.',
     proxy_limit: 'A proxy in front of Parley limits the size of uploads. Ask your admin to raise its limit.',
     unreadable: 'This file can’t be read. It may be a folder, or it was changed or removed.',

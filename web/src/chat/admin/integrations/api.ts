@@ -1,3 +1,4 @@
+import { allPages } from '../../model/pages'
 import type { Workspace } from '../../model/types'
 
 export interface Bot {
@@ -48,8 +49,9 @@ const botPath = (id: string) => `${botsPath}/${encodeURIComponent(id)}`
 const commandPath = (name: string) => `/api/v1/admin/commands/${encodeURIComponent(name)}`
 
 /** Returns the bots, and the scopes that a bot can have. */
-export function listBots({ api }: Workspace): Promise<{ bots: Bot[]; scopes: string[] }> {
-  return api.get(botsPath)
+export async function listBots({ api }: Workspace): Promise<{ bots: Bot[]; scopes: string[] }> {
+  const pages = await allPages<{ bots: Bot[]; scopes: string[] }>(api, botsPath)
+  return { bots: pages.flatMap((page) => page.bots), scopes: pages[0]?.scopes ?? [] }
 }
 
 export function createBot(
@@ -84,7 +86,7 @@ export function deleteCommand({ api }: Workspace, name: string): Promise<unknown
 }
 
 export async function listWebhooks({ api }: Workspace): Promise<Webhook[]> {
-  return (await api.get<{ webhooks: Webhook[] }>(webhooksPath)).webhooks
+  return (await allPages<{ webhooks: Webhook[] }>(api, webhooksPath)).flatMap((page) => page.webhooks)
 }
 
 export function createWebhook(
@@ -102,6 +104,7 @@ export function rotateWebhook({ api }: Workspace, id: string): Promise<WebhookWi
   return api.post(`${webhooksPath}/${encodeURIComponent(id)}/rotate`, {}, { idempotent: false })
 }
 
-export function integrationsOf({ api }: Workspace, userId: string): Promise<UserIntegrations> {
-  return api.get(`/api/v1/admin/users/${encodeURIComponent(userId)}/integrations`)
+export async function integrationsOf({ api }: Workspace, userId: string): Promise<UserIntegrations> {
+  const pages = await allPages<UserIntegrations>(api, `/api/v1/admin/users/${encodeURIComponent(userId)}/integrations`)
+  return { bots: pages.flatMap((page) => page.bots), webhooks: pages.flatMap((page) => page.webhooks) }
 }

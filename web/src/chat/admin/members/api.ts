@@ -1,3 +1,4 @@
+import { allPages } from '../../model/pages'
 import type { Page, Workspace } from '../../model/types'
 import type { WireUser } from '../../model/wire'
 import type { Role } from '../../people/role'
@@ -49,7 +50,8 @@ export async function listMembers({ api }: Workspace, filter: MemberFilter, afte
 }
 
 export async function channelsOf({ api }: Workspace, id: string): Promise<PickedChannel[]> {
-  return (await api.get<{ channels: PickedChannel[] }>(`${userPath(id)}/channels`)).channels
+  const pages = await allPages<{ channels: PickedChannel[] }>(api, `${userPath(id)}/channels`)
+  return pages.flatMap((page) => page.channels)
 }
 
 export function setRole({ api }: Workspace, id: string, role: Role, channelIds?: string[]): Promise<unknown> {

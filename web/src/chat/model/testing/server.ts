@@ -31,6 +31,12 @@ export class Server {
   rejectWith = ''
   /** If set, the workspace's cell refuses all requests and sockets with this reason. */
   outage = ''
+  /** If set, the cell refuses requests and posts with this kind of error, and asks for a delay of five seconds. */
+  busy: '' | 'exhausted' | 'unavailable' = ''
+  /** The times of the refusals while `busy` was set. */
+  readonly refusals: number[] = []
+  /** Pages of history and pins end after this many messages, as they do when messages are large. */
+  pageMax = 200
   /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
   maxReplay = 10_000
   /** The timeline in the urev of a hello. Channel revs do not carry it. */
@@ -278,6 +284,11 @@ export class Server {
     if (network.down) throw new TypeError('Failed to fetch')
     this.requests.push(`${init?.method ?? 'GET'} ${u.pathname}${u.search}`)
     if (this.outage) return new Response(JSON.stringify({ kind: 'unavailable', detail: this.outage }), { status: 503 })
+    if (this.busy) {
+      this.refusals.push(Date.now())
+      const refusal = { status: this.busy === 'exhausted' ? 429 : 503, headers: { 'Retry-After': '5' } }
+      return new Response(JSON.stringify({ kind: this.busy, detail: 'the workspace is busy' }), refusal)
+    }
     const response = this.#handle(
       init?.method ?? 'GET',
       u,
@@ -292,6 +303,8 @@ export class Server {
 
   #handle(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
     const q = u.searchParams
+    if (/\/(messages|replies)$/.test(u.pathname))
+      q.set('limit', String(Math.min(Number(q.get('limit') ?? 50), this.pageMax)))
     const parts = u.pathname.split('/').slice(3).map(decodeURIComponent)
     const [what, id = '', part, messageId = '', replies] = parts
     if (what === 'edges') return { edges: this.edges.map((url, n) => ({ id: `edge-${n}`, region: 'eu', url })) }
@@ -323,7 +336,7 @@ export class Server {
     if (part === 'leave') return (this.leave(id, userId), { rev: 1 })
     if (part === 'members') return { user_ids: [...room.members] }
     if (part === 'close') return this.setClosed(id, userId, true)
-    if (part === 'pins') return { messages: room.messages.filter((m) => m.pinned_by) }
+    if (part === 'pins') return this.#pins(room, Number(q.get('after')))
     // A deleted message keeps its files here, because the server removes them in the background.
     if (part === 'files') return { files: room.messages.flatMap((m) => m.files?.map((f) => ({ ...m, ...f })) ?? []) }
     if (!messageId && method === 'POST') return this.#postFiles(id, userId, body)
@@ -338,6 +351,15 @@ export class Server {
       return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
     if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
     return this.amend.handle(method, m, parts.slice(4), userId, body)
+  }
+
+  #pins(room: Room, from: number): object {
+    const [pins, to] = [room.messages.filter((m) => m.pinned_by), from + this.pageMax]
+    return {
+      messages: pins.slice(from, to),
+      has_more: to < pins.length,
+      next: to < pins.length ? String(to) : undefined,
+    }
   }
 
   #postFiles(channelId: string, userId: string, body: Record<string, unknown>): object {

@@ -20,6 +20,8 @@ interface Server {
   readonly dropsAcks: boolean
   readonly rejectWith: string
   readonly outage: string
+  readonly busy: string
+  readonly refusals: number[]
   readonly maxReplay: number
   readonly timeline: number
   network(edge: string): Network
@@ -89,8 +91,8 @@ export class Socket {
     this.cursors.set(id, room.log.length)
   }
 
-  refuse(kind: string, detail: string): void {
-    this.emit({ type: 'error', kind, detail })
+  refuse(kind: string, detail: string, retry_ms?: number): void {
+    this.emit({ type: 'error', kind, detail, retry_ms })
     setTimeout(() => this.end(), this.server.network(this.edge).ms + 1)
   }
 
@@ -127,6 +129,16 @@ export class Socket {
         this.server.mark(channel_id, this.userId, f.last_read_message_id ?? '')
         return this.emit({ type: 'ack', id })
       case 'post': {
+        if (this.server.busy) {
+          this.server.refusals.push(Date.now())
+          return this.emit({
+            type: 'error',
+            id,
+            kind: this.server.busy,
+            detail: 'the workspace is busy',
+            retry_ms: 5_000,
+          })
+        }
         if (this.server.rejectWith)
           return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
         const m = this.server.post(channel_id, this.userId, f.text ?? '', f.thread_root, f.client_msg_id)
