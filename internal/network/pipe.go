@@ -6,9 +6,11 @@ import (
 	"net"
 	"sync"
 	"time"
+	"weak"
 )
 
-// keepBytesMax is the size of the largest buffer that a drained pipe keeps.
+// keepBytesMax is the size of the largest buffer that a drained pipe keeps. It reuses a larger one only
+// until the garbage collector frees it, so a transfer does not allocate and an idle pipe stays small.
 const keepBytesMax = 64 << 10
 
 // PipeConn is one end of a connection in memory. Unlike with net.Pipe, a write does not wait for the
@@ -29,6 +31,9 @@ type pipe struct {
 	data    []byte // data[read:] is unread
 	read    int
 	closed  bool
+
+	large *[]byte              // receives a large buffer once it is drained; nil while the pipe is empty
+	spare weak.Pointer[[]byte] // the same, while the pipe is empty
 }
 
 func newPipe(window int) *pipe {
@@ -50,12 +55,33 @@ func (c *PipeConn) Read(b []byte) (int, error) {
 	}
 	n := copy(b, p.data[p.read:])
 	if p.read += n; p.read == len(p.data) {
-		if p.data, p.read = p.data[:0], 0; cap(p.data) > keepBytesMax {
-			p.data = nil
-		}
+		p.reset()
 		p.changed.Broadcast()
 	}
 	return n, nil
+}
+
+// reset empties the buffer. The caller must hold p.mu.
+func (p *pipe) reset() {
+	if p.data, p.read = p.data[:0], 0; cap(p.data) <= keepBytesMax {
+		return
+	}
+	if p.large == nil {
+		p.large = new([]byte)
+		p.spare = weak.Make(p.large)
+	}
+	*p.large = p.data
+	p.data, p.large = nil, nil
+}
+
+// add appends b to the buffer. The caller must hold p.mu.
+func (p *pipe) add(b []byte) {
+	if p.data == nil && len(b) > 0 {
+		if p.large = p.spare.Value(); p.large != nil {
+			p.data = *p.large
+		}
+	}
+	p.data = append(p.data, b...)
 }
 
 // Write implements io.Writer.
@@ -65,7 +91,7 @@ func (c *PipeConn) Write(b []byte) (written int, err error) {
 	defer p.mu.Unlock()
 	for !p.closed {
 		n := min(len(b)-written, p.window-len(p.data))
-		p.data = append(p.data, b[written:written+n]...)
+		p.add(b[written : written+n])
 		p.changed.Broadcast()
 		if written += n; written == len(b) {
 			return written, nil
@@ -81,7 +107,7 @@ func (c *PipeConn) TryWrite(b []byte) bool {
 	p.mu.Lock()
 	fits := !p.closed && len(p.data)+len(b) <= p.window
 	if fits {
-		p.data = append(p.data, b...)
+		p.add(b)
 	}
 	p.mu.Unlock()
 	p.changed.Broadcast()
