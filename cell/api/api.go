@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"parley/cell/accounts"
@@ -179,9 +180,10 @@ func Handler(d Deps) http.Handler {
 	addressapi.Register(r, d.Accounts, d.Notify)
 	documentEdge(r)
 
+	document := sync.OnceValues(r.OpenAPI().MarshalJSON) // encoding takes about 60 ms
 	root.HandleFunc("GET /api/v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		b, err := r.OpenAPI().MarshalJSON()
+		b, err := document()
 		if err != nil {
 			problem.Write(w, problem.Wrap(err, problem.Internal, "failed to generate the OpenAPI document"))
 			return
@@ -215,11 +217,16 @@ func (a *API) registerForProcesses(root *http.ServeMux, d Deps) {
 	}
 }
 
-// withTimeoutAndRecovery sets a deadline on every request and converts a panic to a 500 response.
+// withTimeoutAndRecovery sets a deadline on every request, drops one that has already expired, and
+// converts a panic to a 500 response.
 func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), timeoutOf(r))
 		defer cancel()
+		if ctx.Err() != nil {
+			problem.Write(w, problem.New(problem.Unavailable, "the request expired before the cell could start it; try again"))
+			return
+		}
 		defer func() {
 			if v := recover(); v != nil {
 				a.log.Error("request panicked", "path", r.URL.Path, "err", v)

@@ -2,9 +2,14 @@ package api_test
 
 import (
 	"encoding/json"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
+	"time"
 
+	"parley/cell/api"
 	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
@@ -86,3 +91,17 @@ func TestOpenAPI_DeclaresRequestLimits(t *testing.T) {
 }
 
 func has(m map[string]bounds, name string) bool { _, ok := m[name]; return ok }
+
+func TestOpenAPI_IsEncodedOnce(t *testing.T) {
+	h := api.Handler(api.Deps{Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	allocations := testing.AllocsPerRun(3, func() {
+		res := httptest.NewRecorder()
+		h.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api/v1/openapi.json", http.NoBody))
+		if res.Code != http.StatusOK {
+			t.Errorf("status %d", res.Code)
+		}
+	})
+	if allocations > 1000 {
+		t.Errorf("a request for the document made %.0f allocations", allocations)
+	}
+}

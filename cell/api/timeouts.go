@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,9 +16,21 @@ const (
 	streamTimeout = time.Hour
 )
 
-// timeoutOf returns the time limit of a request.
+// timeoutOf returns the time that the caller has left, or the cell's own limit if that is shorter.
 func timeoutOf(r *http.Request) time.Duration {
+	limit := maxTimeout(r)
+	if left := r.Header.Get(cellapi.HeaderTimeout); left != "" {
+		if ms, err := strconv.ParseInt(left, 10, 32); err == nil {
+			return min(limit, time.Duration(ms)*time.Millisecond)
+		}
+	}
+	return limit
+}
+
+func maxTimeout(r *http.Request) time.Duration {
 	switch path := r.URL.Path; {
+	case path == cellapi.PathOpenDM && r.Method == http.MethodPost:
+		return cellapi.OpenDMTimeout
 	case strings.HasPrefix(path, cellapi.PathUploads):
 		return cellapi.ChunkTimeout
 	case strings.HasPrefix(path, "/api/v1/files/") && strings.HasSuffix(path, "/content"):

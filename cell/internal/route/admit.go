@@ -45,6 +45,7 @@ func (rt *Router) admit(g *guardedWriter, r *http.Request, class admission.Class
 	work.Workspace, work.Bytes = g.place.Workspace, int(max(r.ContentLength, 0))
 	ticket, err := rt.Admission.Admit(r.Context(), class, work)
 	if err != nil {
+		g.Header().Set(cellapi.HeaderOverloaded, "1")
 		problem.Write(g.ResponseWriter, err)
 		return
 	}
