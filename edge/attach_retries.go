@@ -27,8 +27,16 @@ type attachRetries struct {
 func (r *attachRetries) recordRefusal(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notBefore = now.Add(backoff.Policy{First: assignRetryInterval, Max: maxBackoff, Jitter: 0.5}.Delay(int(r.refusals)))
+	delay := backoff.Policy{First: assignRetryInterval, Max: maxBackoff, Jitter: 0.5}.Delay(int(r.refusals))
+	r.notBefore = now.Add(max(delay, r.notBefore.Sub(now)))
 	r.refusals++
+}
+
+// postpone delays the next attempt by at least the time that a gateway has asked for.
+func (r *attachRetries) postpone(now time.Time, delay time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notBefore = now.Add(delay)
 }
 
 func (r *attachRetries) resetRefusals() {

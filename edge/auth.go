@@ -1,7 +1,6 @@
 package edge
 
 import (
-	"context"
 	"crypto/rand"
 	"net/http"
 	"net/url"
@@ -27,8 +26,8 @@ func (e *Edge) routeAuth(mux *http.ServeMux) {
 }
 
 // forwardAuth sends a request to the cell of the workspace in its path, with the client's address and
-// without an identity. The cell enforces the limits per account. The edge only slows down an address
-// that keeps failing, as it does for sign-in links.
+// without an identity. The cell enforces the limits per account. The edge applies those of admitLookup, as
+// it does for sign-in links.
 func (e *Edge) forwardAuth(w http.ResponseWriter, r *http.Request) error {
 	if err := e.checkOrigin(r); err != nil {
 		return err
@@ -58,9 +57,7 @@ func (e *Edge) forwardAuth(w http.ResponseWriter, r *http.Request) error {
 	header.Set(cellapi.HeaderRequestID, id)
 	w.Header().Set(cellapi.HeaderRequestID, id)
 	uri := url.URL{Path: chat.AuthPrefix + "/" + string(ws) + operation, RawQuery: r.URL.RawQuery}
-	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
-	defer cancel()
-	res, err := e.cells.send(ctx, cellRequest{
+	res, err := e.sendInTurn(r.Context(), anonymous, cellRequest{
 		workspace: ws, method: r.Method, uri: uri.RequestURI(), header: header, body: body, idempotent: r.Method == http.MethodGet,
 		user: topology.UserID(id), // spreads password hashing over the gateways
 	})

@@ -23,8 +23,9 @@ const (
 	onlyWorkspaceTTL = 2 * time.Second
 	slugCacheSize    = 10_000
 	slugBytesMax     = 200
-	// slugTimeout limits a lookup. It allows for a failover to a second gateway.
-	slugTimeout = 4 * time.Second
+	// slugRefreshTimeout limits a lookup that can fall back to the previous result. It allows for a failover
+	// to a second gateway.
+	slugRefreshTimeout = 4 * time.Second
 )
 
 // slugCache maps slugs to workspace IDs. Routes contain no slugs, so the edge asks the cells, which
@@ -60,7 +61,11 @@ func (e *Edge) resolveSlug(ctx context.Context, slug string) (topology.Workspace
 		return "", errNoSuchWorkspace(slug)
 	}
 	v, err, _ := e.slugs.lookups.Do(slug, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), slugTimeout)
+		timeout := requestTimeout
+		if stale, _ := e.slugs.get(slug); stale != "" {
+			timeout = slugRefreshTimeout
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
 		ws, err := e.findInCells(ctx, slug)
 		if err == nil {
@@ -129,7 +134,7 @@ func (c *cellClient) findWorkspaces(ctx context.Context, cell topology.CellID, s
 			break
 		}
 		failed[g.ID], more = true, hasFallback
-		res, err := c.sendOnce(ctx, g, 0, req, 1)
+		res, err := c.sendOnce(ctx, g, 0, req)
 		if err != nil {
 			continue
 		}

@@ -7,11 +7,12 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
 )
 
-// pageBytes is the unit in which uploads take memory from the edge's budget.
+// pageBytes is the unit in which uploads take memory from the edge.
 const pageBytes = 256 << 10
 
 type page = [pageBytes]byte
@@ -19,26 +20,27 @@ type page = [pageBytes]byte
 // chunk is a part of an upload in memory.
 type chunk struct {
 	owner *transfers
-	user  userKey
 	size  int64
 
 	mu    sync.Mutex // the transport may still be reading an abandoned request when the chunk is released
 	pages []*page
+	slots []*admission.Slot // one per page
 }
 
 // readChunk reads the next chunk, which may be empty, and returns it with the error that ended it, if
 // any. It waits for memory only while it holds none, so uploads cannot deadlock. A user without more
 // memory to spare gets chunks of one page.
 func (t *transfers) readChunk(ctx context.Context, user userKey, body io.Reader) (c *chunk, err error) {
-	c = &chunk{owner: t, user: user}
-	if err := t.memory.acquire(ctx, user); err != nil {
+	c = &chunk{owner: t}
+	slot, err := t.firstPages.acquire(ctx, user, 0)
+	if err != nil {
 		return c, err
 	}
 	began := time.Now()
 	overdue := func() bool { return c.size >= pageBytes && time.Since(began) > chunkFillTimeout }
-	for {
+	for slot != nil {
 		p := t.pages.Get().(*page) //nolint:forcetypeassert // the pool holds only pages
-		c.pages = append(c.pages, p)
+		c.pages, c.slots = append(c.pages, p), append(c.slots, slot)
 		filled := 0
 		for filled < pageBytes && err == nil && !overdue() {
 			var n int
@@ -48,21 +50,23 @@ func (t *transfers) readChunk(ctx context.Context, user userKey, body io.Reader)
 		if c.size += int64(filled); c.size == 0 {
 			c.release()
 		}
-		if err != nil || c.size == cellapi.ChunkBytesMax || overdue() || !t.memory.tryAcquire(user) {
+		if err != nil || c.size == cellapi.ChunkBytesMax || overdue() {
 			return c, err
 		}
+		slot = t.extraPages.TryAcquire(admission.Request{Workspace: user.workspace, User: user.user})
 	}
+	return c, nil
 }
 
 // release returns the chunk's memory to the edge.
 func (c *chunk) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.pages {
+	for i, p := range c.pages {
 		c.owner.pages.Put(p)
+		c.slots[i].Release()
 	}
-	c.owner.memory.release(c.user, len(c.pages))
-	c.pages = nil
+	c.pages, c.slots = nil, nil
 }
 
 // reader returns the body for one attempt to send the chunk.

@@ -45,12 +45,12 @@ func (s *session) handleClientFrame(data []byte, now time.Time) {
 		}
 		return
 	}
-	if !s.frameLimit.AllowN(now, 1) {
+	if limited := s.checkRateLimits(f.Type, now); limited != nil {
 		if s.framesRefused++; s.framesRefused > floodMax {
 			s.socket.close(closeMisuse, "too many frames")
 			return
 		}
-		s.sendError(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: untilNextToken(&s.frameLimit, now) + time.Millisecond})
+		s.sendError(f.ID, limited)
 		return
 	}
 	s.framesRefused = 0
@@ -59,6 +59,20 @@ func (s *session) handleClientFrame(data []byte, now time.Time) {
 	}
 	if err != nil {
 		s.sendError(f.ID, err)
+	}
+}
+
+// checkRateLimits counts a frame against the socket's limit and, if it causes work in the cell, against
+// those of the user and the workspace.
+func (s *session) checkRateLimits(frameType string, now time.Time) error {
+	if !s.frameLimit.AllowN(now, 1) {
+		return &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: untilNextToken(&s.frameLimit, now) + time.Millisecond}
+	}
+	switch frameType {
+	case chat.TypePost, chat.TypeMarkRead, chat.TypeTypingStart, chat.TypePresenceSubscribe:
+		return s.owner.rates.consume(s.credential.userKey, now)
+	default:
+		return nil
 	}
 }
 

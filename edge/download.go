@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// downloadStallTimeout is how long the edge waits for a cell to send more of a file. It exceeds the
-	// time in which the cell reports that its store is unavailable.
-	downloadStallTimeout = 15 * time.Second
+	// downloadStartTimeout is how long the edge waits for a cell to begin a file. It exceeds the time in
+	// which the cell admits the request and reports that its store is unavailable.
+	downloadStartTimeout = 30 * time.Second
 	// smallDownloadBytes is the largest download that counts as small.
 	smallDownloadBytes = 1 << 20
 )
@@ -36,8 +36,8 @@ func (e *Edge) download(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	req := t.request(r.Method, r.URL.RequestURI())
-	req.bulk, req.stream, req.timeout = true, true, downloadStallTimeout
-	res, err := e.cells.send(r.Context(), req)
+	req.bulk, req.stream, req.timeout = true, true, downloadStartTimeout
+	res, err := t.send(r.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -46,6 +46,7 @@ func (e *Edge) download(w http.ResponseWriter, r *http.Request) error {
 		relayResponse(w, res)
 		return nil
 	}
+	req.midTransfer = true
 	body := &resumingBody{cells: e.cells, req: req, body: res.Body}
 	defer body.close()
 	size, err := strconv.ParseInt(res.Header.Get("Content-Length"), 10, 64)
@@ -107,7 +108,7 @@ func (b *resumingBody) read(ctx context.Context, buf []byte) (int, error) {
 			b.offset, b.left = b.offset+int64(n), b.left-int64(n)
 			return n, nil
 		}
-		if attempt == maxAttempts {
+		if attempt == maxAttempts || errors.Is(err, errTimedOut) {
 			return 0, errors.Join(io.ErrUnexpectedEOF, err)
 		}
 		if err != nil {

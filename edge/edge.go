@@ -82,6 +82,9 @@ type Edge struct {
 	peers             *pool       // links to gateways
 	sockets           *sockets
 	transfers         *transfers
+	inFlight          inFlight
+	rates             *requestRates
+	document          openAPICache
 	local             *localListener
 	slack             *slackapi.Adapter
 	importer          Importer
@@ -92,7 +95,6 @@ type Edge struct {
 	authLimiter       *rateLimiter[string]               // authentication failures, per IP address
 	lookupLimiter     *rateLimiter[topology.WorkspaceID] // credential lookups from addresses over that limit
 	warnLimiter       *rateLimiter[warning]              // log lines that clients can cause
-	requestLimiter    *rateLimiter[userKey]              // API requests, per user
 	credentialLimiter *rateLimiter[userKey]              // tickets, sign-in links and session keys, per user
 	metrics           *metrics
 	log               *slog.Logger
@@ -117,12 +119,15 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
 	log := deps.Log.With("edge", string(cfg.ID))
+	m := newMetrics(deps.Metrics)
 	e := &Edge{
 		cfg: cfg, routes: newRouteTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
-		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
-		lookupLimiter: newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS), warnLimiter: newRateLimiter[warning](warningsPerS, warningsBurst),
+		authLimiter:       newRateLimiter[string](authFailuresPerS, authFailuresBurst),
+		credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst).countedIn(m, "credential_rate"),
+		lookupLimiter:     newRateLimiter[topology.WorkspaceID](suspectLookupsPerS, suspectLookupsPerS).countedIn(m, "lookup_rate"),
+		warnLimiter:       newRateLimiter[warning](warningsPerS, warningsBurst), inFlight: newInFlight(m),
 		signIns: newSignInCache(), slugs: slugCache{entries: cache.New[string, cachedSlug](slugCacheSize)},
-		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}), local: newLocalListener(), importer: deps.Importer,
+		metrics: m, log: log, bound: make(chan struct{}), local: newLocalListener(), importer: deps.Importer,
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
@@ -131,6 +136,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.transfers.receiveLimiter, e.transfers.sendLimiter = throttle.New(idle), throttle.New(idle)
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
+	e.rates = e.sockets.rates
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
 	e.slack = e.newSlackAdapter(deps.Metrics)
 	return e, nil

@@ -311,6 +311,9 @@ func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frame
 	case problem.Moved, problem.Unavailable, problem.Unknown, problem.Internal, problem.Exhausted, problem.Full, problem.NotOwner, problem.Fenced:
 		w.pool.log.Info("gateway refused session; will retry", "gateway", string(w.gateway.ID),
 			"session", a.s.number, "workspace", string(a.s.credential.workspace), "err", f.Detail)
+		if f.Kind == problem.Exhausted { // the workspace has had its share, so an early retry only adds load
+			a.s.retries.postpone(time.Now(), time.Duration(min(f.RetryMS, uint64(maxBackoff.Milliseconds())))*time.Millisecond) //nolint:gosec // capped at maxBackoff
+		}
 		batch.retry = append(batch.retry, a)
 	default:
 		a.s.closeRejected(problem.New(f.Kind, "%s", f.Detail))

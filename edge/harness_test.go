@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"parley/internal/testutil"
 	"parley/internal/token"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
 	"parley/regions"
@@ -95,8 +97,13 @@ func (w *world) issue(t *testing.T, role pki.Role, name string) *pki.Bundle {
 
 func (w *world) token(t *testing.T, user topology.UserID) string {
 	t.Helper()
+	return w.tokenIn(t, "W1", user)
+}
+
+func (w *world) tokenIn(t *testing.T, ws topology.WorkspaceID, user topology.UserID) string {
+	t.Helper()
 	now := time.Now()
-	s, err := token.Sign(w.key, token.Claims{User: user, Workspace: "W1", Role: token.RoleMember, Expires: now.Add(time.Hour)}, now)
+	s, err := token.Sign(w.key, token.Claims{User: user, Workspace: ws, Role: token.RoleMember, Expires: now.Add(time.Hour)}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,10 +140,11 @@ func without(gs []regions.Gateway, id topology.GatewayID) []regions.Gateway {
 // fake is a fake gateway. It accepts every session with a single-channel hello and records the
 // frames it receives. The test sends all other frames.
 type fake struct {
-	t     *testing.T
-	info  regions.Gateway
-	stop  func()
-	hello func(frame.Open) []byte // returns nil to leave the session unopened
+	t      *testing.T
+	info   regions.Gateway
+	stop   func()
+	hello  func(frame.Open) []byte // returns nil to leave the session unopened
+	frozen atomic.Bool             // the HTTP API sends no packets
 
 	mu     sync.Mutex
 	serve  http.HandlerFunc // the HTTP API
@@ -208,6 +216,9 @@ func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.C
 			f.mu.Lock()
 			serve := f.serve
 			f.mu.Unlock()
+			if r.Method == http.MethodHead && r.URL.Path == cellapi.PathKeys { // a probe
+				return
+			}
 			if serve == nil {
 				http.Error(w, "nothing here", http.StatusTeapot)
 				return
@@ -215,7 +226,7 @@ func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.C
 			serve(w, r)
 		}),
 	}
-	work.Go(func() { _ = api.Serve(socket) })
+	work.Go(func() { _ = api.Serve(severable{socket, &f.frozen}) })
 	f.stop = sync.OnceFunc(func() {
 		cancel()
 		_ = api.Close()

@@ -71,7 +71,7 @@ func (e *Edge) handler() http.Handler {
 	e.routeUnsubscribe(mux)
 	e.routeFiles(mux)
 	e.routeAuth(mux)
-	e.routeSSO(mux)
+	mux.HandleFunc("POST "+chat.AuthPrefix+"/{workspace}/sso/finish", e.finishSSO)
 	e.slack.Route(mux)
 	e.routeExport(mux)
 	e.routeImport(mux)
@@ -258,7 +258,7 @@ func (e *Edge) authenticateSocket(r *http.Request) (token.Claims, error) {
 	}
 	q := r.URL.Query()
 	if t := q.Get("ticket"); t != "" {
-		return e.redeemTicket(r.Context(), t)
+		return e.redeemTicket(r, t)
 	}
 	if id := q.Get("session"); id != "" {
 		c, err := e.cookieCredential(r, id)
@@ -304,6 +304,9 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 	if e.routes.deleted(c.Workspace) {
 		return errDeleted()
 	}
+	if err := e.rates.consume(userKey{c.Workspace, c.User}, time.Now()); err != nil {
+		return err
+	}
 	var resume bool
 	switch v := r.URL.Query().Get("resume"); v {
 	case "", "0":
@@ -343,7 +346,7 @@ func (e *Edge) createTicket(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, errNoUser())
 		return
 	}
-	if err := e.credentialLimiter.consume(userKey{c.Workspace, c.User}, time.Now()); err != nil {
+	if err := e.checkRateLimits(r, c); err != nil {
 		problem.Write(w, err)
 		return
 	}
@@ -355,17 +358,6 @@ func (e *Edge) createTicket(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusCreated, chat.TicketResponse{Ticket: ticket, ExpiresTS: chat.Timestamp(time.Now().Add(token.TicketLife).UnixMicro())})
-}
-
-func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
-	defer cancel()
-	res, err := e.cells.getFromAnyCell(ctx, apiPrefix+"openapi.json")
-	if err != nil {
-		problem.Write(w, err)
-		return
-	}
-	relayResponse(w, res)
 }
 
 // proxy forwards a request to the caller's cell.
@@ -380,18 +372,28 @@ func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
 	return e.forward(w, r, func(res cellResponse) { relayResponse(w, res) })
 }
 
-// checkRateLimits applies the per-user rate limits to a request.
+// checkRateLimits applies the rate limits of the user and the workspace to a request.
 func (e *Edge) checkRateLimits(r *http.Request, c token.Claims) error {
 	key, now := userKey{c.Workspace, c.User}, time.Now()
-	if r.Method == http.MethodPost && (r.URL.Path == apiPrefix+"links" || strings.HasPrefix(r.URL.Path, apiPrefix+"sessions/")) { // links and keys share the ticket limit
+	if usesCredentialLimit(r) {
 		if err := e.credentialLimiter.consume(key, now); err != nil {
 			return err
 		}
 	}
-	if c.User == "" { // service tokens belong to admins and are limited by the cell's workspace quota
-		return nil
+	return e.rates.consume(key, now)
+}
+
+// usesCredentialLimit reports whether r creates a credential or makes the cell call an identity provider.
+func usesCredentialLimit(r *http.Request) bool {
+	path := r.URL.Path
+	switch r.Method {
+	case http.MethodPost:
+		return path == apiPrefix+"tickets" || path == apiPrefix+"links" || strings.HasPrefix(path, apiPrefix+"sessions/")
+	case http.MethodPut:
+		return path == apiPrefix+"admin/sso"
+	default:
+		return false
 	}
-	return e.requestLimiter.consume(key, now)
 }
 
 // forward authenticates a request, sends it to the caller's cell and passes the response to
@@ -404,10 +406,37 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 	if err := e.checkRateLimits(r, c); err != nil {
 		return err
 	}
+	user := userKey{c.Workspace, c.User}
+	slot, err := e.inFlight.admitRequest(r, user)
+	if err != nil {
+		return err
+	}
+	defer slot.Release()
 	body, err := readBody(w, r)
 	if err != nil {
 		return err
 	}
+	res, err := e.sendAs(w, r, c, body)
+	if err != nil {
+		return err
+	}
+	release, err := e.inFlight.admitResponse(r, user, res)
+	if err != nil {
+		_ = res.Body.Close() // the response is not forwarded
+		return err
+	}
+	defer release()
+	if res.StatusCode == http.StatusUnauthorized && c.SignIn() != "" {
+		if cred, present, err := e.sessionCredential(r); present && err == nil {
+			e.signIns.evict(cred)
+		}
+	}
+	onResponse(res)
+	return nil
+}
+
+// sendAs sends a client's request to its cell, with the identity c.
+func (e *Edge) sendAs(w http.ResponseWriter, r *http.Request, c token.Claims, body []byte) (cellResponse, error) {
 	header := forwardedHeaders(r.Header)
 	maps.Copy(header, identityHeaders(c))
 	if _, local := localClaims(r); !local {
@@ -422,6 +451,9 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 	if isMessagePost(r) {
 		e.sockets.lastPost.Store(time.Now().UnixNano())
 	}
+	if r.Method == http.MethodPost && r.URL.Path == cellapi.PathOpenDM {
+		req.timeout = cellapi.OpenDMTimeout
+	}
 	if isRepeatableWrite(r) {
 		req.idempotent = true
 		if header.Get(headerIdempotencyKey) == "" && !hasClientMsgID(body) {
@@ -429,21 +461,10 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 		}
 	}
 	trace := e.startTrace(r, c, header)
-	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
-	defer cancel()
 	w.Header().Set(cellapi.HeaderRequestID, id)
-	res, err := e.cells.send(ctx, req)
+	res, err := e.cells.send(r.Context(), req)
 	trace.End(spanError(res, err))
-	if err != nil {
-		return err
-	}
-	if res.StatusCode == http.StatusUnauthorized && c.SignIn() != "" {
-		if cred, present, err := e.sessionCredential(r); present && err == nil {
-			e.signIns.evict(cred)
-		}
-	}
-	onResponse(res)
-	return nil
+	return res, err
 }
 
 // startTrace starts a span if the request is a sampled post, and propagates it to the cell.
@@ -470,12 +491,20 @@ func spanError(res cellResponse, err error) error {
 	return err
 }
 
-// bodyMax returns the request body limit for a path. Import batches have a higher limit.
+// signInBodyBytesMax limits the body of a request without a credential, which the edge reads before it
+// knows the workspace.
+const signInBodyBytesMax = 64 << 10
+
+// bodyMax returns the request body limit for a path.
 func bodyMax(path string) int64 {
-	if strings.HasPrefix(path, apiPrefix+"admin/") && strings.HasSuffix(path, "/import") {
+	switch {
+	case strings.HasPrefix(path, apiPrefix+"admin/") && strings.HasSuffix(path, "/import"):
 		return chat.ImportBodyBytesMax
+	case strings.HasPrefix(path, chat.AuthPrefix), path == apiPrefix+"sessions", path == apiPrefix+"links/look":
+		return signInBodyBytesMax
+	default:
+		return chat.BodyBytesMax
 	}
-	return chat.BodyBytesMax
 }
 
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
@@ -576,18 +605,44 @@ func copyHeaders(to, from http.Header) {
 	}
 }
 
-// relayResponse copies a cell's response to the client.
+// relayResponse copies a cell's response to the client, which may take any time as long as it keeps
+// reading.
 func relayResponse(w http.ResponseWriter, res cellResponse) {
 	defer func() { _ = res.Body.Close() }() // a close error cannot affect the response
 	copyHeaders(w.Header(), res.Header)
 	w.WriteHeader(res.StatusCode)
-	if _, err := w.Write(res.head); err != nil {
-		return // the client has disconnected
-	}
-	if len(res.head) < responseBufferBytes {
+	if len(res.head) <= slotBytes {
+		_, _ = w.Write(res.head) // fails only if the client has disconnected
 		return
 	}
-	if _, err := io.Copy(w, res.Body); err != nil {
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Time{}) // the server's deadline would cancel a long response
+	out := deadlineWriter{w, control}
+	_, err := out.Write(res.head)
+	if err == nil && len(res.head) == responseBufferBytes {
+		_, err = io.Copy(out, res.Body)
+	}
+	if err != nil {
 		panic(http.ErrAbortHandler) //nolint:forbidigo // the client must not mistake a truncated response for a complete one
 	}
+	_ = control.SetWriteDeadline(time.Now().Add(clientStallTimeout)) // for the bytes that net/http has buffered
+}
+
+// deadlineWriter cuts off a client that accepts less than pageBytes in clientStallTimeout. It leaves no
+// deadline set while the next data is fetched.
+type deadlineWriter struct {
+	out     io.Writer
+	control *http.ResponseController
+}
+
+// Write implements io.Writer. Setting a deadline fails only if the connection is closed.
+func (w deadlineWriter) Write(p []byte) (written int, err error) {
+	defer func() { _ = w.control.SetWriteDeadline(time.Time{}) }()
+	for written < len(p) && err == nil {
+		_ = w.control.SetWriteDeadline(time.Now().Add(clientStallTimeout))
+		var n int
+		n, err = w.out.Write(p[written:min(written+pageBytes, len(p))])
+		written += n
+	}
+	return written, err
 }

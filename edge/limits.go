@@ -9,15 +9,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
 	"parley/internal/cache"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
-// Rate limits per user and per IP address. Only authentication failures are limited by address,
-// because an office of 5,000 users may share one.
+// Rate limits per user, per workspace and per IP address. An office of 5,000 users may share an address.
 const (
 	authFailuresPerS, authFailuresBurst = 20, 5000
 	// Valid and invalid session credentials look the same until a cell has checked them. Lookups
@@ -26,10 +27,12 @@ const (
 	suspectLookupsPerS, suspectLookupWait = 200, 5 * time.Second
 	// Clients can cause each kind of warning at most every ten seconds, after a short burst.
 	warningsPerS, warningsBurst = 0.1, 3
-	requestsPerS, requestsBurst = 200, 2000
 	ticketsPerS, ticketsBurst   = 5, 100
-	// socketsPerUser is far more than one user's tabs, phones and scripts need.
-	socketsPerUser = 1000
+	// The limits on requests and socket frames are backstops. Cells throttle a workspace by their own load.
+	requestsPerS, requestsBurst                   = 200, 2000
+	serviceRequestsPerS, serviceRequestsBurst     = 5000, 10_000
+	anonymousRequestsPerS, anonymousRequestsBurst = 1000, 20_000
+	workspaceRequestsPerS, workspaceRequestsBurst = 30_000, 100_000
 	// bucketsMax limits the keys tracked by a rate limiter. The least recently used are evicted
 	// first.
 	bucketsMax = 100_000
@@ -39,11 +42,18 @@ const (
 type rateLimiter[K comparable] struct {
 	buckets   *cache.Cache[K, *rate.Limiter]
 	newBucket func() *rate.Limiter
-	queueing  sync.Mutex // makes the check against maxWait atomic with the reservation
+	queueing  sync.Mutex         // makes the check against maxWait atomic with the reservation
+	refused   prometheus.Counter // may be nil
 }
 
 func newRateLimiter[K comparable](perS rate.Limit, burst int) *rateLimiter[K] {
 	return &rateLimiter[K]{buckets: cache.New[K, *rate.Limiter](bucketsMax), newBucket: func() *rate.Limiter { return rate.NewLimiter(perS, burst) }}
+}
+
+// countedIn makes l count its refusals under the given label, and returns l.
+func (l *rateLimiter[K]) countedIn(m *metrics, limit string) *rateLimiter[K] {
+	l.refused = m.limited.WithLabelValues(limit)
+	return l
 }
 
 // consume takes one token for key, or returns an Exhausted error with a retry delay.
@@ -62,6 +72,9 @@ func (l *rateLimiter[K]) reserve(key K, now time.Time, maxWait time.Duration) (t
 	l.queueing.Lock()
 	defer l.queueing.Unlock()
 	if wait := untilNextToken(b, now); wait >= maxWait {
+		if l.refused != nil {
+			l.refused.Inc()
+		}
 		return 0, errTooManyRequests(wait)
 	}
 	return b.ReserveN(now, 1).DelayFrom(now), nil
@@ -88,6 +101,56 @@ func untilNextToken(b *rate.Limiter, now time.Time) time.Duration {
 type userKey struct {
 	workspace topology.WorkspaceID
 	user      topology.UserID
+}
+
+// requestRates holds the rate limits that HTTP requests and socket frames share.
+type requestRates struct {
+	users         *rateLimiter[userKey]
+	serviceTokens *rateLimiter[topology.WorkspaceID]
+	anonymous     *rateLimiter[addressKey]
+	workspaces    *rateLimiter[topology.WorkspaceID]
+}
+
+// addressKey identifies the clients at one IP address that call a workspace without a credential.
+type addressKey struct {
+	workspace topology.WorkspaceID
+	address   string
+}
+
+func newRequestRates(m *metrics) *requestRates {
+	return &requestRates{
+		users:         newRateLimiter[userKey](requestsPerS, requestsBurst).countedIn(m, "user_rate"),
+		serviceTokens: newRateLimiter[topology.WorkspaceID](serviceRequestsPerS, serviceRequestsBurst).countedIn(m, "service_token_rate"),
+		anonymous:     newRateLimiter[addressKey](anonymousRequestsPerS, anonymousRequestsBurst).countedIn(m, "anonymous_rate"),
+		workspaces:    newRateLimiter[topology.WorkspaceID](workspaceRequestsPerS, workspaceRequestsBurst).countedIn(m, "workspace_rate"),
+	}
+}
+
+// consume counts a request against its user and workspace. The service tokens of a workspace, which have no
+// user, share one limit. A request over the user's limit does not use up the workspace's.
+func (l *requestRates) consume(key userKey, now time.Time) (err error) {
+	if key.user == "" {
+		err = l.serviceTokens.consume(key.workspace, now)
+	} else {
+		err = l.users.consume(key, now)
+	}
+	if err != nil {
+		return err
+	}
+	return l.workspaces.consume(key.workspace, now)
+}
+
+// consumeAnonymous counts a request without a verified credential. Any client can send those, so they may use
+// only half of the workspace's burst.
+func (l *requestRates) consumeAnonymous(key addressKey, now time.Time) error {
+	if err := l.anonymous.consume(key, now); err != nil {
+		return err
+	}
+	if b, ok := l.workspaces.buckets.Get(key.workspace); ok && b.TokensAt(now) < workspaceRequestsBurst/2 {
+		l.workspaces.refused.Inc()
+		return errTooManyRequests(0)
+	}
+	return l.workspaces.consume(key.workspace, now)
 }
 
 // warning is a kind of log line that is rate limited.
@@ -144,26 +207,22 @@ func (e *Edge) limitAuthFailure(r *http.Request, err error) error {
 }
 
 // admitLookup waits until the edge may ask a workspace's cell to check a credential that it has not
-// seen before. It returns at once unless the client's address is over the failure limit. Such a
-// client is delayed rather than refused, because it may share its address with the one that failed.
+// seen before, and counts the request against the workspace. It returns at once unless the client's
+// address is over the failure limit. Such a client is delayed rather than refused, because it may share
+// its address with the one that failed.
 func (e *Edge) admitLookup(r *http.Request, ws topology.WorkspaceID) error {
-	now := time.Now()
-	if e.authLimiter.check(e.clientIP(r), now) == nil {
-		return nil
-	}
+	client, now := e.clientIP(r), time.Now()
 	if _, known := e.routes.Route(ws); !known {
-		ws = "" // invented IDs share one queue
+		ws = "" // invented IDs share their limits
 	}
-	wait, err := e.lookupLimiter.reserve(ws, now, suspectLookupWait)
-	if err != nil || wait == 0 {
-		return err
+	if e.authLimiter.check(client, now) != nil {
+		wait, err := e.lookupLimiter.reserve(ws, now, suspectLookupWait)
+		if err != nil {
+			return err
+		}
+		if err := sleep.For(r.Context(), wait); err != nil {
+			return err
+		}
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-r.Context().Done():
-		return r.Context().Err()
-	}
+	return e.rates.consumeAnonymous(addressKey{ws, client}, time.Now())
 }

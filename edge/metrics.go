@@ -27,6 +27,8 @@ type metrics struct {
 	signIns    *prometheus.CounterVec
 	pauses     *pauseTracker
 
+	limited           *prometheus.CounterVec
+	retriesDenied     prometheus.Counter
 	proxyHeaderErrors prometheus.Counter
 }
 
@@ -55,6 +57,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			[]string{"kind"}),
 		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),
 			[]string{"outcome"}),
+		limited: prometheus.NewCounterVec(prometheus.CounterOpts(name("limited_total", "Total requests, frames and sockets that the edge refused because of one of its limits, by limit.")),
+			[]string{"limit"}),
+		retriesDenied:     counter("retries_denied_total", "Total HTTP requests that were not retried because their workspace had used up its retry budget."),
 		pauses:            newPauseTracker(),
 		proxyHeaderErrors: counter("proxy_header_errors_total", "Total load balancer connections closed because their PROXY protocol header was missing or invalid."),
 	}
@@ -64,7 +69,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	if r != nil {
 		for _, c := range []prometheus.Collector{
 			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.transfers, m.refused, m.signIns,
-			m.relayed, m.proxyHeaderErrors, pauses.NewCollector(time.Now, m.pauses.list),
+			m.limited, m.retriesDenied, m.relayed, m.proxyHeaderErrors, pauses.NewCollector(time.Now, m.pauses.list),
 		} {
 			_ = r.Register(c) // a second edge in the same process does not export its metrics
 		}

@@ -21,6 +21,9 @@ import (
 // relaysPerRegion limits the edges of one region that are tried before the direct path is again.
 const relaysPerRegion = 2
 
+// directProbeTimeout limits a check of the direct path to a relayed gateway, including the handshake.
+const directProbeTimeout = 4 * time.Second
+
 // paths chooses how to reach each gateway of another region: directly, or through the edge of a
 // different region. Each failure advances to the next choice, in a cycle.
 type paths struct {
@@ -67,7 +70,7 @@ func (ps *paths) failed(g regions.Gateway, used *relayedPath) {
 	api := relay.Through(cfg.Net, id.Client(pki.RoleEdge), via.RelayAddr, g.APIAddr)
 	ps.set(g.ID, &relayedPath{
 		gateway: g, relay: via, links: relay.Through(cfg.Net, id.Client(pki.RoleEdge), via.RelayAddr, g.LinkAddr),
-		requests: link.NewRequests(id.Client(pki.RoleGateway), api), bulk: link.NewBulkRequests(id.Client(pki.RoleGateway), api),
+		requests: newTransport(id, api), bulk: newTransport(id, api),
 	})
 }
 
@@ -160,7 +163,7 @@ func (c *cellClient) restoreDirectPaths(ctx context.Context, interval time.Durat
 }
 
 func (c *cellClient) respondsDirectly(ctx context.Context, g regions.Gateway) bool {
-	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), attemptTimeout)
+	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), directProbeTimeout)
 	defer cancel()
 	res, err := c.roundTrip(ctx, g, nil, 0, cellRequest{method: http.MethodGet, uri: cellapi.PathKeys, header: http.Header{}})
 	if err == nil {

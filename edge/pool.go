@@ -201,15 +201,14 @@ func (p *pool) hasServingGateway(g regions.Gateway) bool {
 	return slices.ContainsFunc(p.routes.gateways(g.Cell), func(o regions.Gateway) bool { return o.ID != g.ID && !o.Draining })
 }
 
-// linkDone returns a channel that is closed when the current link to g closes, or nil if there is
-// no link.
-func (p *pool) linkDone(g regions.Gateway) <-chan struct{} {
+// linkTo returns the current link to g, or nil if there is none.
+func (p *pool) linkTo(g regions.Gateway) *link.Conn {
 	q := p.findPeer(g)
 	if q == nil {
 		return nil
 	}
 	if w := q.currentLink(); w != nil {
-		return w.conn.Done()
+		return w.conn
 	}
 	return nil
 }

@@ -114,10 +114,8 @@ func callCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path
 	}
 	header := http.Header{}
 	header.Set(cellapi.HeaderWorkspace, string(ws))
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	// All sign-in endpoints are idempotent.
-	res, err := e.cells.send(ctx, cellRequest{workspace: ws, method: http.MethodPost, uri: path, header: header, body: body, idempotent: true})
+	// All of these routes are idempotent. Each takes turns with the workspace's users, as in the cell.
+	res, err := e.sendInTurn(ctx, topology.UserID(path), cellRequest{workspace: ws, method: http.MethodPost, uri: path, header: header, body: body, idempotent: true})
 	if err != nil {
 		return out, err
 	}
@@ -310,9 +308,7 @@ func (e *Edge) revokeReplaced(r *http.Request, oldCookie string, replacement cel
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
-	defer cancel()
-	res, err := e.cells.send(ctx, cellRequest{
+	res, err := e.cells.send(r.Context(), cellRequest{
 		workspace: old.Workspace, user: signIn.Session.User.ID, method: http.MethodDelete, uri: apiPrefix + "sessions/" + old.Session,
 		header: identityHeaders(claimsOf(signIn, signIn.Until.Time())), idempotent: true,
 	})

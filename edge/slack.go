@@ -26,7 +26,7 @@ const (
 )
 
 func (e *Edge) newSlackAdapter(registerer prometheus.Registerer) *slackapi.Adapter {
-	s := &slackEdge{edge: e, limiter: newRateLimiter[string](botRequestsPerS, botRequestsBurst)}
+	s := &slackEdge{edge: e, limiter: newRateLimiter[string](botRequestsPerS, botRequestsBurst).countedIn(e.metrics, "bot_rate")}
 	return slackapi.New(s, registerer, e.log)
 }
 

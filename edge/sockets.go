@@ -13,7 +13,6 @@ import (
 	"github.com/gorilla/websocket"
 
 	"parley/internal/gctune"
-	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/tracing"
 	"parley/internal/wire/chat"
@@ -32,17 +31,19 @@ type sockets struct {
 	upgrader websocket.Upgrader
 	shared   socketResources
 	next     atomic.Uint64
+	shares   *socketShares
+	rates    *requestRates
 
 	mu      sync.Mutex
 	all     map[*session]struct{}
-	perUser map[userKey]int // number of sockets per user
 	closed  bool
 	removed chan struct{} // signals that a socket was removed; capacity 1
 }
 
 func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Logger) *sockets {
 	return &sockets{
-		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, perUser: map[userKey]int{}, removed: make(chan struct{}, 1),
+		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, removed: make(chan struct{}, 1),
+		shares: newSocketShares(cfg.SocketsMax), rates: newRequestRates(m),
 		shared: socketResources{poller: poller{inFlight: &p.inFlight, log: log}, slow: m.slow},
 		upgrader: websocket.Upgrader{
 			// Read buffers are pooled. Setting ReadBufferSize would allocate one per socket.
@@ -54,24 +55,21 @@ func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Lo
 
 // accept upgrades an authenticated request to a WebSocket and starts its session.
 func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims, resume bool) error {
-	k.mu.Lock()
-	full := k.closed || len(k.all) >= k.cfg.SocketsMax
-	userSockets := k.perUser[userKey{c.Workspace, c.User}]
-	k.mu.Unlock()
-	if userSockets >= socketsPerUser {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "this user has too many connections to this edge", RetryAfter: time.Minute}
-	}
-	if full {
-		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge has reached its connection limit; GET /api/v1/edges lists others", RetryAfter: 2 * time.Second}
+	user := userKey{c.Workspace, c.User}
+	if err := k.shares.acquire(user); err != nil {
+		k.metrics.limited.WithLabelValues("sockets").Inc()
+		return err
 	}
 	u, err := upgradeSocket(&k.upgrader, &k.shared.poller.buffers, w, r)
 	if err != nil {
+		k.shares.release(user)
 		return nil //nolint:nilerr // gorilla has already written the error response
 	}
 	now := time.Now()
 	s := newSession(k, c, resume, now)
 	s.socket.init(&k.shared, s, u, k.cfg.QueueBytesMax, now)
 	if !k.add(s) {
+		k.shares.release(user)
 		s.socket.abort() // the edge is shutting down
 		return nil
 	}
@@ -90,7 +88,6 @@ func (k *sockets) add(s *session) bool {
 		return false
 	}
 	k.all[s] = struct{}{}
-	k.perUser[s.credential.userKey]++
 	s.socket.in.start()
 	return true
 }
@@ -99,11 +96,8 @@ func (k *sockets) add(s *session) bool {
 func (k *sockets) remove(s *session) {
 	k.mu.Lock()
 	delete(k.all, s)
-	key := s.credential.userKey
-	if k.perUser[key]--; k.perUser[key] <= 0 {
-		delete(k.perUser, key)
-	}
 	k.mu.Unlock()
+	k.shares.release(s.credential.userKey)
 	k.metrics.sockets.Dec()
 	select {
 	case k.removed <- struct{}{}:

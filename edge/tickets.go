@@ -22,6 +22,9 @@ import (
 // redeem it. If the cell cannot store it, the edge issues a ticket without dots and stores it
 // locally.
 
+// storeTicketTimeout is how long a slow cell delays a ticket before the edge stores it locally.
+const storeTicketTimeout = 2 * time.Second
+
 // issueTicket creates a single-use ticket that can open a socket instead of a token.
 func (e *Edge) issueTicket(ctx context.Context, c token.Claims) (ticket string, err error) {
 	if ticket, err = e.storeTicket(ctx, c); err != nil || ticket != "" {
@@ -47,7 +50,9 @@ func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) 
 		return "", err
 	}
 	ticket := string(c.Workspace) + "." + string(g.ID) + "." + rand.Text()
-	res, err := e.cells.sendOnce(ctx, g, r.Epoch, cellRequest{method: http.MethodPut, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: identityHeaders(c), body: body, idempotent: true}, 1)
+	res, err := e.cells.sendOnce(ctx, g, r.Epoch, cellRequest{
+		method: http.MethodPut, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: identityHeaders(c), body: body, idempotent: true, timeout: storeTicketTimeout,
+	})
 	if err != nil {
 		return "", nil // fall back to a local ticket
 	}
@@ -56,17 +61,14 @@ func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) 
 	case http.StatusNoContent:
 		return ticket, nil
 	case http.StatusUnauthorized, http.StatusTooManyRequests:
-		var d problem.Document
-		if err := json.Unmarshal(res.head, &d); err == nil {
-			return "", problem.New(d.Kind, "%s", d.Detail)
-		}
+		return "", res.problem()
 	}
 	return "", nil
 }
 
 // redeemTicket consumes a ticket, which may have been issued by another edge, and returns its
 // claims.
-func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims, err error) {
+func (e *Edge) redeemTicket(request *http.Request, ticket string) (c token.Claims, err error) {
 	ws, rest, remote := strings.Cut(ticket, ".")
 	if !remote {
 		return e.tickets.Redeem(ticket, time.Now())
@@ -81,7 +83,10 @@ func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims,
 	if i < 0 {
 		return c, token.ErrTicket()
 	}
-	res, err := e.cells.sendOnce(ctx, gs[i], r.Epoch, cellRequest{method: http.MethodDelete, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: http.Header{}}, 1)
+	if err := e.admitLookup(request, r.Workspace); err != nil {
+		return c, err
+	}
+	res, err := e.cells.sendOnce(request.Context(), gs[i], r.Epoch, cellRequest{method: http.MethodDelete, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: http.Header{}})
 	if err != nil {
 		return c, problem.Wrap(err, problem.Unavailable, "cannot reach the gateway that stores this ticket; request a new ticket")
 	}

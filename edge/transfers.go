@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/internal/admission"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/throttle"
@@ -22,9 +23,14 @@ const (
 	// Limits on concurrent small downloads, of which a page starts many at once.
 	smallDownloadsMax     = 512
 	smallDownloadsPerUser = 128
-	// Limits on the memory of uploads. A user's share lets two uploads run at full speed.
-	uploadBytesMax     = 256 << 20
-	uploadBytesPerUser = 2 * (chunksInFlight + 1) * cellapi.ChunkBytesMax
+	// transfersWaitingMax is low because a download that waits already has a response open at its cell.
+	transfersWaitingMax = 256
+	// Limits on the memory of uploads, in pages. An upload waits for the first page of a chunk, and takes
+	// more only if they are free. A user's share of those lets two uploads run at full speed.
+	firstPagesMax          = 512
+	extraPagesMax          = 512
+	extraPagesPerWorkspace = 384
+	extraPagesPerUser      = 2 * (chunksInFlight + 1) * (cellapi.ChunkBytesMax/pageBytes - 1)
 	// postsIdleAfter is the time after the latest post at which uploads are no longer throttled.
 	postsIdleAfter = time.Second
 	// clientStallTimeout ends a transfer whose client makes no progress.
@@ -34,9 +40,10 @@ const (
 // transfers limits the concurrency and memory of an edge's file transfers.
 type transfers struct {
 	background context.Context //nolint:containedctx // Run's context for work that outlives a request
-	slots      *budget
-	smallSlots *budget
-	memory     *budget // in pages
+	slots      fairQueue
+	smallSlots fairQueue
+	firstPages fairQueue
+	extraPages *admission.Queue
 	pages      sync.Pool
 	metrics    *metrics
 
@@ -45,25 +52,30 @@ type transfers struct {
 }
 
 func newTransfers(m *metrics) *transfers {
+	queue := func(limit string, total, perUser, waiting int) fairQueue {
+		return newFairQueue(m, limit, admission.Config{
+			What: "file transfers", Slots: total, WorkspaceSlots: total / 2, UserSlots: perUser, MaxWait: queueTimeout, MaxWaiting: waiting,
+		})
+	}
 	return &transfers{
-		slots: newBudget(transfersMax, transfersPerUser), smallSlots: newBudget(smallDownloadsMax, smallDownloadsPerUser),
-		memory: newBudget(uploadBytesMax/pageBytes, uploadBytesPerUser/pageBytes),
-		pages:  sync.Pool{New: func() any { return new(page) }}, metrics: m,
+		slots:      queue("transfers", transfersMax, transfersPerUser, transfersWaitingMax),
+		smallSlots: queue("small_downloads", smallDownloadsMax, smallDownloadsPerUser, transfersWaitingMax),
+		firstPages: queue("upload_memory", firstPagesMax, 0, 2*transfersMax),
+		extraPages: admission.NewQueue(admission.Config{Slots: extraPagesMax, WorkspaceSlots: extraPagesPerWorkspace, UserSlots: extraPagesPerUser}),
+		pages:      sync.Pool{New: func() any { return new(page) }}, metrics: m,
 	}
 }
 
-// acquire takes a transfer slot from a budget. The caller must release it.
-func (t *transfers) acquire(ctx context.Context, from *budget, user userKey) (release func(), err error) {
-	if !from.withinShare(user) {
-		return nil, problem.New(problem.Exhausted, "you or your workspace have too many file transfers in progress; try again when one has finished")
-	}
-	if err := from.acquire(ctx, user); err != nil {
+// acquire waits for a transfer slot. The caller must release it.
+func (t *transfers) acquire(ctx context.Context, from fairQueue, user userKey) (release func(), err error) {
+	slot, err := from.acquire(ctx, user, 0)
+	if err != nil {
 		return nil, err
 	}
 	t.metrics.transfers.Inc()
 	return func() {
 		t.metrics.transfers.Dec()
-		from.release(user, 1)
+		slot.Release()
 	}, nil
 }
 
@@ -120,6 +132,14 @@ func (t *transfer) user() userKey { return userKey{t.claims.Workspace, t.claims.
 
 func (t *transfer) request(method, uri string) cellRequest {
 	return cellRequest{workspace: t.claims.Workspace, user: t.claims.User, method: method, uri: uri, header: t.header, idempotent: true}
+}
+
+// send sends a request to the cell. One in the middle of a transfer is covered by the transfer's slot.
+func (t *transfer) send(ctx context.Context, req cellRequest) (cellResponse, error) {
+	if req.midTransfer {
+		return t.edge.cells.send(ctx, req)
+	}
+	return t.edge.sendInTurn(ctx, t.claims.User, req)
 }
 
 // extendWriteDeadline gives the client time for the next write.

@@ -61,7 +61,7 @@ func TestChunks_OneUserCannotHoldAllMemory(t *testing.T) {
 		if _, err := io.ReadAll(c.reader(t.Context())); err == nil {
 			t.Error("a released chunk is still readable")
 		}
-		for range uploadBytesPerUser / cellapi.ChunkBytesMax {
+		for range 2 * (chunksInFlight + 1) {
 			read(user, bytes.NewReader(content), cellapi.ChunkBytesMax)
 		}
 		read(user, bytes.NewReader(content), pageBytes)

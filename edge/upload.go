@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/internal/gctune"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -30,6 +31,8 @@ const (
 	chunkFillTimeout = 2 * time.Second
 	// chunkRetryTimeout limits all attempts to store one chunk.
 	chunkRetryTimeout = 2 * cellapi.ChunkTimeout
+	// cleanupTimeout limits how long the deletion of a failed upload delays its error.
+	cleanupTimeout = 2 * time.Second
 )
 
 // uploadFile handles POST /files.
@@ -58,7 +61,7 @@ func (e *Edge) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	}
 	t.extendWriteDeadline()
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), firstAttemptTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), cleanupTimeout)
 		defer cancel()
 		_ = t.delete(ctx) // frees the quota now; otherwise the upload expires
 		return err
@@ -77,7 +80,7 @@ func (t *transfer) create(ctx context.Context, name string, size int64) (cellapi
 	}
 	req := t.request(http.MethodPut, cellapi.PathUpload(t.id))
 	req.body = body
-	state, err := t.call(ctx, req, requestTimeout)
+	state, err := t.call(ctx, req)
 	if problem.Is(err, problem.NotFound) {
 		err = problem.New(problem.Unsupported, "the workspace's cell runs a release without files; ask the operator to upgrade it")
 	}
@@ -88,19 +91,17 @@ func (t *transfer) create(ctx context.Context, name string, size int64) (cellapi
 func (t *transfer) status(ctx context.Context) (cellapi.Upload, error) {
 	req := t.request(http.MethodGet, cellapi.PathUpload(t.id))
 	req.timeout = cellapi.ChunkTimeout
-	return t.call(ctx, req, cellapi.ChunkTimeout)
+	return t.call(ctx, req)
 }
 
 func (t *transfer) delete(ctx context.Context) error {
-	_, err := t.call(ctx, t.request(http.MethodDelete, apiPrefix+"files/"+string(t.id)), requestTimeout)
+	_, err := t.call(ctx, t.request(http.MethodDelete, apiPrefix+"files/"+string(t.id)))
 	return err
 }
 
 // call sends a request about an upload and decodes the response.
-func (t *transfer) call(ctx context.Context, req cellRequest, timeout time.Duration) (state cellapi.Upload, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	res, err := t.edge.cells.send(ctx, req)
+func (t *transfer) call(ctx context.Context, req cellRequest) (state cellapi.Upload, err error) {
+	res, err := t.send(ctx, req)
 	if err != nil {
 		return state, err
 	}
@@ -135,12 +136,13 @@ func (t *transfer) sendBody(r *http.Request, state cellapi.Upload) (cellapi.Uplo
 		if c.size == 0 && !last {
 			continue
 		}
+		gctune.Uploaded(c.size)
 		req := t.chunkRequest(c, offset, last)
 		result := new(cellapi.Upload)
 		offset, final = offset+c.size, result
 		g.Go(func() (err error) {
 			defer c.release()
-			*result, err = t.call(ctx, req, chunkRetryTimeout)
+			*result, err = t.call(ctx, req)
 			return err
 		})
 	}
@@ -165,6 +167,6 @@ func (t *transfer) chunkRequest(c *chunk, offset int64, last bool) cellRequest {
 		uri += "&last"
 	}
 	req := t.request(http.MethodPut, uri)
-	req.chunk, req.bulk, req.timeout = c, true, cellapi.ChunkTimeout
+	req.chunk, req.bulk, req.midTransfer, req.timeout = c, true, true, chunkRetryTimeout
 	return req
 }

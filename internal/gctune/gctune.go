@@ -23,6 +23,9 @@ const (
 	bulkHeadroom   = 320 << 20
 	targetInterval = 20 * time.Second
 	maxHeadroom    = 64 << 20
+	// uploadHeadroom is the limit while a process receives more file content than it allocates. The garbage
+	// then comes from QUIC's packets, and fills any headroom.
+	uploadHeadroom = 24 << 20
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
 	window         = 5 * time.Second
@@ -41,10 +44,13 @@ const (
 	minTrimBytes = 8 << 20
 )
 
-var connections atomic.Uint64 //nolint:gochecknoglobals // like the collector, it belongs to the process
+var connections, uploaded atomic.Uint64 //nolint:gochecknoglobals // like the collector, they belong to the process
 
 // ConnectionOpened records a new client socket or session, whose memory is long-lived.
 func ConnectionOpened() { connections.Add(1) }
+
+// Uploaded records that the process has received bytes of a file.
+func Uploaded(bytes int64) { uploaded.Add(uint64(max(bytes, 0))) }
 
 // Start tunes the garbage collector in the background until ctx is done. It does nothing if $GOGC is
 // set.
@@ -90,6 +96,7 @@ type heapStats struct {
 	held      uint64 // live objects, garbage, and free memory not yet returned to the OS
 
 	connections uint64 // number opened since process start
+	uploaded    uint64 // total since process start
 }
 
 func readHeap() heapStats {
@@ -103,7 +110,7 @@ func readHeap() heapStats {
 	metrics.Read(s)
 	return heapStats{
 		allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64(),
-		scanned: s[4].Value.Uint64(), connections: connections.Load(),
+		scanned: s[4].Value.Uint64(), connections: connections.Load(), uploaded: uploaded.Load(),
 	}
 }
 
@@ -125,5 +132,8 @@ func (h heapStats) percent(before heapStats) int {
 		return uint64(float64(h.allocated-before.allocated) * d.Seconds() / window.Seconds())
 	}
 	room := min(garbageIn(targetInterval), max(maxHeadroom, h.scanned, min(garbageIn(minInterval), bulkHeadroom)))
+	if h.uploaded-before.uploaded > h.allocated-before.allocated {
+		room = min(room, uploadHeadroom)
+	}
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }

@@ -54,3 +54,12 @@ func TestHeap_PercentGrowsWithTheCostOfACollection(t *testing.T) {
 		}
 	}
 }
+
+func TestHeap_PercentIsLowWhileUploadsDominate(t *testing.T) {
+	const mib = 1 << 20
+	for uploaded, want := range map[uint64]int{750 * mib: 70, 50 * mib: 200} {
+		if got := (heapStats{live: 32 * mib, allocated: 150 * mib, uploaded: uploaded}).percent(heapStats{}); got != want {
+			t.Errorf("%d bytes uploaded: GOGC=%d, want %d", uploaded, got, want)
+		}
+	}
+}

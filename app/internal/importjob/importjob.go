@@ -14,6 +14,7 @@ import (
 
 	"parley/app/importer"
 	"parley/client"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/topology"
@@ -22,6 +23,8 @@ import (
 const (
 	// maxJobs limits the imports on one edge. A workspace has at most one of them.
 	maxJobs = 2
+	// An import waits for a slot for maxWait, so that workspaces start in the order of their requests.
+	maxWait, maxWaiting = 10 * time.Second, 64
 	// maxUnpackedBytes limits the temporary files of an import, which share the edge's disk.
 	maxUnpackedBytes = 8 << 30
 	// progressInterval also keeps proxies from closing an idle response.
@@ -34,6 +37,7 @@ const (
 type Runner struct {
 	slack http.RoundTripper
 	log   *slog.Logger
+	slots *admission.Queue
 
 	mu   sync.Mutex
 	jobs map[topology.WorkspaceID]*job
@@ -41,7 +45,10 @@ type Runner struct {
 
 // New returns a Runner that downloads files from Slack through transport.
 func New(transport http.RoundTripper, log *slog.Logger) *Runner {
-	return &Runner{slack: transport, log: log, jobs: map[topology.WorkspaceID]*job{}}
+	return &Runner{
+		slack: transport, log: log, jobs: map[topology.WorkspaceID]*job{},
+		slots: admission.NewQueue(admission.Config{What: "imports", Slots: maxJobs, MaxWait: maxWait, MaxWaiting: maxWaiting}),
+	}
 }
 
 type job struct {
@@ -70,13 +77,19 @@ func (r *Runner) Import(ctx context.Context, c *client.Client, body []byte, send
 	}
 	ctx, j.cancel = context.WithCancelCause(ctx)
 	defer j.cancel(nil)
-	if err := r.admit(me.WorkspaceID, j); err != nil {
+	if err := r.register(me.WorkspaceID, j); err != nil {
 		return err
+	}
+	slot, err := r.slots.Acquire(ctx, admission.Request{Workspace: me.WorkspaceID})
+	if err != nil {
+		r.unregister(me.WorkspaceID)
+		return &problem.Error{Kind: problem.Exhausted, Msg: "this server is busy with other imports; try again later", RetryAfter: retryAfter, Cause: err}
 	}
 	done := make(chan Event)
 	go func() {
 		report, err := r.run(ctx, j, file.Name)
-		r.release(me.WorkspaceID)
+		slot.Release()
+		r.unregister(me.WorkspaceID)
 		if err != nil {
 			r.log.Info("Slack import stopped", "workspace", string(me.WorkspaceID), "dry_run", j.DryRun, "err", err)
 		}
@@ -86,9 +99,9 @@ func (r *Runner) Import(ctx context.Context, c *client.Client, body []byte, send
 	return nil
 }
 
-// admit reserves the workspace's slot. A request for the same file cancels the running one, whose client
+// register makes j the workspace's import. A request for the same file cancels the running one, whose client
 // may have lost its connection without the edge noticing.
-func (r *Runner) admit(ws topology.WorkspaceID, j *job) error {
+func (r *Runner) register(ws topology.WorkspaceID, j *job) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch other := r.jobs[ws]; {
@@ -97,14 +110,12 @@ func (r *Runner) admit(ws topology.WorkspaceID, j *job) error {
 		return &problem.Error{Kind: problem.Exhausted, Msg: "the previous attempt is stopping; try again", RetryAfter: retryAfter}
 	case other != nil:
 		return problem.New(problem.Conflict, "another export is being imported into this workspace; wait until it has finished")
-	case len(r.jobs) >= maxJobs:
-		return &problem.Error{Kind: problem.Exhausted, Msg: "this server is busy with other imports; try again later", RetryAfter: retryAfter}
 	}
 	r.jobs[ws] = j
 	return nil
 }
 
-func (r *Runner) release(ws topology.WorkspaceID) {
+func (r *Runner) unregister(ws topology.WorkspaceID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.jobs, ws)
