@@ -3,16 +3,22 @@ package client
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
 // OpenDM returns the direct conversation between the user and others, creating it if necessary.
+// Unless Config.Timeout is below its default, an attempt may take 50 s, because the server allows 45 s.
 func (c *Client) OpenDM(ctx context.Context, others ...topology.UserID) (chat.Channel, error) {
 	var out chat.Channel
 	body := chat.OpenDMRequest{UserIDs: append([]topology.UserID{}, others...)}
-	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/dms", body: body, idempotent: true}, &out)
+	extended, requests := *c, *c.http
+	if extended.http = &requests; requests.Timeout >= 15*time.Second {
+		requests.Timeout = max(requests.Timeout, 50*time.Second)
+	}
+	err := extended.do(ctx, call{method: http.MethodPost, path: "/api/v1/dms", body: body, idempotent: true}, &out)
 	return out, err
 }
 

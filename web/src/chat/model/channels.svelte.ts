@@ -124,9 +124,9 @@ export class Channels {
   }
 
   /** Sends an idempotent request that returns a channel. */
-  request(method: string, path: string, body?: unknown): Promise<ChannelModel> {
+  request(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<ChannelModel> {
     return this.#journal.run(
-      () => this.ws.api.call<WireChannel>(method, path, { body }),
+      () => this.ws.api.call<WireChannel>(method, path, { ...options, body }),
       (info, events) => this.#applyResponse([info], events)[0] as ChannelModel,
     )
   }

@@ -287,7 +287,8 @@ export class WorkspaceModel implements T.Workspace {
   }
 
   openDirect(userIds: readonly string[]): Promise<T.Channel> {
-    return this.channelList.request('POST', '/api/v1/dms', { user_ids: userIds })
+    // The server allows this request 45 s.
+    return this.channelList.request('POST', '/api/v1/dms', { user_ids: userIds }, { timeoutMs: 50_000 })
   }
 
   async closeDirect(channelId: string): Promise<void> {
