@@ -137,20 +137,21 @@ func (c *cellClient) send(ctx context.Context, req cellRequest) (cellResponse, e
 		}
 		g, others := c.pickGateway(r.Cell, req.user, failed)
 		if g.ID == "" {
-			return cellResponse{}, problem.New(problem.Unavailable, "no gateway is available for the workspace's cell; try again")
+			return policy.result(cellResponse{}, problem.New(problem.Unavailable, "no gateway is available for the workspace's cell; try again"))
 		}
 		res, err := c.sendOnce(ctx, g, r.Epoch, req)
 		if err != nil {
 			c.pool.log.Info("request to gateway failed", "gateway", string(g.ID), "addr", g.APIAddr, "try", attempt, "err", err)
 		}
 		if attempt == maxAttempts || ctx.Err() != nil {
-			return c.finalResult(res, err, req)
+			return policy.result(c.finalResult(res, err, req))
 		}
 		retry, wait := policy.decide(res, err, g, r, others)
 		if !retry || !c.waitToRetry(ctx, &req, wait, r.Epoch) {
-			return c.finalResult(res, err, req)
+			return policy.result(c.finalResult(res, err, req))
 		}
 		c.pool.metrics.retries.Inc()
+		policy.recordAttempt(res, err)
 		if err != nil || res.StatusCode != http.StatusMisdirectedRequest && !res.overloaded() {
 			failed[g.ID] = true
 		}

@@ -272,7 +272,7 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	if b.Kind != "" {
 		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // the delay is only a hint, so overflow is harmless
 		r.trace.End(err)
-		s.sendError(r.id, err)
+		s.relayError(r, err)
 		return false
 	}
 	r.trace.End(nil)
@@ -287,6 +287,17 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	return false
 }
 
+// relayError sends the cell's error response to the client.
+func (s *session) relayError(r *pendingRequest, err *problem.Error) {
+	if _, isPost := r.body.(frame.Post); isPost && err.Kind == problem.Exhausted && err.RetryAfter >= postBackoff {
+		s.backOff(err)
+	}
+	if r.sends > 1 && (err.Kind == problem.Exhausted || err.Kind == problem.Unavailable) {
+		err = errRetryRefused(err.RetryAfter)
+	}
+	s.sendError(r.id, err)
+}
+
 // expireRequests fails the requests that have timed out, and returns how long the oldest remaining
 // one has waited. A request that was sent to a gateway may have been applied, so its outcome is
 // reported as unknown.
@@ -294,7 +305,7 @@ func (s *session) expireRequests(now time.Time) time.Duration {
 	expired, oldest := s.requests.expire(now, s.owner.cfg.HoldMax)
 	for _, r := range expired {
 		r.trace.End(problem.New(problem.Unavailable, "timed out waiting for the cell's response"))
-		if r.sent {
+		if r.sends > 0 {
 			s.sendError(r.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not respond in time; retry with the same client_msg_id", RetryAfter: time.Second})
 			continue
 		}

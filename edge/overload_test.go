@@ -21,6 +21,7 @@ import (
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
+	"parley/internal/wire/frame"
 	"parley/regions"
 )
 
@@ -118,6 +119,67 @@ func TestProxy_PassesOverloadRefusalsOn(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A refusal means that nothing was applied, which the edge cannot promise after an attempt that got no response.
+func TestProxy_ARefusedRetryHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	var crashed atomic.Bool
+	w.twoGateways(t, func(rw http.ResponseWriter, _ *http.Request) {
+		if crashed.CompareAndSwap(false, true) {
+			panic(http.ErrAbortHandler)
+		}
+		refuseAsOverloaded(rw, problem.Exhausted, 3*time.Second)
+	})
+	res := w.request(t, w.edge(t), "POST", "/api/v1/channels/C1/messages", `{"text":"x"}`, "Authorization", "Bearer "+w.token(t, "U1"))
+	if d := decode[map[string]any](t, res); res.code != http.StatusServiceUnavailable || d["outcome"] != "unknown" {
+		t.Errorf("status %d, %v", res.code, d)
+	}
+}
+
+func TestPost_ARefusedRetryHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	g := w.gateway(t, "gw-1", "eu-1")
+	s, o := w.open(t, w.edge(t, func(c *edge.Config) { c.HoldMax = time.Minute }), g, "U1")
+	s.write(`{"type":"post","id":"a","channel_id":"C1","text":"x"}`)
+	await[frame.Post](g, 1)
+	g.say(frame.Control, frame.Refused{Session: o.Session, Kind: problem.Unavailable})
+	again := await[frame.Post](g, 2)[1]
+	g.onC1(frame.Answer{Session: again.Session, Req: again.Req, Body: frame.AnswerBody{Kind: problem.Exhausted, Channel: "C1", RetryMS: 500}})
+	if e := s.errorEvent(); e.ID != "a" || e.Outcome != "unknown" || e.RetryMS != 500 {
+		t.Errorf("error %+v", e)
+	}
+}
+
+func TestPost_TheEdgeRefusesPostsThatIgnoreTheRetryDelay(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	g := w.gateway(t, "gw-1", "eu-1")
+	s, o := w.open(t, w.edge(t, func(c *edge.Config) { c.HoldMax = 5 * time.Second }), g, "U1")
+	post := func(id string) { s.write(`{"type":"post","id":"` + id + `","channel_id":"C1","text":"x"}`) }
+	post("a")
+	first := await[frame.Post](g, 1)[0]
+	began := time.Now()
+	g.onC1(frame.Answer{Session: o.Session, Req: first.Req, Body: frame.AnswerBody{Kind: problem.Exhausted, Channel: "C1", RetryMS: 1200}})
+	s.errorEvent()
+	post("b")
+	post("c")
+	s.write(`{"type":"ping"}`)
+	if b := s.read(); time.Since(began) > time.Second {
+		t.Skipf("the machine was too slow to post during the backoff; got %s", b)
+	}
+	for _, id := range []string{"b", "c"} {
+		if e := s.errorEvent(); e.ID != id || e.Kind != "exhausted" || e.RetryMS != 1200 {
+			t.Errorf("error %+v", e)
+		}
+	}
+	if n := len(all[frame.Post](g)); n != 1 {
+		t.Errorf("%d posts reached the gateway", n)
+	}
+	post("d")
+	await[frame.Post](g, 2)
 }
 
 func TestProxy_RetryBudget(t *testing.T) {

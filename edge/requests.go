@@ -24,6 +24,7 @@ type requestQueue struct {
 	pending []*pendingRequest // oldest first
 	bytes   int
 	lastReq uint64
+	refused *refusedPosts // nil unless the session is in a backoff; see postBackoff
 }
 
 // pendingRequest is a post or mark_read request that has no response yet.
@@ -35,8 +36,8 @@ type pendingRequest struct {
 	submitted time.Time
 	trace     *tracing.Span // nil if not traced
 
-	req  uint64
-	sent bool // sent to some gateway, so it may have been applied
+	req   uint64
+	sends int // to gateways; it may have been applied by any of them
 }
 
 // submit adds a request, unless the queue already holds limit requests or too much text. If the
@@ -44,6 +45,11 @@ type pendingRequest struct {
 func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if _, isPost := r.body.(frame.Post); isPost && q.refused != nil && len(q.refused.ids) < limit {
+		q.refused.ids = append(q.refused.ids, r.id)
+		r.trace.End(problem.New(problem.Exhausted, "the workspace is overloaded"))
+		return nil, nil
+	}
 	if len(q.pending) >= limit || len(q.pending) > 0 && q.bytes+r.bytes > pendingBytesMax {
 		return nil, &problem.Error{Kind: problem.Exhausted, Msg: "too many requests are in flight on this connection", RetryAfter: time.Second}
 	}
@@ -122,7 +128,7 @@ func (q *requestQueue) discard() {
 func (q *requestQueue) empty() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.pending) == 0
+	return len(q.pending) == 0 && (q.refused == nil || len(q.refused.ids) == 0)
 }
 
 // remove deletes pending[i:j]. The caller must hold q.mu.
@@ -135,7 +141,7 @@ func (q *requestQueue) remove(i, j int) {
 }
 
 func (r *pendingRequest) sendTo(a *attachment) {
-	r.sent = true
+	r.sends++
 	a.link.queue(r.lane, r.frame(a))
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"parley/internal/link"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/regions"
@@ -52,10 +53,12 @@ func (b *retryBudget) withdraw() bool {
 // retryPolicy decides on the retries of one request. The budget does not apply after a gateway has failed
 // or a workspace has moved: all requests in flight then need a retry, and none of them adds load.
 type retryPolicy struct {
-	cells      *cellClient
-	req        *cellRequest
-	budget     *retryBudget
-	failedOver bool // a broken connection has caused a retry
+	cells  *cellClient
+	req    *cellRequest
+	budget *retryBudget
+	// mayBeApplied is set if the request is a write and an earlier attempt had an unknown outcome.
+	mayBeApplied bool
+	failedOver   bool // a broken connection has caused a retry
 }
 
 // decide reports whether to retry after an attempt, and how long to wait for a route change first.
@@ -104,6 +107,38 @@ func (p *retryPolicy) withinBudget() bool {
 		p.cells.pool.metrics.retriesDenied.Inc()
 	}
 	return ok
+}
+
+// recordAttempt takes the outcome of an attempt that is about to be retried. A transfer resumes from the
+// offset that the cell reports, so its outcomes do not matter.
+func (p *retryPolicy) recordAttempt(res cellResponse, err error) {
+	unknown := err != nil && !errors.Is(err, link.ErrNotSent) || err == nil && res.StatusCode != http.StatusMisdirectedRequest && !res.refused()
+	isWrite := p.req.method != http.MethodGet && p.req.method != http.MethodHead
+	p.mayBeApplied = p.mayBeApplied || unknown && isWrite && !p.req.midTransfer
+}
+
+// result returns the outcome of the last attempt, unless that would hide an earlier one.
+func (p *retryPolicy) result(res cellResponse, err error) (cellResponse, error) {
+	switch {
+	case p.mayBeApplied && problem.Is(err, problem.Unavailable):
+		return cellResponse{}, errRetryRefused(time.Second)
+	case p.mayBeApplied && err == nil && res.refused():
+		_ = res.Body.Close() // the response is not forwarded
+		return cellResponse{}, errRetryRefused(res.retryAfter())
+	}
+	return res, err
+}
+
+// errRetryRefused replaces the refusal of a write that an earlier attempt may have applied.
+func errRetryRefused(retryAfter time.Duration) *problem.Error {
+	return &problem.Error{
+		Kind: problem.Unknown, Msg: "a retry of the request failed after an attempt that may have been applied; try again", RetryAfter: retryAfter,
+	}
+}
+
+// refused reports whether the response says that this attempt changed nothing and can be repeated later.
+func (r cellResponse) refused() bool {
+	return r.StatusCode == http.StatusTooManyRequests || r.StatusCode == http.StatusServiceUnavailable && problem.Is(r.problem(), problem.Unavailable)
 }
 
 // overloaded reports whether the cell's admission control has refused the request.

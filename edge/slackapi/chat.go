@@ -49,7 +49,7 @@ func (r *request) post(ctx context.Context, ch chat.Channel, c content, files []
 		return nil, err
 	}
 	posted, err := r.client.Post(ctx, ch.ID, p)
-	// The edge reports a cell that has failed with the minimum delay, possibly after an attempt that was
+	// A cell that has failed is reported with the minimum delay, possibly after an attempt of the client that was
 	// applied, so an SDK must not retry. A cell that is busy asks for a longer one, and has applied nothing.
 	if problem.Is(err, problem.Unavailable) && client.RetryAfter(err) <= time.Second {
 		err = problem.Wrap(err, problem.Unknown, "the workspace did not confirm the post: %s", problem.Show(err))
