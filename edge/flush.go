@@ -2,17 +2,20 @@ package edge
 
 import (
 	"bytes"
+	"container/list"
 	"context"
 	"errors"
 	"net"
 	"runtime"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
+
+	"parley/internal/topology"
 )
 
-// flushers writes out the sockets that have received frames, in the order in which they got their first.
+// flushers writes out the sockets that have received frames. Workspaces take turns, and the sockets of one are
+// written in the order in which they got their first frame.
 // It makes one non-blocking write per socket and hands anything that does not fit in the kernel buffer
 // to a per-socket writer goroutine.
 //
@@ -23,9 +26,15 @@ import (
 type flushers struct {
 	wake chan struct{} // capacity 1
 
-	mu      sync.Mutex
-	waiting []queuedSocket // waiting[next:] is the queue
-	next    int
+	mu     sync.Mutex
+	queues map[topology.WorkspaceID]*flushQueue
+	turns  list.List // of the queues; the front one is next
+}
+
+// flushQueue holds the sockets of one workspace that wait for a write.
+type flushQueue struct {
+	workspace topology.WorkspaceID
+	waiting   []queuedSocket // oldest first, and never empty
 }
 
 type queuedSocket struct {
@@ -40,7 +49,9 @@ const (
 	flushOverdue = 60 * time.Millisecond
 )
 
-func newFlushers() *flushers { return &flushers{wake: make(chan struct{}, 1)} }
+func newFlushers() *flushers {
+	return &flushers{wake: make(chan struct{}, 1), queues: map[topology.WorkspaceID]*flushQueue{}}
+}
 
 // flush queues sockets that are not queued yet.
 func (f *flushers) flush(ss []*clientSocket) {
@@ -49,14 +60,26 @@ func (f *flushers) flush(ss []*clientSocket) {
 	}
 	now := time.Now()
 	f.mu.Lock()
-	if f.next > len(f.waiting)/2 {
-		f.waiting, f.next = slices.Delete(f.waiting, 0, f.next), 0
-	}
+	var q *flushQueue
 	for _, s := range ss {
-		f.waiting = append(f.waiting, queuedSocket{s, now})
+		if q == nil || q.workspace != *s.workspace {
+			q = f.queueOf(*s.workspace, len(ss))
+		}
+		q.waiting = append(q.waiting, queuedSocket{s, now})
 	}
 	f.mu.Unlock()
 	f.wakeLoop()
+}
+
+// queueOf returns a workspace's queue, which the caller must not leave empty.
+func (f *flushers) queueOf(ws topology.WorkspaceID, expected int) *flushQueue {
+	q := f.queues[ws]
+	if q == nil {
+		q = &flushQueue{workspace: ws, waiting: make([]queuedSocket, 0, min(expected, flushTurn))}
+		f.queues[ws] = q
+		f.turns.PushBack(q)
+	}
+	return q
 }
 
 func (f *flushers) wakeLoop() {
@@ -67,16 +90,32 @@ func (f *flushers) wakeLoop() {
 }
 
 // take moves the next sockets to turn. It returns their number, whether others are left, and whether
-// any of those is overdue.
+// those of the next or the latest workspace are overdue.
 func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n = copy(turn, f.waiting[f.next:])
-	clear(f.waiting[f.next:][:n])
-	f.next += n
-	more = f.next < len(f.waiting)
-	return n, more, more && time.Since(f.waiting[f.next].since) > flushOverdue
+	for n < len(turn) && f.turns.Len() > 0 {
+		next := f.turns.Front()
+		q := queueAt(next)
+		taken := copy(turn[n:], q.waiting)
+		clear(q.waiting[:taken])
+		if n, q.waiting = n+taken, q.waiting[taken:]; len(q.waiting) > 0 {
+			f.turns.MoveToBack(next)
+			continue
+		}
+		f.turns.Remove(next)
+		delete(f.queues, q.workspace)
+	}
+	more = f.turns.Len() > 0
+	return n, more, more && (queueAt(f.turns.Front()).overdue() || queueAt(f.turns.Back()).overdue())
 }
+
+func queueAt(e *list.Element) *flushQueue {
+	q, _ := e.Value.(*flushQueue) // the list holds nothing else
+	return q
+}
+
+func (q *flushQueue) overdue() bool { return time.Since(q.waiting[0].since) > flushOverdue }
 
 // run is one loop. It flushes sockets until ctx is done.
 func (f *flushers) run(ctx context.Context) {

@@ -1,20 +1,22 @@
 package edge
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"parley/internal/sleep"
 	"parley/internal/testutil"
+	"parley/internal/topology"
 )
 
 func TestFlushers_YieldOnlyWhileNoSocketIsOverdue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlushers()
-		f.flush(make([]*clientSocket, 2*flushTurn))
+		f.flush(socketsOf("A", 2*flushTurn))
 		testutil.Must(t, sleep.For(t.Context(), flushOverdue+time.Millisecond))
-		f.flush(make([]*clientSocket, flushTurn))
+		f.flush(socketsOf("A", flushTurn))
 		for i, want := range []struct{ more, overdue bool }{{true, true}, {true, false}, {false, false}} {
 			n, more, overdue := f.take(make([]queuedSocket, flushTurn))
 			if n != flushTurn || more != want.more || overdue != want.overdue {
@@ -22,4 +24,25 @@ func TestFlushers_YieldOnlyWhileNoSocketIsOverdue(t *testing.T) {
 			}
 		}
 	})
+}
+
+func socketsOf(ws topology.WorkspaceID, n int) []*clientSocket {
+	return slices.Repeat([]*clientSocket{{workspace: &ws}}, n)
+}
+
+func TestFlushers_WorkspacesTakeTurns(t *testing.T) {
+	f := newFlushers()
+	f.flush(slices.Concat(socketsOf("A", 100*flushTurn), socketsOf("B", 2), socketsOf("A", 1)))
+	var order []topology.WorkspaceID
+	turn := make([]queuedSocket, flushTurn)
+	for more := true; more; {
+		var n int
+		n, more, _ = f.take(turn)
+		for _, q := range turn[:n] {
+			order = append(order, *q.socket.workspace)
+		}
+	}
+	if at := slices.Index(order, "B"); at != flushTurn || len(order) != 100*flushTurn+3 {
+		t.Errorf("the second workspace's first socket was written as number %d of %d", at+1, len(order))
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -27,6 +28,7 @@ type socketHandler interface {
 type clientSocket struct {
 	shared    *socketResources
 	handler   socketHandler
+	workspace *topology.WorkspaceID // a pointer, which is smaller than a string
 	in        socketReader
 	out       sendQueue
 	deadlines socketDeadlines

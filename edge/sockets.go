@@ -67,6 +67,7 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 	}
 	now := time.Now()
 	s := newSession(k, c, resume, now)
+	s.socket.workspace = &s.credential.workspace
 	s.socket.init(&k.shared, s, u, k.cfg.QueueBytesMax, now)
 	if !k.add(s) {
 		k.shares.release(user)
