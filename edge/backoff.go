@@ -13,7 +13,10 @@ import (
 const postBackoff = time.Second
 
 // refusedPosts collects the frame IDs of the posts that arrive during a backoff.
-type refusedPosts struct{ ids []string }
+type refusedPosts struct {
+	err *problem.Error
+	ids []string
+}
 
 // backOff starts a backoff unless the session is in one.
 func (s *session) backOff(refusal *problem.Error) {
@@ -23,14 +26,14 @@ func (s *session) backOff(refusal *problem.Error) {
 	if q.refused != nil {
 		return
 	}
-	q.refused = &refusedPosts{}
-	time.AfterFunc(postBackoff, func() { s.endBackoff(refusal) })
+	q.refused = &refusedPosts{err: refusal}
+	time.AfterFunc(postBackoff, s.endBackoff)
 }
 
-func (s *session) endBackoff(refusal *problem.Error) {
+func (s *session) endBackoff() {
 	q := &s.requests
 	q.mu.Lock()
-	ids := q.refused.ids
+	refusal, ids := q.refused.err, q.refused.ids
 	q.refused = nil
 	q.mu.Unlock()
 	s.owner.metrics.refused.WithLabelValues(string(refusal.Kind)).Add(float64(len(ids)))

@@ -47,7 +47,7 @@ func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error
 	defer q.mu.Unlock()
 	if _, isPost := r.body.(frame.Post); isPost && q.refused != nil && len(q.refused.ids) < limit {
 		q.refused.ids = append(q.refused.ids, r.id)
-		r.trace.End(problem.New(problem.Exhausted, "the workspace is overloaded"))
+		r.trace.End(q.refused.err)
 		return nil, nil
 	}
 	if len(q.pending) >= limit || len(q.pending) > 0 && q.bytes+r.bytes > pendingBytesMax {

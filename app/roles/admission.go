@@ -2,7 +2,7 @@ package roles
 
 import (
 	"context"
-	"runtime"
+	"time"
 
 	"parley/internal/admission"
 	"parley/internal/lifecycle"
@@ -20,7 +20,7 @@ func (w *cell) wireAdmission() error {
 	})
 	metrics := w.metrics.newRegistry("admission control")
 	metrics.MustRegister(w.admission.Collectors()...)
-	w.usageMetrics, w.cores = newUsageMetrics(metrics), runtime.GOMAXPROCS(0)
+	w.usageMetrics, w.cores = newUsageMetrics(metrics), admission.Cores()
 	w.add(lifecycle.Part{Name: "admission control", Run: func(ctx context.Context, ready func()) error {
 		sensor, err := admission.NewProcessSensor()
 		if err != nil {
@@ -28,7 +28,12 @@ func (w *cell) wireAdmission() error {
 		}
 		defer sensor.Close()
 		ready()
-		w.admission.Run(ctx, sensor.Sample)
+		w.admission.Run(ctx, func(ctx context.Context, period time.Duration) time.Duration {
+			if w.admission.Yielding() { // garbage collection would otherwise leave no processor to poll the network
+				w.pacer.AddSpareProcessors()
+			}
+			return sensor.Sample(ctx, period)
+		})
 		return nil
 	}})
 	return nil

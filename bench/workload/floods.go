@@ -191,7 +191,11 @@ func (t *tenant) browse(ctx context.Context, stop <-chan struct{}, into *outcome
 			return
 		case <-tick.C:
 		}
-		round := n / len(kinds)
-		all.Go(func() { into.record(ctx, t.send(ctx, web, kinds[n%len(kinds)], round, round/2)) })
+		kind, round := kinds[n%len(kinds)], n/len(kinds)
+		user := round
+		if kind == "exports" && round > 0 { // only the first downloads the whole workspace
+			user = 1
+		}
+		all.Go(func() { into.record(ctx, t.send(ctx, web, kind, user, round/2)) })
 	}
 }

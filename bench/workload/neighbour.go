@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -111,6 +112,13 @@ func (ts *trials) connectQuietly(ctx context.Context, name string, people cluste
 
 func (n Neighbour) prepare(ctx context.Context, cell *neighbours) (err error) {
 	c := cell.subject.parley
+	if slices.Contains(n.Kinds, "posts") { // while the workspace has the cell to itself
+		m, err := cell.subject.measure(ctx, cell.capacityPlan(n.Duration), nil)
+		if err != nil {
+			return err
+		}
+		cell.capacity = int(m.PostsPerS)
+	}
 	defer keepAlive(ctx, []*subject{cell.subject})()
 	crowd, err := c.Seed(ctx, cluster.Seed{Prefix: "crowd", Users: n.Clients, Channels: 1, Members: n.Clients})
 	if err != nil {
@@ -169,7 +177,7 @@ func (n Neighbour) measure(ctx context.Context, e *Env, cell *neighbours) (rows 
 	}
 	for i, kind := range n.Kinds {
 		r := disturbanceRow(fmt.Sprintf("%d posts/s beside a workspace that overloads the cell with %s", n.PerS, kind), busy[i], quiet, 3)
-		r.Targets = atMost(max(3, ms(acceptableP99)/r.Floor.Median))
+		r.Targets = atMost(max(3, math.Floor(10*ms(acceptableP99)/r.Floor.Median)/10))
 		r.Notes = append(r.Notes, notes[i]...)
 		rows = append(rows, r)
 	}
@@ -179,7 +187,7 @@ func (n Neighbour) measure(ctx context.Context, e *Env, cell *neighbours) (rows 
 
 // beside measures the light workspace from the start of an overload, or of none if kind is empty.
 func (n Neighbour) beside(ctx context.Context, cell *neighbours, kind string, requests *outcomes) (m runResult, note string, err error) {
-	if err := n.settle(ctx, cell, kind); err != nil {
+	if err := cell.settle(ctx); err != nil {
 		return m, "", err
 	}
 	floodCtx, stopFlood := context.WithCancel(ctx)
@@ -201,26 +209,17 @@ func (n Neighbour) beside(ctx context.Context, cell *neighbours, kind string, re
 	m, err = cell.light.measure(ctx, load.Plan{PerS: n.PerS, For: n.Duration}, nil)
 	stopFlood()
 	all.Wait()
-	note = fmt.Sprintf("the heavy workspace completed %.0f requests/s and had %.0f/s refused; server CPU %.2f cores, peak RSS %d MB",
+	note = fmt.Sprintf("the heavy workspace completed %.0f requests/s and had %.0f/s refused; server CPU %.2f cores, peak RSS %d MB; send delay p99 %s",
 		float64(flood.served.Load()+posts.Posts)/n.Duration.Seconds(), float64(flood.failed.Load()+posts.Refused)/n.Duration.Seconds(),
-		m.serverCPU.Seconds()/n.Duration.Seconds(), peak()/1e6)
+		m.serverCPU.Seconds()/n.Duration.Seconds(), peak()/1e6, Short(m.SendDelay.P99))
 	if kind == "posts" {
 		note += fmt.Sprintf("; it offered %d posts/s", overloadFactor*cell.capacity)
 	}
 	return m, note, errors.Join(err, postsErr)
 }
 
-// settle waits for the background work of the previous overload. Before the first overload with posts, it
-// measures the capacity.
-func (n Neighbour) settle(ctx context.Context, cell *neighbours, kind string) error {
-	if kind == "posts" && cell.capacity == 0 {
-		stop := keepAlive(ctx, []*subject{cell.light})
-		m, err := cell.subject.measure(ctx, cell.capacityPlan(n.Duration), nil)
-		if stop(); err != nil {
-			return err
-		}
-		cell.capacity = int(m.PostsPerS)
-	}
+// settle waits for the background work of the previous overload.
+func (cell *neighbours) settle(ctx context.Context) error {
 	defer keepAlive(ctx, []*subject{cell.subject, cell.light})()
 	return cell.subject.parley.Settle(ctx, 0, backlogProgress(cell.env.Say))
 }

@@ -34,7 +34,7 @@ type requestHandler struct {
 	admission *admission.Controller
 
 	deadlines     sharedDeadline
-	postsInFlight atomic.Int64 // total over all links
+	postsInFlight atomic.Int64 // admitted posts of all links
 }
 
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
@@ -67,7 +67,6 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 		return
 	}
 	s.inFlight++
-	h.postsInFlight.Add(1)
 	busy := s.oldestPost(f.Channel) >= 0
 	p := queuedPost{f, time.Now()}
 	s.posts = append(s.posts, p)
@@ -84,7 +83,6 @@ func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPos
 		if !s.isClosed() {
 			h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
 		}
-		h.postsInFlight.Add(-1)
 	}
 }
 
@@ -156,6 +154,8 @@ func (h *requestHandler) commit(ctx context.Context, p channel.Post, arrived tim
 		return change.Change{}, err
 	}
 	defer ticket.Done(len(p.Text))
+	h.postsInFlight.Add(1)
+	defer h.postsInFlight.Add(-1)
 	return h.servers.Post(ctx, p)
 }
 

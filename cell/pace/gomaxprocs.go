@@ -37,6 +37,9 @@ func ForProcess() *Pacer {
 	return p
 }
 
+// AddSpareProcessors raises GOMAXPROCS for the next seconds, as bulk work does.
+func (p *Pacer) AddSpareProcessors() { p.boost.extend() }
+
 // extend raises GOMAXPROCS, or restarts the timer if it is already raised.
 func (s *procBoost) extend() {
 	if s == nil {

@@ -25,7 +25,7 @@ func (c Class) config(cores int) Config {
 	case Post:
 		return Config{
 			What: "posts", Slots: 512 * cores, BytesPerSlot: 8 << 10, UserSlots: 256, MinShare: 8,
-			MaxWait: 4 * time.Second, StandingWait: 250 * time.Millisecond, MaxWaiting: 4096 * cores,
+			MaxWait: 4 * time.Second, StandingWait: 250 * time.Millisecond, MaxWaiting: 2048 * cores,
 		}
 	case Read:
 		return Config{
@@ -59,7 +59,9 @@ func (c Class) cost(held time.Duration, width, bytes int) time.Duration {
 // sudden burst of expensive requests from occupying every core.
 func (c Class) initialLimit(cores int) float64 {
 	switch c {
-	case Post, SignIn:
+	case Post:
+		return float64(32 * cores)
+	case SignIn:
 		return float64(c.config(cores).Slots)
 	case Read:
 		return float64(2 * cores)
@@ -72,7 +74,7 @@ func (c Class) initialLimit(cores int) float64 {
 // meanHold. Posts keep a minimum rate, so that the distance to a standby does not matter.
 func (c Class) minLimit(cores int, meanHold time.Duration) float64 {
 	if c == Post {
-		return float64(cores) * max(2, 100*meanHold.Seconds())
+		return float64(cores) * 100 * max(meanHold, time.Millisecond).Seconds()
 	}
 	return float64(cores) / 8
 }

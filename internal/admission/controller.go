@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -24,10 +25,11 @@ type Limits struct {
 // Controller admits the work of one process of a cell, and accounts for it by workspace. A nil
 // Controller admits everything.
 type Controller struct {
-	cores   int
-	limits  func(topology.WorkspaceID) Limits
-	queues  [numClasses]*Queue
-	metrics *metrics
+	cores    int
+	limits   func(topology.WorkspaceID) Limits
+	queues   [numClasses]*Queue
+	metrics  *metrics
+	yielding atomic.Bool
 
 	mu       sync.Mutex
 	accounts map[topology.WorkspaceID]*account
@@ -52,7 +54,7 @@ type account struct {
 // New returns a Controller. It calls limits for every request, so that function must not block; nil
 // means the defaults. It throttles workspaces only while Run runs.
 func New(limits func(topology.WorkspaceID) Limits) *Controller {
-	c := &Controller{cores: cores(), limits: limits, accounts: map[topology.WorkspaceID]*account{}}
+	c := &Controller{cores: Cores(), limits: limits, accounts: map[topology.WorkspaceID]*account{}}
 	if limits == nil {
 		c.limits = func(topology.WorkspaceID) Limits { return Limits{} }
 	}

@@ -31,7 +31,7 @@ type ProcessSensor struct {
 // NewProcessSensor returns a sensor that the caller must close.
 func NewProcessSensor() (*ProcessSensor, error) {
 	in, out, err := os.Pipe()
-	return &ProcessSensor{in: in, out: out, cores: float64(cores()), cpu: ProcessCPUTime(), at: time.Now()}, err
+	return &ProcessSensor{in: in, out: out, cores: float64(Cores()), cpu: ProcessCPUTime(), at: time.Now()}, err
 }
 
 // Close releases the pipe.
@@ -67,5 +67,5 @@ func ProcessCPUTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// cores returns the number of cores that the process may use. Package pace can raise GOMAXPROCS above it.
-func cores() int { return min(runtime.GOMAXPROCS(0), runtime.NumCPU()) }
+// Cores returns the number of cores that the process may use. Package pace can raise GOMAXPROCS above it.
+func Cores() int { return min(runtime.GOMAXPROCS(0), runtime.NumCPU()) }

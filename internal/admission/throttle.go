@@ -21,11 +21,12 @@ const (
 	activeFor = 10 * time.Second
 	// accountTTL is how long an idle workspace's account is kept.
 	accountTTL = time.Minute
-	// minHeavyLoad is the cost per second and core below which a workspace is never throttled.
-	minHeavyLoad = 0.1
+	// Throttling begins only above startLoad, in cost per second and core, and never goes below minLoad.
+	startLoad, minLoad = 0.3, 0.1
 	// The factors by which one adjustment changes a limit. slowIncrease applies for cautionFor after a
 	// decrease, unless the process is mostly idle.
 	decrease, slowIncrease, fastIncrease = 0.6, 1.05, 2
+	maxDecrease                          = 0.25 // if the delay is far above the target
 	cautionFor                           = 5 * time.Second
 )
 
@@ -107,10 +108,11 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	if c.shared(now, heaviest) {
 		target = sharedTarget
 	}
+	c.yielding.Store(target == sharedTarget && now.Sub(c.lastThrottled) < overloadedFor)
 	for ws, a := range c.accounts {
 		switch {
 		case delay > target && c.isHeavy(a, heaviest):
-			c.tighten(ws, a)
+			c.tighten(ws, a, max(min(decrease, 2*target.Seconds()/delay.Seconds()), maxDecrease))
 			a.lastTightened = now
 		case delay > 0 && now.Sub(a.lastTightened) < cautionFor:
 			c.relax(ws, a, slowIncrease)
@@ -123,10 +125,17 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	return now
 }
 
+// Yielding reports whether a heavy workspace is being throttled for the latency of other work.
+func (c *Controller) Yielding() bool { return c.yielding.Load() }
+
 // isHeavy reports whether a workspace is among the heaviest, given the highest load per weight.
 func (c *Controller) isHeavy(a *account, heaviest float64) bool {
 	load := a.load()
-	return load/float64(a.weight) >= heaviest/2 && load >= minHeavyLoad*float64(c.cores)
+	least := startLoad
+	if a.hasBacklog() {
+		least = minLoad
+	}
+	return load/float64(a.weight) >= heaviest/2 && load >= least*float64(c.cores)
 }
 
 // shared reports whether a copy or a light workspace needs the process.
@@ -165,7 +174,7 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 
 // tighten lowers the limit of the lowest class that causes a significant part of a workspace's load
 // and is not yet at its minimum.
-func (c *Controller) tighten(ws topology.WorkspaceID, a *account) {
+func (c *Controller) tighten(ws topology.WorkspaceID, a *account, factor float64) {
 	for class := numClasses - 1; class >= 0; class-- {
 		l := &a.classes[class]
 		least := class.minLimit(c.cores, l.meanHold)
@@ -176,7 +185,7 @@ func (c *Controller) tighten(ws topology.WorkspaceID, a *account) {
 		if l.limit > 0 && (l.backlog || l.limit < current) {
 			current = l.limit
 		}
-		c.setLimit(ws, a, class, max(least, current*decrease))
+		c.setLimit(ws, a, class, max(least, current*factor))
 		return
 	}
 }
