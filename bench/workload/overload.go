@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"parley/bench/load"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 )
 
 // Overload measures a cell to which one workspace offers three times the posts that it can take.
@@ -57,7 +55,7 @@ func (o Overload) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if len(o.Parts) == 0 {
 		o.Parts = OverloadParts()
 	}
-	parts := map[string]func(context.Context, *trials, int, *overloadRuns) error{"throughput": o.measureThroughput, "standby": o.measureStandby, "move": o.measureMoves}
+	parts := o.measurements()
 	if i := slices.IndexFunc(o.Parts, func(p string) bool { return parts[p] == nil }); i >= 0 {
 		return nil, problem.Field("only", "unknown part %q; choose from %q", o.Parts[i], OverloadParts())
 	}
@@ -74,9 +72,11 @@ func (o Overload) Run(ctx context.Context, e *Env) ([]Row, error) {
 			return err
 		})
 		for _, part := range o.Parts {
-			if err == nil {
-				d := deployment{name: part, binary: e.Parley, standby: part == "standby"}
-				err = e.withServer(ctx, o.Typical, d, func(ts *trials) error { return parts[part](ctx, ts, capacity, all) })
+			d := deployment{name: part, binary: e.Parley, standby: part == "standby"}
+			for _, measure := range parts[part] {
+				if err == nil {
+					err = e.withServer(ctx, o.Typical, d, func(ts *trials) error { return measure(ctx, ts, capacity, all) })
+				}
 			}
 		}
 		if err != nil {
@@ -84,6 +84,18 @@ func (o Overload) Run(ctx context.Context, e *Env) ([]Row, error) {
 		}
 	}
 	return o.rows(all), nil
+}
+
+type overloadMeasurement func(ctx context.Context, ts *trials, capacity int, all *overloadRuns) error
+
+// measurements returns those of each part.
+func (o Overload) measurements() map[string][]overloadMeasurement {
+	move := func(overloaded bool) overloadMeasurement {
+		return func(ctx context.Context, ts *trials, capacity int, all *overloadRuns) error {
+			return o.measureMove(ctx, ts, capacity, overloaded, all)
+		}
+	}
+	return map[string][]overloadMeasurement{"throughput": {o.measureThroughput}, "standby": {o.measureStandby}, "move": {move(false), move(true)}}
 }
 
 func describeOverload(m runResult, offered int) string {
@@ -140,52 +152,64 @@ func (o Overload) measureStandby(ctx context.Context, ts *trials, capacity int, 
 	return err
 }
 
-// overloadBeforeMove is how long the cell is overloaded when the move begins.
-const overloadBeforeMove = 5 * time.Second
+// loadBeforeMove is how long the load has run when the move begins.
+const loadBeforeMove = 5 * time.Second
 
-// measureMoves moves the workspace out of its cell without load, back again, and out during an overload. A
-// light workspace posts in that cell throughout.
-func (o Overload) measureMoves(ctx context.Context, ts *trials, capacity int, all *overloadRuns) error {
+// measureMove moves the workspace out of a cell in which a light workspace posts. Unless overloaded is set,
+// the moving workspace makes no requests.
+func (o Overload) measureMove(ctx context.Context, ts *trials, capacity int, overloaded bool, all *overloadRuns) error {
 	s := ts.subject
-	if _, err := s.measure(ctx, ts.capacityPlan(time.Duration(o.Messages)*time.Second/time.Duration(capacity)), nil); err != nil {
-		return err
-	}
-	stop := sync.OnceFunc(keepAlive(ctx, []*subject{s}))
-	defer stop()
-	light, _, err := ts.addLightWorkspace(ctx)
+	light, err := o.prepareMove(ctx, ts, capacity)
 	if err != nil {
 		return err
 	}
 	defer light.load.Close()
-	if err := s.parley.StartSecondCell(ctx); err != nil {
-		return err
-	}
-	settle := func(ctx context.Context) error { return s.parley.Settle(ctx, 0, backlogProgress(ts.env.Say)) }
-	var quiet runResult
-	for i, step := range []func(context.Context) error{settle, s.parley.Move, s.parley.Move, settle} {
-		m, err := light.measureWhile(ctx, normalPerS, step)
-		if err != nil {
-			return err
-		}
-		if i == 1 {
-			quiet = m
-		}
-	}
-	stop()
-	var busy runResult
-	heavy, err := s.measureUntil(ctx, ts.overloadPlan(capacity, backgroundTimeout), func(ctx context.Context) error {
-		_, err := light.measureWhile(ctx, normalPerS, func(ctx context.Context) error { return sleep.For(ctx, overloadBeforeMove) })
-		if err == nil {
-			busy, err = light.measureWhile(ctx, normalPerS, s.parley.Move)
+	var m runResult
+	move := func(ctx context.Context) (err error) {
+		if _, err = light.measure(ctx, load.Plan{PerS: normalPerS, For: loadBeforeMove}, nil); err == nil {
+			m, err = light.measureWhile(ctx, normalPerS, s.parley.Move)
 		}
 		return err
-	})
-	all.count(heavy.Counts)
-	all.counts = addCounts(all.counts, addCounts(quiet.Counts, busy.Counts))
-	all.quietMove, all.busyMove = append(all.quietMove, quiet.Took.Seconds()), append(all.busyMove, busy.Took.Seconds())
-	all.notes["move"] = append(all.notes["move"], fmt.Sprintf("%s; the light workspace's delivery p99 was %s, or %s during the move on the quiet cell",
-		describeOverload(heavy, overloadFactor*capacity), Short(busy.Delivery.P99), Short(quiet.Delivery.P99)))
+	}
+	note := "without its load"
+	if overloaded {
+		var heavy runResult
+		heavy, err = s.measureUntil(ctx, ts.overloadPlan(capacity, backgroundTimeout), move)
+		all.count(heavy.Counts)
+		all.busyMove, note = append(all.busyMove, m.Took.Seconds()), describeOverload(heavy, overloadFactor*capacity)
+	} else {
+		stop := keepAlive(ctx, []*subject{s})
+		err = move(ctx)
+		stop()
+		all.quietMove = append(all.quietMove, m.Took.Seconds())
+	}
+	all.counts = addCounts(all.counts, m.Counts)
+	all.notes["move"] = append(all.notes["move"], note+"; the light workspace's delivery p99 was "+Short(m.Delivery.P99))
 	return errors.Join(err, s.checkSockets())
+}
+
+// prepareMove fills the workspace, starts the target cell and returns the light workspace.
+func (o Overload) prepareMove(ctx context.Context, ts *trials, capacity int) (*subject, error) {
+	s := ts.subject
+	for posted := 0; posted < o.Messages; {
+		m, err := s.measure(ctx, ts.capacityPlan(time.Duration(o.Messages-posted)*time.Second/time.Duration(2*capacity)+100*time.Millisecond), nil)
+		if posted += int(m.Posts); err != nil {
+			return nil, err
+		}
+	}
+	defer keepAlive(ctx, []*subject{s})()
+	if err := s.parley.Settle(ctx, 0, backlogProgress(ts.env.Say)); err != nil {
+		return nil, err
+	}
+	light, _, err := ts.addLightWorkspace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.parley.StartSecondCell(ctx); err != nil {
+		light.load.Close()
+		return nil, err
+	}
+	return light, nil
 }
 
 func (o Overload) rows(all *overloadRuns) (rows []Row) {
