@@ -70,11 +70,17 @@ func (c Class) initialLimit(cores int) float64 {
 	}
 }
 
-// minLimit returns the fewest slots to which throttling reduces a workspace whose requests take
-// meanHold. Posts keep a minimum rate, so that the distance to a standby does not matter.
-func (c Class) minLimit(cores int, meanHold time.Duration) float64 {
-	if c == Post {
+// minLimit returns the fewest slots to which throttling reduces a workspace whose requests take meanHold.
+// shared means that other work needs the process.
+func (c Class) minLimit(cores int, shared bool, meanHold time.Duration) float64 {
+	switch {
+	case c == Post && shared: // a minimum rate, so that the distance to a standby does not matter
 		return float64(cores) * 100 * max(meanHold, time.Millisecond).Seconds()
+	case c == Post: // smaller group commits would lower the throughput
+		return float64(128 * cores)
+	case shared:
+		return float64(cores) / 8
+	default:
+		return float64(cores)
 	}
-	return float64(cores) / 8
 }

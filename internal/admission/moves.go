@@ -45,7 +45,7 @@ func (c *Controller) applySlowdown(ws topology.WorkspaceID, a *account, now time
 	if now.After(a.slowUntil) {
 		if a.slowPerS > 0 { // the move has ended, or no longer needs it
 			a.slowPerS = 0
-			c.setLimit(ws, a, Post, Post.minLimit(c.cores, l.meanHold))
+			c.setLimit(ws, a, Post, 0)
 		}
 		return
 	}

@@ -24,7 +24,7 @@ const (
 	// Throttling begins only above startLoad, in cost per second and core, and never goes below minLoad.
 	startLoad, minLoad = 0.3, 0.1
 	// The factors by which one adjustment changes a limit. slowIncrease applies for cautionFor after a
-	// decrease, unless the process is mostly idle.
+	// decrease, while the process is busy and shared.
 	decrease, slowIncrease, fastIncrease = 0.6, 1.05, 2
 	maxDecrease                          = 0.25 // if the delay is far above the target
 	cautionFor                           = 5 * time.Second
@@ -104,17 +104,17 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	defer c.mu.Unlock()
 	now := time.Now()
 	heaviest := c.endInterval(now, max(now.Sub(last), time.Millisecond), delay > 0)
-	target := soloTarget
-	if c.shared(now, heaviest) {
+	target, shared := soloTarget, c.shared(now, heaviest)
+	if shared {
 		target = sharedTarget
 	}
-	c.yielding.Store(target == sharedTarget && now.Sub(c.lastThrottled) < overloadedFor)
+	c.yielding.Store(shared && now.Sub(c.lastThrottled) < overloadedFor)
 	for ws, a := range c.accounts {
 		switch {
 		case delay > target && c.isHeavy(a, heaviest):
-			c.tighten(ws, a, max(min(decrease, 2*target.Seconds()/delay.Seconds()), maxDecrease))
+			c.tighten(ws, a, shared, max(min(decrease, 2*target.Seconds()/delay.Seconds()), maxDecrease))
 			a.lastTightened = now
-		case delay > 0 && now.Sub(a.lastTightened) < cautionFor:
+		case shared && delay > 0 && now.Sub(a.lastTightened) < cautionFor:
 			c.relax(ws, a, slowIncrease)
 		default:
 			c.relax(ws, a, fastIncrease)
@@ -174,10 +174,10 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 
 // tighten lowers the limit of the lowest class that causes a significant part of a workspace's load
 // and is not yet at its minimum.
-func (c *Controller) tighten(ws topology.WorkspaceID, a *account, factor float64) {
+func (c *Controller) tighten(ws topology.WorkspaceID, a *account, shared bool, factor float64) {
 	for class := numClasses - 1; class >= 0; class-- {
 		l := &a.classes[class]
-		least := class.minLimit(c.cores, l.meanHold)
+		least := class.minLimit(c.cores, shared, l.meanHold)
 		if l.load < a.load()/10 || l.limit > 0 && l.limit <= least {
 			continue
 		}
