@@ -15,6 +15,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/migration"
 	"parley/placement"
 	"parley/regions"
 )
@@ -118,7 +119,7 @@ func (a *api) tenants(now time.Time) (tenants []placement.Tenant, slugs map[stri
 func tenantOf(s *state.State, w state.Workspace, now time.Time) placement.Tenant {
 	t := placement.Tenant{Request: placementRequest(w, s.Replication[w.ID]), Cell: topology.CellID(w.Cell)}
 	m, moved := s.MoveOf(w.ID)
-	t.Stays = moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
+	t.Stays = moved && (!m.Over() || m.Phase == migration.Aborted || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
 	if moved && m.Undecided() {
 		t.MovingTo = topology.CellID(m.To)
 	}

@@ -83,7 +83,7 @@ func (a *api) recentMoves(p state.Policy, now time.Time) (recent, running int, h
 			case !m.Over():
 				running++
 			case n < p.Version: // an operator has set the policy since this move
-			case m.Phase == migration.Stayed:
+			case m.Phase == migration.Aborted || m.Phase == migration.Stayed: // it stays aborted while the target cell is unreachable
 				haltReason = fmt.Sprintf("the move of workspace %s from cell %s was aborted: %s (migration %d)", m.Slug, m.From, m.Why, n)
 			case paused && to.Sub(from).Microseconds() > p.PauseMax:
 				haltReason = fmt.Sprintf("workspace %s had a write pause of %s, above the limit (migration %d)", m.Slug, to.Sub(from), n)

@@ -33,6 +33,7 @@ func TestRecentMovesLimitAutomaticMoves(t *testing.T) {
 	}
 	for says, m := range map[string]migration.Move{
 		"had a write pause of": over(time.Minute, 3*time.Second, migration.Moved), "too little disk": over(time.Minute, time.Second, migration.Stayed),
+		"was aborted": over(time.Minute, time.Second, migration.Aborted),
 	} {
 		n.fsm.state.Moves[16] = m
 		if _, _, bad := a.recentMoves(policy, now); !strings.Contains(bad, says) || !strings.Contains(bad, "migration 16") {

@@ -99,7 +99,8 @@ func (w *cluster) kill(names ...string) error {
 // cells returns all cells in the order in which workspaces move through them, alternating between
 // regions.
 func (w *cluster) cells() (out []cell) {
-	for i := range w.regions[0].cells() {
+	const cellsPerRegion = 2 // at most
+	for i := range cellsPerRegion {
 		for _, r := range w.regions {
 			if i < len(r.cells()) {
 				out = append(out, r.cells()[i])

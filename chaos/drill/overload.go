@@ -23,7 +23,7 @@ const (
 	// overloadMemoryLimit applies to the two cells and the edge that the overload reaches.
 	overloadMemoryLimit = 1536 << 20
 	// overloadTimeout limits the time until the rebalancer has moved the hot workspace.
-	overloadTimeout = 5 * time.Minute
+	overloadTimeout = 3 * time.Minute
 	// The hot workspace's users who flood the cell, and those whose history is checked.
 	floodUsers, checkedUsers = 128, 6
 	// floodReaders of the flooding users also read pages of longMessages in closed loops.
@@ -174,7 +174,8 @@ func (w *cluster) watchOverload(ctx context.Context, site region, peaks map[stri
 			violation()
 		}
 	}
-	return m, fmt.Errorf("the rebalancer did not move the hot workspace within %s", overloadTimeout)
+	m, _ = w.latestMove(context.WithoutCancel(ctx), noisyWorkspace) // it only adds detail
+	return m, fmt.Errorf("the rebalancer did not move the hot workspace within %s; its latest move is %+v", overloadTimeout, m)
 }
 
 func (w *cluster) checkOverloadMove(ctx context.Context, hot *controlv1.Workspace, site region) (moveStatus, error) {
