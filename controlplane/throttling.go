@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"slices"
 	"time"
 
 	"parley/placement"
@@ -34,7 +35,7 @@ func (h throttleHistory) update(previous time.Time, l regions.Load, fraction flo
 	if len(h.samples) == 0 {
 		h.began = from
 	}
-	h.samples = append(h.samples[:len(h.samples):len(h.samples)], throttleSample{from, l.At, min(fraction, 1)})
+	h.samples = append(slices.Clip(h.samples), throttleSample{from, l.At, min(fraction, 1)})
 	return h
 }
 

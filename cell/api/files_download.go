@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -177,7 +178,7 @@ func (d *downloadWriter) ReadFrom(r io.Reader) (total int64, _ error) {
 			return total, writeErr
 		}
 		total += int64(n)
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return total, nil
 		}
 		if err != nil {

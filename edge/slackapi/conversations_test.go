@@ -156,11 +156,11 @@ func TestHistory_SplitsLargeMessagesIntoPages(t *testing.T) {
 	var pages []string
 	for query, more := (slack.GetConversationHistoryParameters{ChannelID: string(w.general)}), true; more; {
 		page := must(b.api.GetConversationHistory(&query))
-		starts := ""
+		var starts []byte
 		for _, m := range page.Messages {
-			starts += m.Text[:1]
+			starts = append(starts, m.Text[0])
 		}
-		pages, more, query.Cursor = append(pages, starts), page.HasMore, page.ResponseMetaData.NextCursor
+		pages, more, query.Cursor = append(pages, string(starts)), page.HasMore, page.ResponseMetaData.NextCursor
 	}
 	if want := []string{"5432", "10"}; !slices.Equal(pages, want) {
 		t.Errorf("the pages are %q, want %q", pages, want)

@@ -132,8 +132,10 @@ func TestController_AppliesAnOperatorsRateLimit(t *testing.T) {
 			t.Errorf("usage: %+v", u)
 		}
 		var err error
-		for ticket := (admission.Ticket{}); err == nil; ticket.Done(0) {
+		for err == nil {
+			var ticket admission.Ticket
 			ticket, err = m.Admit(t.Context(), admission.Read, of("A", "1"))
+			ticket.Done(0)
 		}
 		if !problem.Is(err, problem.Exhausted) || problem.RetryAfterSeconds(err) != 1 {
 			t.Errorf("the refusal is %v", err)

@@ -2,8 +2,8 @@ package admission_test
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -155,7 +155,7 @@ func TestQueue_AbsorbsABurstButShedsLastingOverload(t *testing.T) {
 				}
 				all.Go(func() {
 					c.request(t.Context(), func(ctx context.Context, _ *caller) (func(), error) {
-						return from(q)(ctx, &caller{Request: of("A", topology.UserID(fmt.Sprint(i%500)))})
+						return from(q)(ctx, &caller{Request: of("A", topology.UserID(strconv.Itoa(i%500)))})
 					})
 				})
 				<-time.After(gap)
@@ -221,7 +221,7 @@ func TestQueue_KeepsItsLimitsUnderRandomUse(t *testing.T) {
 				all.Go(func() {
 					random := rand.New(rand.NewPCG(seed, worker))
 					for range 50 {
-						r := of(topology.WorkspaceID(fmt.Sprint(random.IntN(4))), topology.UserID(fmt.Sprint(random.IntN(4))))
+						r := of(topology.WorkspaceID(strconv.Itoa(random.IntN(4))), topology.UserID(strconv.Itoa(random.IntN(4))))
 						r.Bytes, r.Weight = random.IntN(40), random.IntN(3)
 						ctx, cancel := context.WithCancel(t.Context())
 						timer := time.AfterFunc(time.Duration(random.IntN(80))*time.Millisecond, cancel)

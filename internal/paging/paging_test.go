@@ -16,11 +16,11 @@ func TestAfter_ReturnsEveryItemOnce(t *testing.T) {
 	for after, more := "", true; more; {
 		var page []string
 		page, after, more = paging.After(slices.Clone(items), after, func(s *string) string { return (*s)[:1] })
-		keys := ""
+		var keys []byte
 		for _, s := range page {
-			keys += s[:1]
+			keys = append(keys, s[0])
 		}
-		pages = append(pages, keys)
+		pages = append(pages, string(keys))
 	}
 	if want := []string{"ab", "c", "d"}; !slices.Equal(pages, want) {
 		t.Errorf("the pages are %q, want %q", pages, want)
