@@ -34,7 +34,8 @@ type flushers struct {
 // flushQueue holds the sockets of one workspace that wait for a write.
 type flushQueue struct {
 	workspace topology.WorkspaceID
-	waiting   []queuedSocket // oldest first, and never empty
+	waiting   []queuedSocket          // oldest first, and never empty
+	first     [flushTurn]queuedSocket // the initial storage of waiting
 }
 
 type queuedSocket struct {
@@ -63,7 +64,7 @@ func (f *flushers) flush(ss []*clientSocket) {
 	var q *flushQueue
 	for _, s := range ss {
 		if q == nil || q.workspace != *s.workspace {
-			q = f.queueOf(*s.workspace, len(ss))
+			q = f.queueOf(*s.workspace)
 		}
 		q.waiting = append(q.waiting, queuedSocket{s, now})
 	}
@@ -72,11 +73,11 @@ func (f *flushers) flush(ss []*clientSocket) {
 }
 
 // queueOf returns a workspace's queue, which the caller must not leave empty.
-func (f *flushers) queueOf(ws topology.WorkspaceID, expected int) *flushQueue {
+func (f *flushers) queueOf(ws topology.WorkspaceID) *flushQueue {
 	q := f.queues[ws]
 	if q == nil {
-		q = &flushQueue{workspace: ws, waiting: make([]queuedSocket, 0, min(expected, flushTurn))}
-		f.queues[ws] = q
+		q = &flushQueue{workspace: ws}
+		f.queues[ws], q.waiting = q, q.first[:0]
 		f.turns.PushBack(q)
 	}
 	return q

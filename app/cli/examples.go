@@ -106,8 +106,8 @@ var examples = map[string]string{
 
 	"cell top": `  parley cell top eu-1
 
-  # Refresh the table every 3 seconds
-  watch -n 3 parley cell top eu-1`,
+  # Show the cost of each class of request
+  parley cell top eu-1 -o json`,
 
 	"cell why": `  parley cell why eu-1`,
 

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -178,7 +177,7 @@ func (d *downloadWriter) ReadFrom(r io.Reader) (total int64, _ error) {
 			return total, writeErr
 		}
 		total += int64(n)
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF { //nolint:errorlint // a wrapped EOF is a failure of the store
 			return total, nil
 		}
 		if err != nil {

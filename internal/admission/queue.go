@@ -70,6 +70,7 @@ type Queue struct {
 	used, waiting int // slots
 	workspaces    map[topology.WorkspaceID]*workspaceFlow
 	limits        map[topology.WorkspaceID]float64 // see setLimit
+	spare         *workspaceFlow                   // idle; under light load, every request would otherwise allocate one
 	initialLimit  float64                          // of the workspaces that are not in limits
 }
 
@@ -93,7 +94,8 @@ type userFlow struct {
 
 	id        topology.UserID
 	workspace *workspaceFlow
-	queue     []*Slot // oldest first
+	queue     []*Slot  // oldest first
+	first     [1]*Slot // the initial storage of queue
 }
 
 // Slot is a request's share of the resource.
@@ -201,14 +203,14 @@ func (s *Slot) release(bytes int) time.Duration {
 func (q *Queue) enqueue(r Request) *Slot {
 	w := q.workspaces[r.Workspace]
 	if w == nil {
-		w = &workspaceFlow{id: r.Workspace, users: map[topology.UserID]*userFlow{}, limit: q.limitOf(r.Workspace)}
+		w = q.newWorkspace(r.Workspace)
 		q.workspaces[r.Workspace] = w
 		q.join(w, max(r.Weight, 1))
 	}
 	u := w.users[r.User]
 	if u == nil {
 		u = &userFlow{id: r.User, workspace: w}
-		w.users[r.User] = u
+		w.users[r.User], u.queue = u, u.first[:0]
 		w.join(u, 1)
 	}
 	s := &Slot{q: q, user: u, width: 1}
@@ -222,6 +224,15 @@ func (q *Queue) enqueue(r Request) *Slot {
 	q.waiting, w.waiting, u.waiting = q.waiting+s.width, w.waiting+s.width, u.waiting+s.width
 	q.settle(u)
 	return s
+}
+
+func (q *Queue) newWorkspace(id topology.WorkspaceID) *workspaceFlow {
+	w := q.spare
+	if q.spare = nil; w == nil {
+		w = &workspaceFlow{users: map[topology.UserID]*userFlow{}}
+	}
+	*w = workspaceFlow{id: id, users: w.users, scheduler: scheduler[*userFlow]{ready: w.ready}, limit: q.limitOf(id)}
+	return w
 }
 
 // withdraw removes a request that has not started.
@@ -245,6 +256,9 @@ func (q *Queue) settle(u *userFlow) {
 	if w.idle() {
 		delete(q.workspaces, w.id)
 		q.leave(w)
+		if !w.paused { // otherwise a timer refers to it
+			q.spare = w
+		}
 	}
 	q.dispatch(w)
 }
