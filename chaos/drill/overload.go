@@ -28,15 +28,9 @@ const (
 	floodUsers, checkedUsers = 128, 6
 	// floodReaders of the flooding users also read pages of longMessages in closed loops.
 	floodReaders, longMessages = 32, 25
+	// floodRate is the posts per second of each flooding user, just below a socket's limit.
+	floodRate = 45
 )
-
-// floodRate returns the posts per second of each flooding user.
-func (c Config) floodRate() int {
-	if c.Engines != "" {
-		return 10
-	}
-	return 45
-}
 
 // overloadAndRebalance makes a workspace overload the swarm's cell until the automatic policy has moved it
 // to an empty one. Both workspaces have a standby. It uses the second site, whose cell can be on engines.
@@ -101,7 +95,7 @@ func (w *cluster) floodUntilMoved(ctx context.Context, site region) error {
 	var n noise
 	defer n.sockets.Wait()
 	defer stop()
-	if err := n.flood(ctx, in.People(history.RoleSwarm, func(int) []string { return []string{site.edge.url()} }), w.cfg.floodRate()); err != nil {
+	if err := n.flood(ctx, in.People(history.RoleSwarm, func(int) []string { return []string{site.edge.url()} })); err != nil {
 		return err
 	}
 	began, peaks := time.Now(), map[string]int64{}
@@ -122,7 +116,7 @@ func (w *cluster) floodUntilMoved(ctx context.Context, site region) error {
 }
 
 // flood makes every user post at a constant rate, and some of them read large pages, until ctx is done.
-func (n *noise) flood(ctx context.Context, people []swarm.Person, rate int) error {
+func (n *noise) flood(ctx context.Context, people []swarm.Person) error {
 	author, err := client.New(client.Config{URL: people[0].Edges[0], Token: people[0].Token})
 	if err != nil {
 		return err
@@ -147,7 +141,7 @@ func (n *noise) flood(ctx context.Context, people []swarm.Person, rate int) erro
 			}
 		})
 	}
-	return forEach(ctx, len(people), setupConcurrency, func(_ context.Context, i int) error { return n.add(ctx, people[i], rate) })
+	return forEach(ctx, len(people), setupConcurrency, func(_ context.Context, i int) error { return n.add(ctx, people[i], floodRate) })
 }
 
 // watchOverload waits until the hot workspace has moved. Meanwhile it records each process's peak RSS, and

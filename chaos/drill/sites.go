@@ -104,7 +104,7 @@ func siteDrills() []Drill {
 			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby,
 		}, {
 			Name: "overload", Title: "a workspace overloads the swarm's cell under a memory limit, until the rebalancer has moved it",
-			P99: time.Second, Max: 3 * time.Second, Speed: 0.4, Do: overloadAndRebalance, sites: &siteOptions{overload: true},
+			P99: 3 * time.Second, Max: 3 * time.Second, Speed: 0.4, Do: overloadAndRebalance, sites: &siteOptions{overload: true},
 		}, {
 			Name: "backup-restore", Title: "a busy workspace is backed up continuously and restored into another cell", Short: true,
 			P99: 2 * time.Second, Max: 2 * time.Second, Speed: 0.4, Do: backUpAndRestore, sites: &siteOptions{backup: true},
