@@ -68,12 +68,14 @@ const fanOutNotes = `- Fan-out is closed-loop: a post is in flight until it is a
 const overloadNotes = `- The heavy workspace has the open-loop population. Its HTTP overloads come from 256 clients in closed loops, which ignore ` + "`Retry-After`" + ` and
   pause for 250 ms after a refusal. They read pages of 40,000-character messages, run a search that must verify and discard every hit, sign in,
   toggle a reaction that 256 sockets receive, download a 16 MB file, or export the workspace.
-- The light workspace also makes one request of each kind per second, without retries. Its latency counts from the start of the overload. The
+- The light workspace also makes one request of each kind per second, without retries; only its first export is a whole ZIP file.
+  Its latency counts from the start of the overload. The
   target is 3 times the quiet p99, or 50 ms if that is more.
 - The capacity is the throughput of a closed loop with 256 posts in flight. It is higher than the open-loop result, which limits the latency
   and the backlog of indexing. Refusals of the heavy workspace's requests are not errors.
 - Latency is normal again from the first of three consecutive seconds at 200 posts/s whose p99 is within the same target.
-- The standby and the target of the move are a second process on the same cores. A light workspace posts in the source cell during both moves.
+- The standby and the target of the move are a second process on the same cores. A light workspace posts in the source cell during both moves,
+  so the baseline's copy yields to it and is slower than on an idle cell.
 `
 
 const moveNotes = `- A move's pause is the maximum ack or delivery latency that any probe saw. Nothing is subtracted, and the first move on a new cluster
